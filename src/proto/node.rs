@@ -143,7 +143,7 @@ impl Node {
     /// Replaces the default [`STATE_TIMEOUT`](super::STATE_TIMEOUT).
     #[must_use]
     pub fn with_state_timeout(mut self, timeout: Duration) -> Self {
-        self.cx.state_timeout = timeout;
+        self.cx.set_state_timeout(timeout);
         self
     }
 
@@ -151,7 +151,7 @@ impl Node {
     /// [`Output::MemberDown`].
     #[must_use]
     pub fn serving_calls(mut self) -> Self {
-        self.cx.serves_calls = true;
+        self.cx.serve_calls();
         self
     }
 }
@@ -161,8 +161,8 @@ impl Node {
     /// Handles a datagram.
     pub fn handle_datagram(&mut self, now: Time, from: SocketAddr, bytes: &[u8]) {
         let was_paused = self.before_input(now);
-        self.cx.stats.datagrams_received += 1;
-        self.cx.stats.datagram_bytes_received += bytes.len() as u64;
+        self.cx.count().datagrams_received += 1;
+        self.cx.count().datagram_bytes_received += bytes.len() as u64;
         if self.route_datagram(from, bytes) || was_paused {
             self.after_input();
         }
@@ -191,10 +191,10 @@ impl Node {
     pub fn handle_timeout(&mut self, now: Time) {
         let due = self.poll_timeout().map_or(now, |(due, _)| due);
         self.before_input(now);
-        self.cx.membership.health().note_lateness(now, due);
-        self.cx.membership.handle_timeout(now, &mut self.cx.stats);
+        self.cx.membership_mut().health().note_lateness(now, due);
+        self.cx.update_members(|members, _, stats| members.handle_timeout(now, stats));
         self.apply_membership();
-        while let Some(timer) = self.cx.timers.pop(now) {
+        while let Some(timer) = self.cx.pop_timer(now) {
             self.route_timer(timer);
         }
         self.silence.probe_overdue(&mut self.cx);
@@ -204,7 +204,7 @@ impl Node {
     /// Handles the resolved addresses of one seed, given by its index in the configuration.
     pub fn handle_seed(&mut self, now: Time, seed: usize, lookup: Lookup) {
         self.before_input(now);
-        self.cx.admission.note_lookup(seed, lookup);
+        self.cx.admission_mut().note_lookup(seed, lookup);
         self.joiner.handle_resolved(&mut self.cx);
         self.after_input();
     }
@@ -212,7 +212,7 @@ impl Node {
     /// Handles the resolved addresses of all seeds at once.
     pub fn handle_seeds(&mut self, now: Time, addrs: &[SocketAddr]) {
         self.before_input(now);
-        self.cx.admission.note_all_lookups(addrs);
+        self.cx.admission_mut().note_all_lookups(addrs);
         self.joiner.handle_resolved(&mut self.cx);
         self.after_input();
     }
@@ -221,7 +221,7 @@ impl Node {
     pub fn command(&mut self, now: Time, request: RequestId, command: Command) {
         self.before_input(now);
         let cx = &mut self.cx;
-        if cx.membership.has_left() {
+        if cx.membership().has_left() {
             return cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
         }
         match command {
@@ -289,7 +289,7 @@ impl Node {
         let cx = &mut self.cx;
         let has_sessions = matches!(result, Ok(store::Answer::Opened { .. } | store::Answer::Renewed(_)));
         if let Some(mut durability) =
-            self.scopes.get_mut(&scope).and_then(Scope::durability).filter(|_| !cx.membership.has_left())
+            self.scopes.get_mut(&scope).and_then(Scope::durability).filter(|_| !cx.membership().has_left())
         {
             durability.handle_result(cx, ticket, result);
             if has_sessions {
@@ -323,47 +323,29 @@ impl Node {
 impl Node {
     /// Returns the next datagram to send.
     pub fn poll_transmit(&mut self, now: Time) -> Option<Transmit<'_>> {
-        if self.cx.transmits.is_empty() {
-            self.cx.transmits.clear();
+        if self.cx.recycle_transmits() {
             // A process can be paused anywhere. For a busy one, that is mostly between an input and its outputs.
-            if self.cx.rules.lacks(Rule::PauseInTurnCounts) {
-                self.cx.now = self.cx.now.max(now);
+            if self.cx.lacks(Rule::PauseInTurnCounts) {
+                self.cx.advance_to(now);
             } else if self.set_clock(now) {
                 self.after_input();
             }
             self.flush();
         }
-        self.cx.transmits.pop(&mut self.cx.stats)
+        self.cx.pop_transmit()
     }
 
     /// Returns the next action for the caller to perform.
     pub fn poll_output(&mut self) -> Option<Output> {
-        // Replies and the outputs of a leave are never withheld: callers may rely on getting them with their input.
-        match self.cx.outputs.front() {
-            None => self.cx.sites.outputs_taken(),
-            Some(Output::Reply { .. }) => {}
-            Some(_) if self.cx.membership.has_left() => {}
-            Some(_) => {
-                let has_events = || self.cx.outputs.iter().any(|output| matches!(output, Output::Event { .. }));
-                if self.cx.sites.withholds_output(has_events) {
-                    return None;
-                }
-            }
-        }
-        let output = self.cx.outputs.pop_front();
-        if let Some(Output::Frame { bytes, .. }) = &output {
-            self.cx.stats.frames_sent += 1;
-            self.cx.stats.frame_bytes_sent += bytes.len() as u64;
-        }
-        output
+        self.cx.pop_output()
     }
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout), and why.
     pub fn poll_timeout(&self) -> Option<(Time, Wakeup)> {
-        let withheld = self.cx.sites.is_withholding().then_some((self.cx.now, Wakeup::Call));
+        let withheld = self.cx.sites().is_withholding().then_some((self.cx.now(), Wakeup::Call));
         let earliest =
-            [withheld, self.cx.timers.next(), self.cx.membership.poll_timeout(), self.silence.poll_timeout()];
-        if self.cx.membership.has_left() { None } else { earliest.into_iter().flatten().min() }
+            [withheld, self.cx.next_timer(), self.cx.membership().poll_timeout(), self.silence.poll_timeout()];
+        if self.cx.membership().has_left() { None } else { earliest.into_iter().flatten().min() }
     }
 }
 
@@ -373,19 +355,19 @@ impl Node {
     /// Returns the node that gets requests for a child, or why there is none. Returns `None` if it takes a command to find out. `not` is
     /// a run that accepts no more requests.
     pub fn host_of(&self, scope: ScopeId, id: &ChildId, not: Option<Epoch>) -> Option<Result<InstanceId, Undelivered>> {
-        self.settled_scope(scope)?.listing().host_of(&ChildKey::new(id.clone()), not, self.cx.rules)
+        self.settled_scope(scope)?.listing().host_of(&ChildKey::new(id.clone()), not, self.cx.rules())
     }
 
     /// Opens a connection to a member to call its children. [`Output::Calls`] or [`Output::NoCalls`] follows.
     pub fn dial_for_calls(&mut self, now: Time, host: InstanceId) {
         self.before_input(now);
         let cx = &mut self.cx;
-        match cx.membership.identity_of(host) {
+        match cx.membership().identity_of(host) {
             Some(member) => {
-                cx.links.call(now, member, &mut cx.outputs, &mut cx.stats);
+                cx.connections().call(member);
                 cx.schedule_sweep();
             }
-            None => cx.outputs.push_back(Output::NoCalls { host }),
+            None => cx.output(Output::NoCalls { host }),
         }
         self.after_input();
     }
@@ -403,7 +385,7 @@ impl Node {
 
     fn send_to_instance(&mut self, now: Time, to: InstanceId, message: &Message) {
         self.before_input(now);
-        if let Some(member) = self.cx.membership.identity_of(to) {
+        if let Some(member) = self.cx.membership().identity_of(to) {
             self.cx.send_datagram(member.addr, message);
         }
         self.after_input();
@@ -468,7 +450,7 @@ impl Node {
 
     /// Returns the stable name of this node.
     pub fn name(&self) -> &str {
-        &self.cx.name
+        self.cx.name()
     }
 
     /// Returns the join status.
@@ -479,7 +461,7 @@ impl Node {
     /// Whether the handshake on a connection is complete. Until then, no valid frame exceeds
     /// [`HELLO_BYTES_MAX`](super::HELLO_BYTES_MAX).
     pub fn has_shaken_hands(&self, conn: ConnId) -> bool {
-        self.cx.links.is_open(conn)
+        self.cx.links().is_open(conn)
     }
 
     /// Returns the live members of a scope, ordered by name. The list is built on demand, because in a large cluster that is forming it
@@ -500,7 +482,7 @@ impl Node {
     /// The pages are not a snapshot. A child that is added or removed meanwhile may be missing; all others appear. Removals can make a
     /// child appear in two pages, of which the later is more recent.
     pub fn page(&self, scope: ScopeId, which: Which, end: Option<usize>, max: usize) -> Option<Page> {
-        Some(self.settled_scope(scope)?.listing().page(self.cx.now, which, end, max))
+        Some(self.settled_scope(scope)?.listing().page(self.cx.now(), which, end, max))
     }
 
     /// Returns the specs of the desired children, like [`page`](Self::page).
@@ -510,7 +492,7 @@ impl Node {
 
     /// Returns why a child is not running, as far as this node knows, or `None` if it is running.
     pub fn why_not_running(&self, scope: ScopeId, id: &ChildId) -> Result<Option<NotRunning>, Unknown> {
-        let scope = self.scopes.get(&scope).filter(|_| !self.cx.membership.has_left()).ok_or(Unknown::Scope)?;
+        let scope = self.scopes.get(&scope).filter(|_| !self.cx.membership().has_left()).ok_or(Unknown::Scope)?;
         let key = ChildKey::new(id.clone());
         if scope.is_settled() && scope.table().record(&key).is_none() {
             return Err(Unknown::Child);
@@ -547,12 +529,12 @@ impl Node {
 
     /// Returns a scope that can answer without waiting.
     fn settled_scope(&self, scope: ScopeId) -> Option<&Scope> {
-        self.scopes.get(&scope).filter(|scope| scope.is_settled() && !self.cx.membership.has_left())
+        self.scopes.get(&scope).filter(|scope| scope.is_settled() && !self.cx.membership().has_left())
     }
 
     /// Returns the counters. The gauges are zero; see [`measured`](Self::measured).
     pub fn stats(&self) -> &Stats {
-        &self.cx.stats
+        self.cx.stats()
     }
 
     /// Returns the counters and the gauges. Takes time proportional to the number of members, but not of children.
@@ -562,7 +544,7 @@ impl Node {
 
     /// Returns the gauges of one scope, or `None` if this node has not joined it.
     pub fn measured_scope(&self, scope: ScopeId) -> Option<ScopeStats> {
-        self.scopes.get(&scope).map(|scope| scope.stats(self.cx.now))
+        self.scopes.get(&scope).map(|scope| scope.stats(self.cx.now()))
     }
 }
 
@@ -575,19 +557,19 @@ impl Node {
 
     /// Returns the current time by the wall clock. It is only for display.
     pub fn wall_time(&self, now: Time) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_millis(self.cx.wall_ms_at_zero) + now.since(Time::ZERO)
+        self.cx.wall_time(now)
     }
 
     /// Whether an operator has drained this node.
     pub fn is_drained(&self) -> bool {
-        self.cx.is_drained
+        self.cx.is_drained()
     }
 
     /// Whether a node is this one or an active member, and is not known to be too old for the requests of operators.
     pub fn answers_operators(&self, node: InstanceId) -> bool {
         let mut records = self.scopes.values().filter_map(|scope| scope.roster().get(node));
         node == self.cx.me().instance
-            || self.cx.membership.identity_of(node).is_some()
+            || self.cx.membership().identity_of(node).is_some()
                 && records.all(|member| member.capabilities.has(Capability::Admin))
     }
 
@@ -638,7 +620,7 @@ impl Node {
 impl Node {
     /// Returns every other instance that this node regards as active.
     pub fn active(&self) -> Vec<Identity> {
-        self.cx.membership.active().values().copied().collect()
+        self.cx.membership().active().values().copied().collect()
     }
 
     /// Returns the root hash of a scope's replicated state.
@@ -659,7 +641,7 @@ impl Node {
 
     /// Whether this node is idle: no start round, stop, backoff or healthy period is pending in any scope, and no address conflict mutes it.
     pub fn is_quiet(&self) -> bool {
-        !self.cx.membership.is_muted(self.cx.now)
+        !self.cx.membership().is_muted(self.cx.now())
             && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
             && self.scopes.values().all(|scope| !scope.runner_state().is_unfit_for_store())
     }
@@ -671,7 +653,7 @@ impl Node {
 
     /// Returns how often each fault site has fired.
     pub fn sites_fired(&self) -> impl Iterator<Item = (Site, u64)> + use<> {
-        self.cx.sites.fired()
+        self.cx.sites().fired()
     }
 }
 

@@ -194,14 +194,14 @@ impl Scope {
         let (id, me) = (ScopeId::of(&setup.name), cx.me().instance);
         setup.kinds.sort();
         let mut record = MemberRecord {
-            name: cx.name.clone(),
+            name: cx.name().clone(),
             weight: setup.weight.max(1),
             kinds: setup.kinds,
             labels: setup.labels,
             version: setup.version,
             settled: false,
             joined: u64::MAX,
-            draining: cx.draining || cx.is_drained,
+            draining: cx.is_draining() || cx.is_drained(),
             left: false,
         };
         let declarations = Declarations::new(id, setup.children);
@@ -216,12 +216,12 @@ impl Scope {
             );
         }
         record.set_types(&setup.types);
-        record.set_drained(cx.is_drained);
+        record.set_drained(cx.is_drained());
         let mut scope = Scope {
-            table: Table::new(id, setup.name.into(), me, cx.rules),
+            table: Table::new(id, setup.name.into(), me, cx.rules()),
             roster: Roster::new(id, me),
-            placement: Placement::new(cx.rules),
-            sync: SyncState::new(cx.now, setup.members_min),
+            placement: Placement::new(cx.rules()),
+            sync: SyncState::new(cx.now(), setup.members_min),
             states: States::default(),
             waiters: Waiters::default(),
             delivery: DeliveryState::default(),
@@ -253,7 +253,7 @@ impl Scope {
     /// Settles without the state of another member, unless the store has to be read first or shows a live cluster.
     fn settle_alone(&mut self, cx: &mut Context) {
         if self.durability().is_none_or(|mut it| it.may_settle_alone(cx)) {
-            cx.stats.settled_alone += 1;
+            cx.count().settled_alone += 1;
             self.settle(cx);
         } else {
             self.syncer().postpone_settling(cx);
@@ -266,7 +266,7 @@ impl Scope {
         if !may_settle || !self.syncer().end_settling(cx) {
             return;
         }
-        cx.admission.note_settled();
+        cx.admission_mut().note_settled();
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
         self.roster.change_me(cx, &mut self.table, |record| {
@@ -313,7 +313,7 @@ impl Scope {
             self.placement.place_all(&mut self.table, &self.roster, changed, self.runner.has_deferred(&self.roster));
             self.runner().mark_declined_without_owner();
         }
-        cx.outputs.push_back(Output::Members { scope: self.id() });
+        cx.output(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.
         self.waiters.mark_all(&mut self.table);
         self.durability().into_iter().for_each(|mut it| it.members_changed(cx));
@@ -378,7 +378,7 @@ impl Scope {
     fn remove_member(&mut self, cx: &mut Context, instance: InstanceId) {
         self.delivery.silence().forget(instance);
         if let Some(member) = self.roster.remove(cx, instance) {
-            self.placement.note_absence(cx.now, member);
+            self.placement.note_absence(cx.now(), member);
         }
     }
 
@@ -391,7 +391,7 @@ impl Scope {
     /// Handles a new identity of this node, after it was declared down. Earlier permissions are void, and the other members have
     /// dropped its records.
     pub(crate) fn renewed(&mut self, cx: &mut Context) {
-        if !cx.rules.lacks(Rule::RejoinVoidsRounds) {
+        if !cx.lacks(Rule::RejoinVoidsRounds) {
             self.runner().void_rounds(cx);
         }
         for (key, record) in self.table.owned_by(self.table.me()) {
@@ -420,9 +420,9 @@ impl Scope {
     /// Returns why a child is not running; `None` if it is, or is not known here.
     pub(crate) fn why_not_running(&self, cx: &Context, key: &ChildKey) -> Option<NotRunning> {
         match self.store_status().filter(|status| **status != StoreStatus::Starting) {
-            _ if self.is_settled() => self.listing().explain(cx.now, key),
+            _ if self.is_settled() => self.listing().explain(cx.now(), key),
             Some(status) => Some(NotRunning::StoreBlocks(status.to_string().into())),
-            None => Some(NotRunning::NotSettled(cx.standing.clone())),
+            None => Some(NotRunning::NotSettled(cx.standing().clone())),
         }
     }
 
@@ -433,7 +433,7 @@ impl Scope {
 
     /// Publishes whether an operator has drained this node.
     pub(crate) fn publish_drained(&mut self, cx: &mut Context) {
-        let is_drained = cx.is_drained;
+        let is_drained = cx.is_drained();
         self.roster.change_me(cx, &mut self.table, |record| {
             record.draining = is_drained;
             record.set_drained(is_drained);
@@ -485,7 +485,7 @@ impl Scope {
 
     /// Publishes that this node drains its children up to the current stage, and stops those that have been asked for.
     pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
-        let stage = Some(cx.leave_stage).filter(|stage| *stage < i8::MAX);
+        let stage = Some(cx.leave_stage()).filter(|stage| *stage < i8::MAX);
         self.roster.change_me(cx, &mut self.table, |record| {
             record.draining = true;
             record.set_leave_stage(stage);

@@ -3,8 +3,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rand_core::Rng;
-
 use super::{ASK_AGAIN, SeedReply, udp_check};
 use crate::proto::compat::greeting_packets;
 use crate::proto::context::{Context, Timer};
@@ -28,8 +26,8 @@ pub(crate) struct Joiner {
 impl Joiner {
     /// Asks for the seeds to be resolved. While the resolver does not answer, visits the addresses that it returned last.
     pub(crate) fn resolve_seeds(&mut self, cx: &mut Context) {
-        cx.outputs.push_back(Output::ResolveSeeds);
-        if std::mem::replace(&mut self.awaits_lookup, true) && !cx.rules.lacks(Rule::KnownSeedsAreVisited) {
+        cx.output(Output::ResolveSeeds);
+        if std::mem::replace(&mut self.awaits_lookup, true) && !cx.lacks(Rule::KnownSeedsAreVisited) {
             self.visit_seeds(cx);
         }
     }
@@ -42,33 +40,35 @@ impl Joiner {
 
     /// Visits the nodes that have a session in the store of a scope and are not members.
     pub(crate) fn handle_store_seeds(&mut self, cx: &mut Context, scope: ScopeId, addrs: Vec<SocketAddr>) {
-        let is_due = !addrs.is_empty() && cx.now >= self.next_store_visit;
-        if cx.admission.note_store_seeds(scope, addrs) || is_due {
-            self.next_store_visit = cx.now + STORE_VISIT_INTERVAL;
+        let is_due = !addrs.is_empty() && cx.now() >= self.next_store_visit;
+        if cx.admission_mut().note_store_seeds(scope, addrs) || is_due {
+            self.next_store_visit = cx.now() + STORE_VISIT_INTERVAL;
             self.visit_seeds(cx);
         }
     }
 
     /// Visits a few of the seed addresses at which no member is known.
     fn visit_seeds(&mut self, cx: &mut Context) {
-        cx.membership.set_seeds(cx.admission.found());
-        let active = cx.membership.active();
+        cx.update_seeds();
+        let active = cx.membership().active();
         let is_missing = |addr: &SocketAddr| {
             !active.values().any(|member| member.addr == *addr)
-                && !cx.admission.leads_to(*addr, |instance| active.contains_key(&instance))
+                && !cx.admission().leads_to(*addr, |instance| active.contains_key(&instance))
         };
-        if !cx.admission.due().any(|addr| is_missing(&addr)) {
+        if !cx.admission().due().any(|addr| is_missing(&addr)) {
             return;
         }
-        let missing = cx.admission.addrs().into_iter().filter(is_missing).collect();
-        for addr in cx.admission.choose(cx.now, missing, |bound| (cx.rng.next_u64() % bound as u64) as usize) {
+        let now = cx.now();
+        let missing = cx.admission().addrs().into_iter().filter(is_missing).collect();
+        for addr in cx.admit_randomly(|admission, random| admission.choose(now, missing, random)) {
             self.visit(cx, addr);
         }
     }
 
     fn visit(&mut self, cx: &mut Context, addr: SocketAddr) {
-        let conn = cx.links.examine(cx.now, addr, &mut cx.outputs, &mut cx.stats);
-        cx.admission.begin(cx.now, addr, conn, cx.rng.next_u64());
+        let conn = cx.connections().examine(addr);
+        let (now, number) = (cx.now(), cx.random());
+        cx.admission_mut().begin(now, addr, conn, number);
         cx.schedule_sweep();
         self.set_timer(cx);
     }
@@ -82,23 +82,24 @@ impl Joiner {
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
         self.is_timer_set = false;
         self.advance(cx);
-        if cx.admission.is_visiting(cx.now) {
+        if cx.admission().is_visiting(cx.now()) {
             self.set_timer(cx);
         }
     }
 
     /// Takes the steps that follow from the visits so far.
     pub(crate) fn advance(&mut self, cx: &mut Context) {
-        if cx.membership.has_left() {
+        if cx.membership().has_left() {
             return;
         }
-        let steps = cx.admission.steps(cx.now, cx.size() > 1, cx.rules);
+        let (now, is_member, rules) = (cx.now(), cx.size() > 1, cx.rules());
+        let steps = cx.admission_mut().steps(now, is_member, rules);
         steps.ask.into_iter().for_each(|(addr, number)| udp_check::ask(cx, addr, number));
         if let Some(gone) = steps.gone {
             // This node reported that identity as down to get a greeting, and needs a new one to join.
-            cx.membership.handle_you_are_down(cx.now, gone, gone.bump, &mut cx.stats);
+            cx.update_members(|members, now, stats| members.handle_you_are_down(now, gone, gone.bump, stats));
         }
-        steps.join.into_iter().for_each(|addr| cx.links.join(cx.now, addr, &mut cx.outputs, &mut cx.stats));
+        steps.join.into_iter().for_each(|addr| cx.connections().join(addr));
         steps.visit.into_iter().for_each(|addr| self.visit(cx, addr));
         steps.present.into_iter().for_each(|host| greeting_packets::present_to(cx, host));
         cx.schedule_sweep();
@@ -125,11 +126,11 @@ impl Joiner {
             if let Some(stamp) = acceptance.stamp {
                 auth.trust(cx, stamp);
             }
-            cx.membership.note_seed(who.instance);
+            cx.membership_mut().note_seed(who.instance);
             if !calls_back {
                 let is_other = |entry: &&TableEntry| entry.state == TableState::Alive && entry.identity.addr != me.addr;
                 let members = acceptance.table.iter().filter(is_other).map(|entry| entry.identity).collect();
-                cx.admission.note_members(who, members, &mut |bound| (cx.rng.next_u64() % bound as u64) as usize);
+                cx.admit_randomly(|admission, mut random| admission.note_members(who, members, &mut random));
             }
             SeedReply::Accepts { who, is_settled, calls_back }
         };
@@ -138,14 +139,15 @@ impl Joiner {
 
     /// Handles the end of a connection. If a visit was still using it, the seed has not replied.
     pub(crate) fn handle_closed(&mut self, cx: &mut Context, conn: ConnId) {
-        if cx.admission.number_of(conn).is_some() {
+        if cx.admission().number_of(conn).is_some() {
             self.handle_reply(cx, conn, SeedReply::Nothing);
         }
     }
 
     /// Ends the visit on a connection with this reply.
     pub(crate) fn handle_reply(&mut self, cx: &mut Context, conn: ConnId, reply: SeedReply) {
-        cx.admission.note_reply(cx.now, conn, reply);
+        let now = cx.now();
+        cx.admission_mut().note_reply(now, conn, reply);
         self.advance(cx);
     }
 }

@@ -26,12 +26,12 @@ impl MemberGate {
         if greeting_packets::defers_membership(cx) {
             return false;
         }
-        let presence = cx.membership.ensure_active(cx.now, sender, &mut cx.stats);
+        let presence = cx.update_members(|members, now, stats| members.ensure_active(now, sender, stats));
         match presence {
             Presence::Active => {}
-            Presence::Unknown => cx.stats.refused_limit += 1,
+            Presence::Unknown => cx.count().refused_limit += 1,
             Presence::Gone => {
-                cx.stats.refused_not_member += 1;
+                cx.count().refused_not_member += 1;
                 self.send_you_are_down(cx, sender);
             }
         }
@@ -40,9 +40,9 @@ impl MemberGate {
 
     /// Notifies a node that it was declared down, so that it rejoins under a new identity.
     pub(crate) fn send_you_are_down(&mut self, cx: &mut Context, to: Identity) {
-        if to.addr != cx.me().addr && self.you_are_down.allows(cx.now) {
-            cx.stats.you_are_down_sent += 1;
-            cx.send_datagram(to.addr, &Message::YouAreDown(to, cx.membership.bump_at(to.addr)));
+        if to.addr != cx.me().addr && self.you_are_down.allows(cx.now()) {
+            cx.count().you_are_down_sent += 1;
+            cx.send_datagram(to.addr, &Message::YouAreDown(to, cx.membership().bump_at(to.addr)));
         }
     }
 }

@@ -52,32 +52,32 @@ impl MemberTables {
 
     /// Compares the members that `from` knows with those of this node, and exchanges tables if they differ.
     pub(crate) fn compare(&mut self, cx: &mut Context, from: Identity, hash: SetHash) -> MemberSet {
-        if hash.0 != cx.membership.hash() {
+        if hash.0 != cx.membership().hash() {
             self.exchange(cx, from);
         }
-        MemberSet { hash, is_known: cx.membership.knows_all(hash) }
+        MemberSet { hash, is_known: cx.membership().knows_all(hash) }
     }
 
     /// Holds an answer until all members of the set are known.
     pub(crate) fn defer(&mut self, cx: &mut Context, from: Identity, set: SetHash, scope: ScopeId, answer: Answer) {
-        cx.stats.frees_deferred += 1;
-        let has_room = self.add(cx.now, cx.config.profile.ask_ttl(), set, (from, scope, answer));
-        cx.stats.refused_limit += u64::from(!has_room);
+        cx.count().frees_deferred += 1;
+        let has_room = self.add(cx.now(), cx.config().profile.ask_ttl(), set, (from, scope, answer));
+        cx.count().refused_limit += u64::from(!has_room);
         self.exchange(cx, from);
     }
 
     /// Removes and returns the answers whose member sets are known by now.
     pub(crate) fn take_ready(&mut self, cx: &Context) -> Vec<(Identity, ScopeId, Answer)> {
-        self.drop_expired(cx.now, cx.config.profile.ask_ttl());
-        self.take_if(|set, _| cx.membership.knows_all(*set))
+        self.drop_expired(cx.now(), cx.config().profile.ask_ttl());
+        self.take_if(|set, _| cx.membership().knows_all(*set))
     }
 
     fn exchange(&mut self, cx: &mut Context, with: Identity) {
-        let now = cx.now;
+        let now = cx.now();
         let peer = cx.peer(with.instance);
         if peer.table_asked.is_none_or(|asked| now.since(asked) >= TABLE_INTERVAL) && self.requests.allows(now) {
             peer.table_asked = Some(now);
-            cx.send(with, &Message::Table(cx.membership.table()));
+            cx.send(with, &Message::Table(cx.membership().table()));
             cx.send(with, &Message::TableRequest);
         }
     }
@@ -118,20 +118,20 @@ impl MemberTables {
 
 /// Answers a request for this node's table, unless that member got it a moment ago.
 pub(crate) fn handle_request(cx: &mut Context, from: Identity) {
-    let now = cx.now;
+    let now = cx.now();
     let peer = cx.peer(from.instance);
     if peer.table_sent.is_some_and(|sent| now.since(sent) < TABLE_INTERVAL / 2) {
-        cx.stats.refused_limit += 1;
+        cx.count().refused_limit += 1;
         return;
     }
     peer.table_sent = Some(now);
-    cx.send(from, &Message::Table(cx.membership.table()));
+    cx.send(from, &Message::Table(cx.membership().table()));
 }
 
 /// Merges the table of another member.
 pub(crate) fn merge(cx: &mut Context, from: Identity, table: &[TableEntry]) {
-    cx.membership.merge_table(cx.now, from.instance, table, &mut cx.stats);
-    if let Some(peer) = cx.peers.get_mut(&from.instance) {
+    cx.update_members(|members, now, stats| members.merge_table(now, from.instance, table, stats));
+    if let Some(peer) = cx.known_peer(from.instance) {
         peer.table_asked = None;
     }
 }

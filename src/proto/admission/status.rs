@@ -28,27 +28,27 @@ impl StatusReporter {
     /// Recomputes the status, and reports it if it has changed.
     pub(crate) fn update(&mut self, cx: &mut Context) {
         // The fast path: this runs after every input.
-        if cx.standing == Standing::Member && cx.admission.has_settled() && cx.size() > 1 {
+        if *cx.standing() == Standing::Member && cx.admission().has_settled() && cx.size() > 1 {
             return;
         }
         let standing = current(cx);
-        let has_changed = standing != cx.standing;
+        let has_changed = standing != *cx.standing();
         if has_changed {
             self.has_had_members |= standing == Standing::Member;
             cx.set_standing(standing.clone());
-            cx.outputs.push_back(Output::Standing(standing.clone()));
+            cx.output(Output::Standing(standing.clone()));
             cx.notify_scopes(&Event::Standing(standing));
         }
-        if has_changed || cx.now.since(self.logged_at) >= LOG_INTERVAL {
-            self.logged_at = cx.now;
+        if has_changed || cx.now().since(self.logged_at) >= LOG_INTERVAL {
+            self.logged_at = cx.now();
             self.log(cx);
         }
     }
 
     /// Logs why this node is not a member of a cluster, and what to do about it.
     fn log(&self, cx: &Context) {
-        let seeds = &cx.config.seeds;
-        match &cx.standing {
+        let seeds = &cx.config().seeds;
+        match cx.standing() {
             Standing::Refused { by, reason } => {
                 line!(
                     MEMBERSHIP,
@@ -104,9 +104,9 @@ impl StatusReporter {
 
 /// Returns the join status at this moment.
 pub(crate) fn current(cx: &Context) -> Standing {
-    let standing = cx.admission.standing(cx.now, cx.size() > 1);
+    let standing = cx.admission().standing(cx.now(), cx.size() > 1);
     // Seeds answer in any order. The same reason from another seed is not a change.
-    if standing.is_equivalent(&cx.standing) { cx.standing.clone() } else { standing }
+    if standing.is_equivalent(cx.standing()) { cx.standing().clone() } else { standing }
 }
 
 /// Reports that a node has refused this one. The attempt repeats about every second, so reports are throttled.
@@ -115,10 +115,9 @@ pub(crate) fn report_refusal(cx: &mut Context, by: SocketAddr, reason: &str) {
         return;
     }
     // If the whole cluster refuses this node, the log already says so.
-    if !matches!(cx.standing, Standing::Refused { .. }) {
+    if !matches!(cx.standing(), Standing::Refused { .. }) {
         line!(MEMBERSHIP, [by, reason], warn!(seed = %by, %reason, "a node refused this one; see the reason"));
     }
     let event = Event::JoinRefused { seed: by, reason: reason.into() };
-    cx.notify_scopes(&event);
-    cx.last_refusal = Some(event);
+    cx.notify_refusal(event);
 }

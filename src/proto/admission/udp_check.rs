@@ -30,24 +30,24 @@ impl UdpResponder {
     /// Answers to the source address with as many bytes as the question has. That tests this size without amplifying.
     pub(crate) fn answer(&mut self, cx: &mut Context, from: SocketAddr, number: u64, question: &Packet<'_>) {
         let mut answer = Vec::new();
-        cx.codec.begin(&mut answer, &[]);
+        cx.codec().begin(&mut answer, &[]);
         let room = answer.len() + question.from.map_or(0, sender_bytes) + question.messages.len();
         encode_sender(&mut answer, cx.me());
         encode(&mut answer, &Message::Examined(number, cx.wall_ms()));
         if answer.len() > room {
-            cx.stats.refused_malformed += 1;
-        } else if !self.answers.allows(cx.now) {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_malformed += 1;
+        } else if !self.answers.allows(cx.now()) {
+            cx.count().refused_limit += 1;
         } else {
             answer.resize(room, 0);
-            cx.stats.examinations += 1;
+            cx.count().examinations += 1;
             cx.transmit(from, &answer);
         }
     }
 
     /// Sends a datagram to a visiting node, which learns from it that it can receive unsolicited UDP.
     pub(crate) fn call_back(&mut self, cx: &mut Context, visitor: Identity, number: u64) {
-        if visitor.addr != cx.me().addr && self.answers.allows(cx.now) {
+        if visitor.addr != cx.me().addr && self.answers.allows(cx.now()) {
             cx.send_datagram(visitor.addr, &Message::Examined(number, cx.wall_ms()));
         }
     }

@@ -9,9 +9,9 @@ use crate::proto::{Identity, Rule};
 /// Whether this node accepts no members because it is waiting for a greeting. Behind a firewall that only lets answers in, it would
 /// receive from some members and not from others.
 pub(crate) fn defers_membership(cx: &Context) -> bool {
-    cx.admission.defers_membership(cx.now)
-        && cx.membership.active().is_empty()
-        && !cx.rules.lacks(Rule::GreetedBeforeJoin)
+    cx.admission().defers_membership(cx.now())
+        && cx.membership().active().is_empty()
+        && !cx.lacks(Rule::GreetedBeforeJoin)
 }
 
 /// Joins a member and leaves it in the same frame. The member greets this node or, on a repeat, tells it that it is down. Either way it
@@ -19,9 +19,9 @@ pub(crate) fn defers_membership(cx: &Context) -> bool {
 pub(crate) fn present_to(cx: &mut Context, host: Identity) {
     let gone = TableEntry { identity: cx.me(), incarnation: 0, state: TableState::Down };
     let mut frame = cx.frame();
-    cx.stats.encode(&mut frame, &Message::Table(vec![gone]));
+    cx.count().encode(&mut frame, &Message::Table(vec![gone]));
     cx.send_frame(host, frame);
-    cx.admission.note_gone(gone.identity);
+    cx.admission_mut().note_gone(gone.identity);
 }
 
 /// Returns whether a datagram is the awaited greeting, after which this node may join.
@@ -33,6 +33,6 @@ pub(crate) fn take_greeting(cx: &mut Context, packet: &Packet<'_>) -> bool {
         postcard::take_from_bytes(packet.messages),
         Ok((Message::Examine(_) | Message::Examined(..) | Message::Challenge(_) | Message::Proof(_), _))
     );
-    let sender = packet.from.or_else(|| Membership::sender_of(packet.swim));
-    !is_answer && sender.is_some_and(|sender| cx.admission.take_greeting(cx.now, sender))
+    let (now, sender) = (cx.now(), packet.from.or_else(|| Membership::sender_of(packet.swim)));
+    !is_answer && sender.is_some_and(|sender| cx.admission_mut().take_greeting(now, sender))
 }

@@ -6,8 +6,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rand_core::Rng;
-
 use crate::logging::line;
 use crate::proto::admission::{ASK_AGAIN, udp_check};
 use crate::proto::context::{Context, Notice, Timer};
@@ -37,14 +35,14 @@ impl PendingJoins {
 
     /// Whether a request to join must wait for the check.
     pub(crate) fn needs_check(cx: &Context, request: &Request) -> bool {
-        let is_member = cx.membership.identity_of(request.sender.instance).is_some();
-        !request.has_visited && !is_member && !cx.rules.lacks(Rule::DiallersAreHeard)
+        let is_member = cx.membership().identity_of(request.sender.instance).is_some();
+        !request.has_visited && !is_member && !cx.lacks(Rule::DiallersAreHeard)
     }
 
     /// Starts the check.
     pub(crate) fn insert(&mut self, cx: &mut Context, request: Request) {
-        self.by_conn.retain(|conn, _| cx.links.addr(*conn).is_some());
-        let pending = Pending { request, number: cx.rng.next_u64(), since: cx.now };
+        self.by_conn.retain(|conn, _| cx.links().addr(*conn).is_some());
+        let pending = Pending { request, number: cx.random(), since: cx.now() };
         pending.ask(cx);
         self.by_conn.insert(pending.request.conn, pending);
     }
@@ -53,8 +51,8 @@ impl PendingJoins {
     #[must_use]
     pub(crate) fn handle_timer(&mut self, cx: &mut Context, conn: ConnId) -> bool {
         let Some(pending) = self.by_conn.get(&conn) else { return false };
-        let is_open = cx.links.addr(conn).is_some();
-        if is_open && cx.now.since(pending.since) < ANSWER_TIMEOUT {
+        let is_open = cx.links().addr(conn).is_some();
+        if is_open && cx.now().since(pending.since) < ANSWER_TIMEOUT {
             pending.ask(cx);
             return false;
         }

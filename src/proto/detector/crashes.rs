@@ -4,8 +4,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rand_core::Rng;
-
 use super::watchers::watchers_of;
 use crate::logging::line;
 use crate::proto::context::{Context, Timer};
@@ -47,7 +45,7 @@ impl CrashDetector {
     /// Checks a member, on this node's own initiative or for `asker`, which comes with the number of its request.
     #[must_use]
     pub(crate) fn check(&mut self, cx: &mut Context, suspect: Identity, asker: Option<(Identity, u64)>) -> Crashed {
-        if cx.membership.has_left() || !cx.membership.is_active(suspect) {
+        if cx.membership().has_left() || !cx.membership().is_active(suspect) {
             return None;
         }
         let number = self.number_of(suspect).or_else(|| self.begin(cx, suspect, asker.is_some()))?;
@@ -65,13 +63,13 @@ impl CrashDetector {
     }
 
     fn begin(&mut self, cx: &mut Context, suspect: Identity, is_asked: bool) -> Option<u64> {
-        let (number, interval) = (cx.rng.next_u64(), probe_timeout(cx) / PROBES);
-        if !self.reserve(cx.now, is_asked) {
-            cx.stats.refused_limit += 1;
+        let (number, interval) = (cx.random(), probe_timeout(cx) / PROBES);
+        if !self.reserve(cx.now(), is_asked) {
+            cx.count().refused_limit += 1;
             return None;
         }
-        cx.stats.looks += 1;
-        let mut check = Check::new(suspect, cx.now, interval, cx.config.profile.suspicion_min() * 2 / 3);
+        cx.count().looks += 1;
+        let mut check = Check::new(suspect, cx.now(), interval, cx.config().profile.suspicion_min() * 2 / 3);
         dial(cx, &mut check);
         self.checks.insert(number, check);
         cx.send_datagram(suspect.addr, &Message::Probe(number));
@@ -105,7 +103,7 @@ impl CrashDetector {
         match event {
             StreamEvent::Connected => check.accepted(),
             StreamEvent::Refused => {
-                check.refused(cx.now);
+                check.refused(cx.now());
                 ask_witnesses(cx, check, number);
             }
             StreamEvent::Closed => {
@@ -121,12 +119,12 @@ impl CrashDetector {
     /// Sends the next probe of a check.
     #[must_use]
     pub(crate) fn handle_timer(&mut self, cx: &mut Context, number: u64) -> Crashed {
-        let now = cx.now;
+        let now = cx.now();
         let check = self.checks.get_mut(&number).filter(|check| check.next <= now)?;
         check.tick(now);
-        if !cx.rules.lacks(Rule::RefusalExpires) {
+        if !cx.lacks(Rule::RefusalExpires) {
             // After this time, the silence detector is just as fast.
-            check.expire_refusal(now, cx.config.profile.suspicion_min());
+            check.expire_refusal(now, cx.config().profile.suspicion_min());
         }
         if check.needs_probe() {
             cx.send_datagram(check.suspect.addr, &Message::Probe(number));
@@ -138,7 +136,7 @@ impl CrashDetector {
 
     /// Returns the checks that have no witnesses, or one that went down before it answered.
     pub(crate) fn lacking_witnesses(&self, cx: &Context) -> Vec<u64> {
-        let is_member = |witness| cx.membership.is_active(witness);
+        let is_member = |witness| cx.membership().is_active(witness);
         self.checks.iter().filter(|(_, check)| check.lacks_witnesses(is_member)).map(|(&number, _)| number).collect()
     }
 
@@ -151,9 +149,9 @@ impl CrashDetector {
 
     /// Notes any datagram from a member. If it is being checked, the network may have healed since the last probe.
     pub(crate) fn note_datagram(&mut self, cx: &Context, from: Identity) {
-        let number = self.number_of(from).filter(|_| !cx.rules.lacks(Rule::WhoSpeaksIsProbed));
+        let number = self.number_of(from).filter(|_| !cx.lacks(Rule::WhoSpeaksIsProbed));
         if let Some(check) = number.and_then(|number| self.checks.get_mut(&number)) {
-            check.note_datagram(cx.now);
+            check.note_datagram(cx.now());
         }
     }
 
@@ -162,7 +160,7 @@ impl CrashDetector {
     pub(crate) fn handle_probe(&mut self, cx: &mut Context, from: Identity, number: u64) -> Crashed {
         cx.send_datagram(from.addr, &Message::Echo(number));
         // If both ends of a closed connection check each other, the probe proves that its sender outlived the connection.
-        let own = self.number_of(from).filter(|_| !cx.rules.lacks(Rule::WhoLooksLives))?;
+        let own = self.number_of(from).filter(|_| !cx.lacks(Rule::WhoLooksLives))?;
         self.checks.get_mut(&own)?.answered();
         self.evaluate(cx, own)
     }
@@ -207,17 +205,17 @@ impl CrashDetector {
         let check = self.checks.get_mut(&number)?;
         let suspect = check.suspect;
         // The check may have begun in a larger cluster, with a shorter timeout.
-        let decides_alone = is_pair(cx) && check.timeout() >= cx.config.profile.probe_rtt();
-        let verdict = check.conclusion(decides_alone, most_are_alive, cx.rules);
-        if let Some(is_gone) = check.observation(cx.rules) {
+        let decides_alone = is_pair(cx) && check.timeout() >= cx.config().profile.probe_rtt();
+        let verdict = check.conclusion(decides_alone, most_are_alive, cx.rules());
+        if let Some(is_gone) = check.observation(cx.rules()) {
             for (asker, request) in check.take_askers() {
                 cx.send_datagram(asker.addr, &Message::Looked(request, is_gone));
             }
         }
         match verdict {
             Conclusion::Open => return None,
-            Conclusion::Alive => cx.stats.looks_alive += 1,
-            Conclusion::Unclear => cx.stats.looks_unclear += 1,
+            Conclusion::Alive => cx.count().looks_alive += 1,
+            Conclusion::Unclear => cx.count().looks_unclear += 1,
             Conclusion::Reported | Conclusion::Crashed => {}
         }
         line!(
@@ -231,8 +229,8 @@ impl CrashDetector {
 
     /// Whether fewer than three in eight members went down recently or appear to be gone. That allows for the loss of a third.
     fn most_are_alive(&self, cx: &Context) -> bool {
-        let seen_gone = self.checks.values().filter(|check| check.observation(cx.rules) == Some(true)).count();
-        let dead = cx.membership.recently_gone() + seen_gone;
+        let seen_gone = self.checks.values().filter(|check| check.observation(cx.rules()) == Some(true)).count();
+        let dead = cx.membership().recently_gone() + seen_gone;
         3 * cx.size().saturating_sub(seen_gone) > 5 * dead
     }
 
@@ -243,13 +241,13 @@ impl CrashDetector {
 
     /// Ends the checks of members that are down or have a new identity.
     pub(crate) fn forget_inactive(&mut self, cx: &mut Context) {
-        self.end_if(cx, |cx, check| !cx.membership.is_active(check.suspect));
+        self.end_if(cx, |cx, check| !cx.membership().is_active(check.suspect));
     }
 
     fn end_if(&mut self, cx: &mut Context, is_over: impl Fn(&Context, &Check) -> bool) {
         self.checks.retain(|_, check| {
             let is_over = is_over(cx, check);
-            cx.outputs.extend(check.conn.filter(|_| is_over).map(|conn| Output::Close { conn }));
+            cx.output_all(check.conn.filter(|_| is_over).map(|conn| Output::Close { conn }));
             !is_over
         });
     }
@@ -262,12 +260,12 @@ impl CrashDetector {
 /// Round trips of Asks are no guide, because in a batch they mostly measure processing. In a cluster of two, no member can contradict a
 /// verdict, so the member gets SWIM's full timeout.
 pub(super) fn probe_timeout(cx: &Context) -> Duration {
-    let probe_rtt = cx.config.profile.probe_rtt();
+    let probe_rtt = cx.config().profile.probe_rtt();
     if is_pair(cx) {
         return probe_rtt;
     }
     let usual = (probe_rtt / 10).max(TIMEOUT_MIN);
-    let (shortest, longest) = cx.links.watch_round_trips();
+    let (shortest, longest) = cx.links().watch_round_trips();
     usual.max(shortest * 4).max((longest * 2).min(usual * 4)).min(probe_rtt)
 }
 
@@ -276,23 +274,23 @@ fn is_pair(cx: &Context) -> bool {
 }
 
 fn dial(cx: &mut Context, check: &mut Check) {
-    let conn = cx.links.next_conn(&mut cx.stats);
-    check.dialled(cx.now, conn);
-    cx.outputs.push_back(Output::Connect { conn, to: check.suspect.addr });
+    let conn = cx.connections().next_conn();
+    check.dialled(cx.now(), conn);
+    cx.output(Output::Connect { conn, to: check.suspect.addr });
 }
 
 /// Asks the witnesses that have not reported yet, replacing any that went down. Witnesses are the watchers of the suspect, which are
 /// probably checking it already.
 fn ask_witnesses(cx: &mut Context, check: &mut Check, number: u64) {
-    if !check.wants_witnesses(cx.rules) {
+    if !check.wants_witnesses(cx.rules()) {
         return;
     }
-    let is_member = |witness| cx.membership.is_active(witness);
+    let is_member = |witness| cx.membership().is_active(witness);
     if check.lacks_witnesses(is_member) {
-        check.choose_witnesses(watchers_of(check.suspect.instance, &cx.membership), is_member);
+        check.choose_witnesses(watchers_of(check.suspect.instance, cx.membership()), is_member);
     }
     for witness in check.silent_witnesses() {
-        cx.stats.witnesses_asked += 1;
+        cx.count().witnesses_asked += 1;
         cx.send_datagram(witness.addr, &Message::Look(number, check.suspect));
         if check.doubts_witnesses() {
             cx.send_datagram(witness.addr, &Message::Probe(number));

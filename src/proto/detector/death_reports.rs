@@ -1,8 +1,6 @@
 //! Verification of deaths that other members report: this node probes the member and dials its port before it accepts the report.
 //! [`reports`] decides when a report is confirmed.
 
-use rand_core::Rng;
-
 use super::crashes::{PROBES, probe_timeout};
 use super::silence::{LATE_AFTER, SilenceDetector};
 use crate::logging::line;
@@ -25,10 +23,10 @@ impl DeathVerifier {
     #[must_use]
     pub(crate) fn take_reports(&mut self, cx: &mut Context, silence: &mut SilenceDetector) -> bool {
         let mut is_any_confirmed = false;
-        while let Some(member) = cx.membership.poll_death_report() {
+        while let Some(member) = cx.membership_mut().poll_death_report() {
             if silence.confirms_death(cx, member.instance) {
-                is_any_confirmed |= cx.membership.confirm_down(cx.now, member, &mut cx.stats);
-            } else if !cx.membership.has_left() && !self.reports.contains(member.instance) {
+                is_any_confirmed |= cx.update_members(|members, now, stats| members.confirm_down(now, member, stats));
+            } else if !cx.membership().has_left() && !self.reports.contains(member.instance) {
                 self.begin(cx, member);
             }
         }
@@ -36,11 +34,11 @@ impl DeathVerifier {
     }
 
     fn begin(&mut self, cx: &mut Context, member: Identity) {
-        cx.stats.obituaries += 1;
-        let (number, timeout) = (cx.rng.next_u64(), probe_timeout(cx) / PROBES);
+        cx.count().obituaries += 1;
+        let (number, timeout) = (cx.random(), probe_timeout(cx) / PROBES);
         let mut report =
-            DeathReport::new(member, number, cx.now, timeout, cx.config.profile.question_period() * LATE_AFTER);
-        if cx.membership.incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect) {
+            DeathReport::new(member, number, cx.now(), timeout, cx.config().profile.question_period() * LATE_AFTER);
+        if cx.membership().incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect) {
             report = report.of_suspect();
         }
         probe(cx, &report);
@@ -51,26 +49,26 @@ impl DeathVerifier {
     /// Dials the ports that are next in line.
     fn dial_next(&mut self, cx: &mut Context) {
         while self.reports.may_dial() {
-            let conn = cx.links.next_conn(&mut cx.stats);
-            cx.outputs.extend(self.reports.dial(conn).map(|member| Output::Connect { conn, to: member.addr }));
+            let conn = cx.connections().next_conn();
+            cx.output_all(self.reports.dial(conn).map(|member| Output::Connect { conn, to: member.addr }));
         }
     }
 
     /// Counts an unanswered probe and sends the next. Returns whether the report is confirmed instead, which changes the membership.
     #[must_use]
     pub(crate) fn handle_timer(&mut self, cx: &mut Context, instance: InstanceId) -> bool {
-        let Some(report) = self.reports.get(instance).filter(|report| report.next <= cx.now) else { return false };
-        report.tick(cx.now);
+        let Some(report) = self.reports.get(instance).filter(|report| report.next <= cx.now()) else { return false };
+        report.tick(cx.now());
         if !report.is_confirmed() {
             probe(cx, report);
             return false;
         }
         if report.refused {
-            cx.crashed.insert(instance);
+            cx.note_crashed(instance);
         }
         let member = report.member;
         self.end(cx, instance);
-        cx.membership.confirm_down(cx.now, member, &mut cx.stats);
+        cx.update_members(|members, now, stats| members.confirm_down(now, member, stats));
         true
     }
 
@@ -80,7 +78,7 @@ impl DeathVerifier {
     pub(crate) fn handle_echo(&mut self, cx: &mut Context, from: Identity, number: u64) -> bool {
         let is_refuted = self.reports.get(from.instance).is_some_and(|report| report.number == number);
         if is_refuted {
-            cx.stats.obituaries_refuted += 1;
+            cx.count().obituaries_refuted += 1;
             self.end(cx, from.instance);
             self.dial_next(cx);
             line!(MEMBERSHIP, [from], debug!(member = ?from, "a member that was reported down answers probes"));
@@ -94,7 +92,7 @@ impl DeathVerifier {
             return false;
         }
         if matches!(event, StreamEvent::Connected) {
-            cx.outputs.push_back(Output::Close { conn });
+            cx.output(Output::Close { conn });
         }
         self.dial_next(cx);
         true
@@ -102,14 +100,14 @@ impl DeathVerifier {
 
     /// Drops the reports on members that are down or have a new identity.
     pub(crate) fn forget_inactive(&mut self, cx: &mut Context) {
-        for instance in self.reports.all_but(|member| cx.membership.is_active(member)) {
+        for instance in self.reports.all_but(|member| cx.membership().is_active(member)) {
             self.end(cx, instance);
         }
         self.dial_next(cx);
     }
 
     fn end(&mut self, cx: &mut Context, instance: InstanceId) {
-        cx.outputs.extend(self.reports.remove(instance).map(|conn| Output::Close { conn }));
+        cx.output_all(self.reports.remove(instance).map(|conn| Output::Close { conn }));
     }
 }
 

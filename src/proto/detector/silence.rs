@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use rand_core::Rng;
-
 use super::watchers::{WATCHERS, first_by_rendezvous};
 use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Suspect;
@@ -37,17 +35,17 @@ impl SilenceDetector {
 
     /// Handles a heartbeat that announces the next one within `millis`.
     pub(crate) fn handle_heartbeat(&mut self, cx: &mut Context, from: Identity, millis: u32) {
-        let grace = cx.config.profile.question_period() * GRACE * cx.membership.health().factor();
+        let grace = cx.config().profile.question_period() * GRACE * cx.membership_mut().health().factor();
         let promised = Duration::from_millis(millis.into()).min(EXPECTED_WITHIN_MAX);
         // A member that has slowed its heartbeats down is probed in between, unless this node is overloaded as well.
-        let usual = cx.config.profile.pulse_period() * WATCHERS as u32 * cx.membership.stretch().pow(2);
-        let within = if cx.rules.lacks(Rule::HeartbeatsAreExpectedSoon) { promised } else { promised.min(usual) };
-        self.suspicions.expect(from.instance, cx.now, within + grace, promised);
+        let usual = cx.config().profile.pulse_period() * WATCHERS as u32 * cx.membership().stretch().pow(2);
+        let within = if cx.lacks(Rule::HeartbeatsAreExpectedSoon) { promised } else { promised.min(usual) };
+        self.suspicions.expect(from.instance, cx.now(), within + grace, promised);
     }
 
     /// Probes the members whose heartbeat is overdue.
     pub(crate) fn probe_overdue(&mut self, cx: &mut Context) {
-        let (now, period) = (cx.now, cx.config.profile.question_period());
+        let (now, period) = (cx.now(), cx.config().profile.question_period());
         let Some(at) = self.suspicions.next_deadline().filter(|at| *at <= now) else { return };
         if now.since(at) > period * LATE_AFTER {
             // This node was delayed itself, so it first reads what has arrived meanwhile.
@@ -56,9 +54,9 @@ impl SilenceDetector {
             return;
         }
         for instance in self.suspicions.take_overdue(now) {
-            let Some(member) = cx.membership.identity_of(instance) else { continue };
+            let Some(member) = cx.membership().identity_of(instance) else { continue };
             if self.suspicions.get(instance).is_none() {
-                cx.stats.pulses_missed += 1;
+                cx.count().pulses_missed += 1;
                 let number = self.begin(cx, member);
                 cx.send_datagram(member.addr, &Message::Probe(number));
             }
@@ -67,10 +65,10 @@ impl SilenceDetector {
 
     /// Begins to track a member that does not answer. Returns the number for its probes.
     fn begin(&mut self, cx: &mut Context, member: Identity) -> u64 {
-        let period = cx.config.profile.question_period();
+        let period = cx.config().profile.question_period();
         cx.set_timer(period, Wakeup::Membership, Timer::Suspicion(member.instance));
-        let number = cx.rng.next_u64();
-        self.suspicions.insert(Suspicion::new(member, number, cx.now, period));
+        let number = cx.random();
+        self.suspicions.insert(Suspicion::new(member, number, cx.now(), period));
         number
     }
 
@@ -78,7 +76,7 @@ impl SilenceDetector {
     pub(crate) fn handle_echo(&mut self, cx: &Context, from: Identity, number: u64) {
         if self.suspicions.get(from.instance).is_some_and(|it| it.suspected_at.is_none() && it.number == number) {
             self.suspicions.remove(from.instance);
-            self.suspicions.expect_again(from.instance, cx.now);
+            self.suspicions.expect_again(from.instance, cx.now());
         }
     }
 
@@ -87,9 +85,9 @@ impl SilenceDetector {
     /// Returns the member if its time is up. The caller declares it down and then calls [`schedule`](Self::schedule).
     #[must_use]
     pub(crate) fn handle_timer(&mut self, cx: &mut Context, instance: InstanceId) -> Option<Identity> {
-        let suspicion = self.suspicions.get(instance).filter(|suspicion| suspicion.next <= cx.now)?;
-        let is_late = suspicion.tick(cx.now, answer_timeout(cx));
-        if cx.membership.withholds_judgement(cx.now) {
+        let suspicion = self.suspicions.get(instance).filter(|suspicion| suspicion.next <= cx.now())?;
+        let is_late = suspicion.tick(cx.now(), answer_timeout(cx));
+        if cx.membership().withholds_judgement(cx.now()) {
             suspicion.restart();
         }
         let (member, number, suspected_at) = (suspicion.member, suspicion.number, suspicion.suspected_at);
@@ -124,12 +122,12 @@ impl SilenceDetector {
 
     /// Takes the next step for a member that only this node misses so far.
     fn probe_or_accuse(&mut self, cx: &mut Context, member: Identity, number: u64) {
-        let health = cx.membership.health().factor();
+        let health = cx.membership_mut().health().factor();
         let is_suspicious = self.suspicions.get(member.instance).is_some_and(|it| it.is_suspicious(health));
-        match cx.membership.incarnation_of(member) {
+        match cx.membership().incarnation_of(member) {
             Some((incarnation, _)) if is_suspicious => {
-                cx.stats.silences_suspected += 1;
-                cx.membership.suspect(cx.now, member, incarnation, &mut cx.stats);
+                cx.count().silences_suspected += 1;
+                cx.update_members(|members, now, stats| members.suspect(now, member, incarnation, stats));
                 self.accuse(cx, member, incarnation);
             }
             Some(_) => cx.send_datagram(member.addr, &Message::Probe(number)),
@@ -151,7 +149,7 @@ impl SilenceDetector {
     pub(crate) fn handle_swim_suspect(&mut self, cx: &mut Context, suspect: Suspect) {
         let Suspect { member, incarnation, is_mine, should_notify } = suspect;
         let known = self.suspicions.get(member.instance).and_then(|suspicion| suspicion.suspected_at);
-        if known == Some(incarnation) || cx.membership.incarnation_of(member) != Some((incarnation, true)) {
+        if known == Some(incarnation) || cx.membership().incarnation_of(member) != Some((incarnation, true)) {
             return;
         }
         if is_mine {
@@ -174,7 +172,7 @@ impl SilenceDetector {
         if let Some(suspicion) = self.suspicions.get(member.instance)
             && suspicion.suspected_at.is_none_or(|known| known < incarnation)
         {
-            suspicion.suspect(cx.now, incarnation);
+            suspicion.suspect(cx.now(), incarnation);
             self.schedule(cx, member.instance);
             notify_suspect(cx, member, incarnation);
         }
@@ -186,9 +184,9 @@ impl SilenceDetector {
         if who == cx.me() {
             return refute(cx, from, who, incarnation);
         }
-        match cx.membership.incarnation_of(who) {
+        match cx.membership().incarnation_of(who) {
             Some((known, _)) if known > incarnation => cx.send_datagram(from.addr, &Message::Lives(who, known)),
-            Some(_) if cx.membership.suspect(cx.now, who, incarnation, &mut cx.stats) => {
+            Some(_) if cx.update_members(|members, now, stats| members.suspect(now, who, incarnation, stats)) => {
                 if self.join_jury(cx, who, incarnation)
                     && let Some(suspicion) = self.suspicions.get(who.instance)
                     && suspicion.suspected_at == Some(incarnation)
@@ -202,7 +200,7 @@ impl SilenceDetector {
 
     /// Handles the refutation of a suspicion.
     pub(crate) fn handle_alive(&mut self, cx: &mut Context, who: Identity, incarnation: u16) {
-        cx.membership.refute(cx.now, who, incarnation, &mut cx.stats);
+        cx.update_members(|members, now, stats| members.refute(now, who, incarnation, stats));
         self.end_if_refuted(cx, who);
     }
 
@@ -210,30 +208,30 @@ impl SilenceDetector {
     fn end_if_refuted(&mut self, cx: &mut Context, member: Identity) -> bool {
         let Some(suspicion) = self.suspicions.get(member.instance) else { return true };
         let Some(suspected_at) = suspicion.suspected_at else { return false };
-        let known = cx.membership.incarnation_of(member);
+        let known = cx.membership().incarnation_of(member);
         if known == Some((suspected_at, true)) {
             return false;
         }
         if suspicion.is_mine && known.is_some() {
-            cx.stats.accusations_refuted += 1;
-            cx.membership.health().note_wrong_accusation(member.instance);
+            cx.count().accusations_refuted += 1;
+            cx.membership_mut().health().note_wrong_accusation(member.instance);
         }
         self.suspicions.remove(member.instance);
         match known {
             Some((incarnation, true)) => drop(self.join_jury(cx, member, incarnation)),
-            _ => self.suspicions.expect_again(member.instance, cx.now),
+            _ => self.suspicions.expect_again(member.instance, cx.now()),
         }
         true
     }
 
     /// Whether a member has been silent for long enough to confirm a report of its death.
     pub(super) fn confirms_death(&mut self, cx: &Context, instance: InstanceId) -> bool {
-        self.suspicions.get(instance).is_some_and(|suspicion| suspicion.confirms_death(cx.config.profile))
+        self.suspicions.get(instance).is_some_and(|suspicion| suspicion.confirms_death(cx.config().profile))
     }
 
     /// Restarts all suspicions after this process was paused.
     pub(crate) fn handle_pause(&mut self, cx: &Context) {
-        if !cx.rules.lacks(Rule::PauseRestartsDoubts) {
+        if !cx.lacks(Rule::PauseRestartsDoubts) {
             self.suspicions.restart();
         }
     }
@@ -241,7 +239,7 @@ impl SilenceDetector {
     /// Forgets the members that are down or have a new identity.
     pub(crate) fn forget_inactive(&mut self, cx: &Context) {
         self.suspicions.retain(|instance, member| {
-            let known = cx.membership.identity_of(instance);
+            let known = cx.membership().identity_of(instance);
             known.is_some() && member.is_none_or(|member| known == Some(member))
         });
     }
@@ -249,43 +247,43 @@ impl SilenceDetector {
 
 /// Refutes a suspicion of this node, and answers the member that reported it.
 pub(crate) fn refute(cx: &mut Context, from: Identity, who: Identity, incarnation: u16) {
-    if who != cx.me() || cx.membership.has_left() {
+    if who != cx.me() || cx.membership().has_left() {
         return;
     }
-    let before = cx.membership.incarnation();
-    cx.membership.handle_suspected(cx.now, who, incarnation, &mut cx.stats);
-    let refuted_at = cx.membership.incarnation();
+    let before = cx.membership().incarnation();
+    cx.update_members(|members, now, stats| members.handle_suspected(now, who, incarnation, stats));
+    let refuted_at = cx.membership().incarnation();
     if refuted_at != before {
-        cx.membership.health().worsen();
+        cx.membership_mut().health().worsen();
     }
     cx.send_datagram(from.addr, &Message::Lives(cx.me(), refuted_at));
 }
 
 /// Returns how long a member has to answer one question under the current load.
 fn answer_timeout(cx: &Context) -> Duration {
-    cx.membership.stretched(cx.config.profile.question_period())
+    cx.membership().stretched(cx.config().profile.question_period())
 }
 
 fn has_expired(cx: &Context, suspicion: &Suspicion) -> bool {
-    let profile = cx.config.profile;
+    let profile = cx.config().profile;
     let max =
-        if cx.rules.lacks(Rule::SilenceIsConfirmed) { profile.suspicion_min() } else { cx.membership.suspicion_max() };
-    suspicion.is_over(profile, max, cx.membership.active().len().saturating_sub(1))
+        if cx.lacks(Rule::SilenceIsConfirmed) { profile.suspicion_min() } else { cx.membership().suspicion_max() };
+    suspicion.is_over(profile, max, cx.membership().active().len().saturating_sub(1))
 }
 
 fn note_late_timer(cx: &mut Context) {
-    cx.stats.turns_late += 1;
-    cx.membership.health().worsen();
+    cx.count().turns_late += 1;
+    cx.membership_mut().health().worsen();
 }
 
 /// Returns the members that ask a suspect: its watchers and a few more, possibly including this node.
 fn jurors_of(cx: &Context, suspect: InstanceId) -> Vec<Identity> {
-    first_by_rendezvous(suspect, JURORS, cx.membership.active().values().copied().chain([cx.me()]))
+    first_by_rendezvous(suspect, JURORS, cx.membership().active().values().copied().chain([cx.me()]))
 }
 
 fn notify_suspect(cx: &mut Context, member: Identity, incarnation: u16) {
-    if !cx.rules.lacks(Rule::BuddyMessages) {
-        cx.stats.buddy_messages += 1;
+    if !cx.lacks(Rule::BuddyMessages) {
+        cx.count().buddy_messages += 1;
         cx.send_datagram(member.addr, &Message::Suspected(member, incarnation));
     }
 }

@@ -51,7 +51,7 @@ impl Watchers {
     }
 
     fn choose_within(&mut self, cx: &mut Context, after: Duration) {
-        let at = cx.now + after;
+        let at = cx.now() + after;
         if self.next_choice.is_none_or(|planned| at < planned) {
             self.next_choice = Some(at);
             cx.set_timer(after, Wakeup::Stream, Timer::Watch);
@@ -60,18 +60,18 @@ impl Watchers {
 
     /// Dials the watchers that are missing, and disconnects those that are no longer chosen.
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
-        if self.next_choice.take_if(|at| *at <= cx.now).is_none() {
+        if self.next_choice.take_if(|at| *at <= cx.now()).is_none() {
             return;
         }
-        self.chosen = watchers_of(cx.me().instance, &cx.membership);
-        let open: Vec<_> = cx.links.watches().collect();
+        self.chosen = watchers_of(cx.me().instance, cx.membership());
+        let open: Vec<_> = cx.links().watches().collect();
         for &(conn, peer) in &open {
             if !self.chosen.iter().any(|watcher| watcher.instance == peer) {
                 unwatch(cx, conn);
             }
         }
         for &watcher in self.chosen.iter().filter(|watcher| !open.iter().any(|(_, peer)| *peer == watcher.instance)) {
-            cx.links.watch(cx.now, watcher, &mut cx.outputs, &mut cx.stats);
+            cx.connections().watch(watcher);
         }
         cx.schedule_sweep();
     }
@@ -79,21 +79,21 @@ impl Watchers {
     /// Handles a frame on a watch connection. The only valid ones announce an orderly close or refuse the connection.
     pub(crate) fn handle_frame(&mut self, cx: &mut Context, conn: ConnId, packet: &Packet<'_>) {
         if !matches!(postcard::from_bytes(packet.messages), Ok(Message::Unwatch | Message::Refuse(_))) {
-            cx.stats.refused_malformed += 1;
+            cx.count().refused_malformed += 1;
         }
         self.abandon(cx, conn);
     }
 
     /// Closes a watch connection whose other end has no room, is the wrong instance, or is done with it.
     pub(crate) fn abandon(&mut self, cx: &mut Context, conn: ConnId) {
-        if cx.links.close(conn, &mut cx.outputs).is_some_and(|ended| ended.was_dialled) {
+        if cx.connections().close(conn).is_some_and(|ended| ended.was_dialled) {
             self.choose_later(cx);
         }
     }
 
     /// Schedules the replacement of a closed connection. That is up to the end that dialled it.
     pub(crate) fn handle_closed(&mut self, cx: &mut Context, ended: Ended) {
-        let was_stable = ended.was_open && cx.now.since(ended.used) >= STABLE_AFTER;
+        let was_stable = ended.was_open && cx.now().since(ended.used) >= STABLE_AFTER;
         match ended.was_dialled {
             true if was_stable => self.choose_soon(cx),
             true => self.choose_later(cx),
@@ -104,10 +104,10 @@ impl Watchers {
     /// Sends a heartbeat to the next watcher, round robin.
     pub(crate) fn send_heartbeat(&self, cx: &mut Context) {
         cx.set_timer(heartbeat_period(cx), Wakeup::Membership, Timer::Heartbeat);
-        if !cx.membership.is_muted(cx.now)
-            && let Some(turn) = (cx.stats.pulses_sent as usize).checked_rem(self.chosen.len())
+        if !cx.membership().is_muted(cx.now())
+            && let Some(turn) = (cx.stats().pulses_sent as usize).checked_rem(self.chosen.len())
         {
-            cx.stats.pulses_sent += 1;
+            cx.count().pulses_sent += 1;
             cx.send_datagram(self.chosen[turn].addr, &self.heartbeat(cx));
         }
     }
@@ -115,7 +115,7 @@ impl Watchers {
     /// Starts over after this node has taken a new identity.
     pub(crate) fn handle_new_identity(&self, cx: &mut Context) {
         // The watchers closed their ends when they declared the old identity down. If that was lost, ours would stay open forever.
-        for (conn, _) in cx.links.watches().collect::<Vec<_>>() {
+        for (conn, _) in cx.links().watches().collect::<Vec<_>>() {
             unwatch(cx, conn);
         }
         // They expect nothing of the new identity yet, and the next regular heartbeat may be far off.
@@ -131,13 +131,13 @@ impl Watchers {
 }
 
 fn heartbeat_period(cx: &Context) -> Duration {
-    cx.membership.stretched(cx.config.profile.pulse_period())
+    cx.membership().stretched(cx.config().profile.pulse_period())
 }
 
 /// Closes a watch connection without causing a crash check at its other end.
 pub(crate) fn unwatch(cx: &mut Context, conn: ConnId) {
     cx.send_on(conn, &Message::Unwatch);
-    cx.links.close(conn, &mut cx.outputs);
+    cx.connections().close(conn);
 }
 
 /// Returns the watchers of an instance, chosen among the other members that this node knows.

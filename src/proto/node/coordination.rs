@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use super::scope_messages::Inbox;
 use super::{Node, pauses, scopes, unreachable};
 use crate::logging::line;
-use crate::proto::context::{Peer, Timer};
+use crate::proto::context::Timer;
 use crate::proto::detector::watchers;
 use crate::proto::membership::Change;
 use crate::proto::transport::handshake::Request;
@@ -22,7 +22,7 @@ impl Node {
     /// Advances the clock. Returns whether the process was paused.
     pub(super) fn before_input(&mut self, now: Time) -> bool {
         let was_paused = self.set_clock(now);
-        self.cx.sites.release_outputs();
+        self.cx.release_outputs();
         was_paused
     }
 
@@ -36,7 +36,7 @@ impl Node {
         self.scopes.values_mut().for_each(|scope| scope.reconcile_dirty(cx));
         self.scopes.values_mut().for_each(|scope| scope.advance_store(cx));
         self.slots.grant(cx, &mut self.scopes);
-        if cx.subcommands.is_any_answered() {
+        if cx.subcommands().is_any_answered() {
             self.scopes.values_mut().for_each(|scope| scope.api().collect_apply_replies(cx));
         }
         self.status.update(cx);
@@ -45,27 +45,27 @@ impl Node {
     /// Sets the clock, and returns whether the process was paused: this call comes long after the requested deadline. A turn of the event
     /// loop that takes as long counts too, since nothing was received or answered during it.
     pub(super) fn set_clock(&mut self, now: Time) -> bool {
-        if now <= self.cx.now {
+        if now <= self.cx.now() {
             return false;
         }
-        let downtime = now.since(self.cx.now);
+        let downtime = now.since(self.cx.now());
         let (mut lateness, pause_min) = (downtime, pauses::pause_min(&self.cx));
         if lateness >= pause_min {
             lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
         }
         let cx = &mut self.cx;
-        cx.now = now;
-        if lateness < pause_min || cx.membership.has_left() {
+        cx.advance_to(now);
+        if lateness < pause_min || cx.membership().has_left() {
             return false;
         }
-        cx.stats.pauses += 1;
+        cx.count().pauses += 1;
         line!(NODE, [lateness], warn!(?lateness, "this process stood still; check the load of its host"));
         // Earlier observations are stale, and no member had a chance to be heard.
-        cx.membership.handle_pause(now);
-        if !cx.rules.lacks(Rule::PauseRestartsWait) {
-            cx.admission.restart(now);
+        cx.membership_mut().handle_pause(now);
+        if !cx.lacks(Rule::PauseRestartsWait) {
+            cx.admission_mut().restart(now);
         }
-        if !cx.rules.lacks(Rule::PauseEndsLooks) {
+        if !cx.lacks(Rule::PauseEndsLooks) {
             self.crashes.cancel_all(cx);
         }
         self.silence.handle_pause(cx);
@@ -76,7 +76,7 @@ impl Node {
 
     /// Packs everything that is waiting to be sent.
     pub(super) fn flush(&mut self) {
-        self.cx.membership.forget_old(self.cx.now);
+        self.cx.update_members(|members, now, _| members.forget_old(now));
         for scope in self.scopes.values_mut() {
             scope.flush(&mut self.cx);
         }
@@ -90,11 +90,11 @@ impl Node {
     /// Runs the periodic reconciliation and anti-entropy.
     pub(super) fn sync(&mut self) {
         let cx = &mut self.cx;
-        cx.set_timer(cx.config.sync_interval, Wakeup::Sync, Timer::Sync);
+        cx.set_timer(cx.config().sync_interval, Wakeup::Sync, Timer::Sync);
         for scope in self.scopes.values_mut() {
             scope.sync(cx);
         }
-        if let Some(member) = cx.membership.pick()
+        if let Some(member) = cx.membership_mut().pick()
             && !self.scopes.is_empty()
         {
             scopes::send_roots(cx, &self.scopes, member);
@@ -103,7 +103,7 @@ impl Node {
 
     pub(super) fn advance_leave(&mut self) {
         let Some(farewell) = self.leave.advance(&mut self.cx, &mut self.scopes) else { return };
-        for conn in self.cx.links.all_watches() {
+        for conn in self.cx.links().all_watches() {
             watchers::unwatch(&mut self.cx, conn);
         }
         self.crashes.cancel_all(&mut self.cx);
@@ -118,7 +118,7 @@ impl Node {
     pub(super) fn apply_membership(&mut self) {
         let mut down = BTreeSet::new();
         let mut has_changed = false;
-        while let Some(change) = self.cx.membership.poll_change() {
+        while let Some(change) = self.cx.membership_mut().poll_change() {
             has_changed = true;
             self.apply_change(change, &mut down);
         }
@@ -139,13 +139,13 @@ impl Node {
             self.known_as = cx.me();
             self.scopes.values_mut().for_each(|scope| scope.syncer().restart_pull(cx));
         }
-        while let Some(suspect) = cx.membership.poll_suspect() {
+        while let Some(suspect) = cx.membership_mut().poll_suspect() {
             self.silence.handle_swim_suspect(cx, suspect);
         }
-        while let Some((member, blocked)) = cx.membership.poll_unreached() {
+        while let Some((member, blocked)) = cx.membership_mut().poll_unreached() {
             unreachable::report(cx, &self.scopes, member, blocked);
         }
-        if cx.membership.poll_wants_seeds() && !cx.config.seeds.is_empty() {
+        if cx.membership_mut().poll_wants_seeds() && !cx.config().seeds.is_empty() {
             self.joiner.resolve_seeds(cx);
         }
     }
@@ -155,8 +155,7 @@ impl Node {
         match change {
             Change::Up(identity) => {
                 line!(MEMBERSHIP, [identity], debug!(member = ?identity, "a node is up"));
-                self.cx.peers.insert(identity.instance, Peer { up_since: self.cx.now, ..Peer::default() });
-                self.cx.unanswered.forget(identity.instance);
+                self.cx.member_up(identity.instance);
                 self.members_down(down);
                 self.scopes.values_mut().for_each(|scope| scope.member_up(&mut self.cx, identity));
                 scopes::send_roots(&mut self.cx, &self.scopes, identity);
@@ -199,21 +198,19 @@ impl Node {
             return;
         }
         let cx = &mut self.cx;
-        cx.gossip.clear_seen();
+        cx.gossip_mut().clear_seen();
         for &member in down.iter() {
-            cx.peers.remove(&member);
-            cx.unanswered.forget(member);
-            cx.outbox.readers.remove(&member);
+            cx.member_down(member);
             self.auth.forget(member);
-            if cx.serves_calls {
+            if cx.serves_calls() {
                 // This must come before the scopes drop the records that show whether the member left gracefully.
                 let has_left = self.scopes.values().all(|scope| scope.listing().has_released_runs(member));
-                cx.outputs.push_back(Output::MemberDown { member, has_left });
+                cx.output(Output::MemberDown { member, has_left });
             }
-            cx.links.close_gone(member, &mut cx.outputs);
+            cx.connections().close_gone(member);
         }
         self.scopes.values_mut().for_each(|scope| scope.members_down(cx, down));
-        cx.crashed.clear();
+        cx.clear_crashed();
         down.clear();
     }
 
@@ -231,9 +228,9 @@ impl Node {
     /// rejoins.
     pub(super) fn declare_crashed(&mut self, crashed: Option<Identity>) {
         let (cx, Some(member)) = (&mut self.cx, crashed) else { return };
-        if cx.membership.declare_down(cx.now, member, &mut cx.stats) {
-            cx.stats.crashes_declared += 1;
-            cx.crashed.insert(member.instance);
+        if cx.update_members(|members, now, stats| members.declare_down(now, member, stats)) {
+            cx.count().crashes_declared += 1;
+            cx.note_crashed(member.instance);
             for (scope, info) in scopes::member_infos(&self.scopes, member.instance) {
                 cx.event(scope, Event::MemberCrashed(info));
             }
@@ -244,8 +241,8 @@ impl Node {
 
     /// Declares a member down whose suspicion has expired.
     pub(super) fn declare_silent(&mut self, member: Identity) {
-        if self.cx.membership.declare_down(self.cx.now, member, &mut self.cx.stats) {
-            self.cx.stats.silences_declared += 1;
+        if self.cx.update_members(|members, now, stats| members.declare_down(now, member, stats)) {
+            self.cx.count().silences_declared += 1;
             self.apply_membership();
             self.gate.send_you_are_down(&mut self.cx, member);
         }
@@ -258,7 +255,7 @@ impl Node {
     /// Returns why this node refuses a connection, if it does. An encrypted Hello may be a replay, so it must not change the membership.
     pub(super) fn refusal_of(&mut self, request: &Request) -> Option<Refusal> {
         let (cx, hello) = (&mut self.cx, &request.hello);
-        if let Some(refusal) = hello.misfit(&cx.config.cluster) {
+        if let Some(refusal) = hello.misfit(&cx.config().cluster) {
             if matches!(refusal, Refusal::Cluster(_)) {
                 self.auth.refuse(cx, request.from, Refused::OtherCluster);
             }
@@ -270,15 +267,15 @@ impl Node {
                 let any = || self.scopes.values().next().filter(|_| scope == crate::proto::ScopeId::none());
                 let refusal = match self.scopes.get(&scope).or_else(any) {
                     None => Refusal::Scope,
-                    Some(scope) if !scope.is_settled() || cx.draining => Refusal::NotReady,
-                    Some(_) if !cx.links.has_room_for_caller(hello.purpose) => Refusal::Full,
+                    Some(scope) if !scope.is_settled() || cx.is_draining() => Refusal::NotReady,
+                    Some(_) if !cx.links().has_room_for_caller(hello.purpose) => Refusal::Full,
                     Some(_) => return None,
                 };
-                cx.stats.streams_refused += 1;
+                cx.count().streams_refused += 1;
                 Some(refusal)
             }
             Purpose::Calls => self.leave.refuses_callers(cx).then_some(Refusal::NotReady),
-            Purpose::Watch if !cx.codec.is_keyed() => (!self.accept_watch(request.sender)).then_some(Refusal::Full),
+            Purpose::Watch if !cx.codec().is_keyed() => (!self.accept_watch(request.sender)).then_some(Refusal::Full),
             _ if request.wants_membership() => {
                 let holder = scopes::name_holder(cx, &self.scopes, &hello.name, request.sender)?;
                 Some(Refusal::Name(hello.name.clone(), holder))
@@ -289,15 +286,15 @@ impl Node {
 
     /// Returns whether this node becomes a watcher of the member that has dialled it. A new connection replaces that member's earlier one.
     pub(super) fn accept_watch(&mut self, watched: Identity) -> bool {
-        let watched = self.cx.membership.newest_identity(watched);
+        let watched = self.cx.membership().newest_identity(watched);
         let is_member = self.gate.admit(&mut self.cx, watched);
         self.apply_membership();
         let cx = &mut self.cx;
         if is_member {
-            cx.links.close_watches_from(watched.instance, &mut cx.outputs);
+            cx.connections().close_watches_from(watched.instance);
         }
-        let is_accepted = is_member && cx.links.has_room_to_watch();
-        cx.stats.watches_refused += u64::from(!is_accepted);
+        let is_accepted = is_member && cx.links().has_room_to_watch();
+        cx.count().watches_refused += u64::from(!is_accepted);
         is_accepted
     }
 
@@ -313,9 +310,9 @@ impl Node {
 
     /// Marks an accepted connection as open. A peer that has opened too many loses its oldest.
     pub(super) fn open_accepted(&mut self, conn: ConnId, from: SocketAddr, peer: InstanceId, purpose: Purpose) {
-        self.cx.links.greeted_for(conn, peer, purpose, &mut self.cx.stats);
-        if let Some(oldest) = self.cx.links.crowded_out(peer) {
-            self.cx.stats.streams_crowded_out += 1;
+        self.cx.connections().greeted_for(conn, peer, purpose);
+        if let Some(oldest) = self.cx.links().crowded_out(peer) {
+            self.cx.count().streams_crowded_out += 1;
             self.auth.report_refusal(&mut self.cx, from, RefusalReason::PeerStreams);
             self.close(oldest);
         }
@@ -323,7 +320,7 @@ impl Node {
 
     pub(super) fn close(&mut self, conn: ConnId) {
         self.joiner.handle_closed(&mut self.cx, conn);
-        if let Some(ended) = self.cx.links.close(conn, &mut self.cx.outputs) {
+        if let Some(ended) = self.cx.connections().close(conn) {
             self.connection_ended(ended);
         }
     }
@@ -345,8 +342,9 @@ impl Node {
             return self.scopes.values_mut().for_each(|scope| scope.connection_lost(cx, ended.peer));
         }
         if ended.was_open {
-            cx.stats.watches_lost += 1;
-            let crashed = cx.membership.identity_of(ended.peer).and_then(|member| self.crashes.check(cx, member, None));
+            cx.count().watches_lost += 1;
+            let crashed =
+                cx.membership().identity_of(ended.peer).and_then(|member| self.crashes.check(cx, member, None));
             self.declare_crashed(crashed);
         }
         self.watchers.handle_closed(&mut self.cx, ended);

@@ -9,10 +9,10 @@ use crate::proto::context::Context;
 
 /// Drains this node, or lets it own children again. Returns whether that has changed anything.
 pub(super) fn set(cx: &mut Context, scopes: &mut Scopes, is_drained: bool) -> Result<bool, Unavailable> {
-    if cx.draining {
+    if cx.is_draining() {
         return Err(Unavailable::Leaving);
     }
-    let has_changed = std::mem::replace(&mut cx.is_drained, is_drained) != is_drained;
+    let has_changed = cx.set_drained(is_drained);
     if has_changed {
         scopes.values_mut().for_each(|scope| scope.publish_drained(cx));
     }

@@ -105,17 +105,17 @@ pub(super) struct Farewell {
 impl Leave {
     /// Begins to leave, or adds a command to the leave in progress. The caller then calls [`advance`](Self::advance).
     pub(super) fn request(&mut self, cx: &Context, request: RequestId, timeout: Duration) {
-        let deadline = cx.now + timeout;
+        let deadline = cx.now() + timeout;
         let leaving = self.current.get_or_insert_with(|| {
             line!(NODE, [], info!("leaving"));
             Leaving {
-                began: cx.now,
+                began: cx.now(),
                 requests: Vec::new(),
                 deadline,
                 draining: BTreeMap::new(),
                 stages: Stages::default(),
                 progress: Progress::default(),
-                new_owners: NewOwners::from(cx.now),
+                new_owners: NewOwners::from(cx.now()),
                 stopped: None,
                 is_forced: false,
                 done: None,
@@ -141,7 +141,7 @@ impl Leave {
 
     /// Whether it is too late to accept a connection for calls.
     pub(super) fn refuses_callers(&self, cx: &Context) -> bool {
-        self.calls != CallDrain::NotBegun && !cx.rules.lacks(Rule::LeaveAwaitsWelcomedCallers)
+        self.calls != CallDrain::NotBegun && !cx.lacks(Rule::LeaveAwaitsWelcomedCallers)
     }
 
     /// Whether the last child of a leaving node has ended. Other exits wait for the timer, because a check visits every child.
@@ -165,7 +165,7 @@ impl Leave {
             in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
             return None;
         };
-        if !cx.draining && !leaving.begin_drain(cx, scopes) {
+        if !cx.is_draining() && !leaving.begin_drain(cx, scopes) {
             return None;
         }
         leaving.discount_pause(cx);
@@ -173,12 +173,12 @@ impl Leave {
         let holds_states = in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
         let must_be_up = leaving.stages.has_more();
         leaving.draining.retain(|(scope, key), run| {
-            scopes.get(scope).is_some_and(|scope| !scope.has_moved(cx.now, key, run.epoch, must_be_up))
+            scopes.get(scope).is_some_and(|scope| !scope.has_moved(cx.now(), key, run.epoch, must_be_up))
         });
-        let (is_late, has_all_moved) = (cx.now >= leaving.deadline, leaving.draining.is_empty() && !holds_states);
+        let (is_late, has_all_moved) = (cx.now() >= leaving.deadline, leaving.draining.is_empty() && !holds_states);
         let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
         if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
-            || cx.rules.lacks(Rule::LeaveWaitsForChildren)
+            || cx.lacks(Rule::LeaveWaitsForChildren)
         {
             let deadline = leaving.deadline;
             let closes_session =
@@ -202,7 +202,7 @@ impl Leave {
         match leaving.stopped {
             None if cannot_drain_more => leaving.stop_all(cx, scopes),
             Some((since, longest))
-                if runs_anything(scopes) && cx.now.since(since) >= longest.saturating_add(STUCK_AFTER) =>
+                if runs_anything(scopes) && cx.now().since(since) >= longest.saturating_add(STUCK_AFTER) =>
             {
                 report_stuck(cx, scopes, &leaving.requests);
                 self.current = None;
@@ -219,16 +219,16 @@ impl Leave {
 impl Leaving {
     /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
     fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        if cx.now < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
+        if cx.now() < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
             self.schedule_check(cx, scopes);
             return false;
         }
-        cx.draining = true;
+        cx.begin_draining();
         let runs =
             scopes.values().flat_map(|scope| scope.table().runs().map(|(key, run)| ((scope.id(), key.clone()), run)));
         self.draining =
             runs.map(|(key, run)| (key, Drained { epoch: run.epoch, stage: run.spec.leave_stage() })).collect();
-        if !cx.rules.lacks(Rule::LeaveInStages) {
+        if !cx.lacks(Rule::LeaveInStages) {
             self.stages = Stages::new(self.draining.values().map(|run| run.stage));
         }
         self.begin_next_stage(cx, scopes);
@@ -246,14 +246,14 @@ impl Leaving {
 
     fn begin_next_stage(&mut self, cx: &mut Context, scopes: &mut Scopes) {
         // In a small cluster, the new stage is sent to all members at once.
-        self.new_owners = NewOwners::from(cx.now + if cx.is_small() { NOTIFY_AGAIN } else { Duration::ZERO });
+        self.new_owners = NewOwners::from(cx.now() + if cx.is_small() { NOTIFY_AGAIN } else { Duration::ZERO });
         self.stages.begin_next(cx, scopes, self.deadline);
     }
 
     /// Stops the children that are still here, whatever their stage.
     fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) {
         let longest = scopes.values_mut().map(|scope| scope.stop_all(cx)).max().unwrap_or_default();
-        self.stopped = Some((cx.now, longest));
+        self.stopped = Some((cx.now(), longest));
         self.draining.clear();
         if self.stages.has_more() {
             self.stages.skip_rest();
@@ -273,23 +273,23 @@ impl Leaving {
         }
         match &mut self.stopped {
             Some(_) if was_waiting && is_late => self.stop_all(cx, scopes),
-            Some((since, _)) if was_waiting => *since = cx.now,
+            Some((since, _)) if was_waiting => *since = cx.now(),
             _ => {}
         }
     }
 
     /// Gives stopping children back the time by which this check is late. If the process was paused, they could not end meanwhile.
     fn discount_pause(&mut self, cx: &Context) {
-        let due = self.next_check.take_if(|due| *due <= cx.now);
+        let due = self.next_check.take_if(|due| *due <= cx.now());
         if let Some(((since, _), due)) = self.stopped.as_mut().zip(due)
-            && !cx.rules.lacks(Rule::PausedChildrenAreNotStuck)
+            && !cx.lacks(Rule::PausedChildrenAreNotStuck)
         {
-            *since = *since + cx.now.since(due);
+            *since = *since + cx.now().since(due);
         }
     }
 
     fn schedule_check(&mut self, cx: &mut Context, scopes: &Scopes) {
-        if self.next_check.is_some_and(|next| next > cx.now) {
+        if self.next_check.is_some_and(|next| next > cx.now()) {
             return;
         }
         let children = u32::try_from(self.draining.len()).unwrap_or(u32::MAX);
@@ -297,21 +297,21 @@ impl Leaving {
             u32::try_from(scopes.values().map(|scope| scope.states().len()).sum::<usize>()).unwrap_or(u32::MAX);
         let for_states = CHECK_INTERVAL_PER_STATE.saturating_mul(states).min(SYNC_TIMEOUT / 4);
         let for_children = CHECK_INTERVAL_PER_CHILD.saturating_mul(children);
-        let after = for_children.max(for_states).min(self.deadline.since(cx.now)).max(CHECK_INTERVAL);
-        self.next_check = Some(cx.now + after);
+        let after = for_children.max(for_states).min(self.deadline.since(cx.now())).max(CHECK_INTERVAL);
+        self.next_check = Some(cx.now() + after);
         cx.set_timer(after, Wakeup::Call, Timer::Leave);
     }
 
     /// Whether children that only this node knows may still find another node: one is settling in their scope, or may be about to.
     fn awaits_newcomer(&self, cx: &Context, scopes: &Scopes) -> bool {
-        let may_come = cx.now.since(self.began) < NEWCOMER_GRACE;
+        let may_come = cx.now().since(self.began) < NEWCOMER_GRACE;
         scopes.values().any(|scope| (may_come || scope.roster().is_any_settling()) && scope.last_copies() > 0)
     }
 
     /// Notifies the new owners of drained children that this node is leaving, a few at a time.
     fn notify_new_owners(&mut self, cx: &mut Context, scopes: &Scopes) {
         let owners = &mut self.new_owners;
-        if owners.next > cx.now {
+        if owners.next > cx.now() {
             return;
         }
         if owners.to_notify.is_empty() {
@@ -321,22 +321,22 @@ impl Leaving {
         }
         for _ in 0..NOTIFIED_MAX {
             let Some((owner, scope)) = owners.to_notify.pop_first() else { break };
-            if let (Some(owner), Some(scope)) = (cx.membership.identity_of(owner), scopes.get(&scope)) {
+            if let (Some(owner), Some(scope)) = (cx.membership().identity_of(owner), scopes.get(&scope)) {
                 scope.send_member_record(cx, owner);
             }
         }
         let is_round_over = owners.to_notify.is_empty();
-        owners.next = cx.now + if is_round_over { owners.backoff } else { CHECK_INTERVAL };
+        owners.next = cx.now() + if is_round_over { owners.backoff } else { CHECK_INTERVAL };
         owners.backoff *= 1 + u32::from(is_round_over);
     }
 
     /// Returns whether the others have the last writes and the last handed-over states, or [`SYNC_TIMEOUT`] has passed. If not, asks
     /// them again.
     fn has_synced(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        let (since, confirmed) = self.done.get_or_insert_with(|| (cx.now, BTreeSet::new()));
-        let waited = cx.now.since(*since);
+        let (since, confirmed) = self.done.get_or_insert_with(|| (cx.now(), BTreeSet::new()));
+        let waited = cx.now().since(*since);
         let missing: Vec<Identity> =
-            cx.membership.active().values().filter(|member| !confirmed.contains(&member.instance)).copied().collect();
+            cx.membership().active().values().filter(|member| !confirmed.contains(&member.instance)).copied().collect();
         let is_confirmed = missing.is_empty() || waited >= SYNC_TIMEOUT || scopes.is_empty();
         if !is_confirmed {
             let roots = Message::LastRoots(scopes::roots(scopes));
@@ -362,17 +362,17 @@ impl NewOwners {
 impl CallDrain {
     /// Begins the drain if necessary, and returns whether it is still in progress.
     fn is_pending(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        if !cx.serves_calls || cx.rules.lacks(Rule::LeaveDrainsCalls) {
+        if !cx.serves_calls() || cx.lacks(Rule::LeaveDrainsCalls) {
             return false;
         }
         if *self == CallDrain::NotBegun {
             *self = CallDrain::AwaitingHandshakes;
         }
         let awaits_caller =
-            || cx.links.awaits_caller(cx.now, LINGER) && !cx.rules.lacks(Rule::LeaveAwaitsWelcomedCallers);
+            || cx.links().awaits_caller(cx.now(), LINGER) && !cx.lacks(Rule::LeaveAwaitsWelcomedCallers);
         if *self == CallDrain::AwaitingHandshakes && !awaits_caller() {
             *self = CallDrain::Begun;
-            cx.outputs.push_back(Output::DrainCalls);
+            cx.output(Output::DrainCalls);
         }
         scopes.values_mut().for_each(|scope| scope.api().refuse_lookups_of_waiting(cx));
         *self != CallDrain::Done
@@ -402,15 +402,15 @@ impl Farewell {
         }
         // foca notifies three members and then goes silent, so this node notifies all of them itself.
         let gone = Message::Table(vec![TableEntry { identity: cx.me(), incarnation: 0, state: TableState::Down }]);
-        for &member in cx.membership.active().values() {
-            cx.outbox.push(member, &gone);
+        for member in cx.membership().active().values().copied().collect::<Vec<_>>() {
+            cx.outbox().push(member, &gone);
         }
         Farewell { requests, lost_states, unsaved }
     }
 
     /// Leaves the cluster and answers the commands. Call it after the last packets are flushed.
     pub(super) fn finish(self, cx: &mut Context) {
-        cx.membership.leave(cx.now, &mut cx.stats);
+        cx.update_members(|members, now, stats| members.leave(now, stats));
         let result = if !self.unsaved.is_empty() {
             Err(LeaveError::SavesUnfinished { children: self.unsaved })
         } else if !self.lost_states.is_empty() {
@@ -421,7 +421,7 @@ impl Farewell {
         for request in self.requests {
             cx.reply(request, Reply::Left(result.clone()));
         }
-        cx.outputs.push_back(Output::Left);
+        cx.output(Output::Left);
         line!(NODE, [], debug!("left"));
     }
 }

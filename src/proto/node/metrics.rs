@@ -13,20 +13,20 @@ use crate::proto::{HALF_OPEN_MAX, ScopeStats, Stats};
 
 /// Returns the counters of a node with its gauges filled in.
 pub(super) fn measure(cx: &Context, scopes: &Scopes) -> Stats {
-    let mut stats = cx.stats;
-    cx.membership.measure(&mut stats);
-    stats.drained = u64::from(cx.is_drained);
-    stats.shut_out = u64::from(cx.standing.is_shut_out());
-    stats.ask_rtt_nanos = nanos(cx.round_trip.at(cx.now));
-    let (accepted, queued_bytes) = cx.links.totals();
+    let mut stats = *cx.stats();
+    cx.membership().measure(&mut stats);
+    stats.drained = u64::from(cx.is_drained());
+    stats.shut_out = u64::from(cx.standing().is_shut_out());
+    stats.ask_rtt_nanos = nanos(cx.round_trip());
+    let (accepted, queued_bytes) = cx.links().totals();
     stats.streams_accepted = accepted as u64;
     stats.stream_backlog_bytes = queued_bytes as u64;
-    stats.streams_standing = cx.links.watching() as u64;
-    stats.rumours_waiting = cx.gossip.len() as u64;
-    stats.starting_places_taken = cx.budget.taken() as u64;
+    stats.streams_standing = cx.links().watching() as u64;
+    stats.rumours_waiting = cx.gossip().len() as u64;
+    stats.starting_places_taken = cx.budget().taken() as u64;
     stats.scopes_joined = scopes.len() as u64;
     for scope in scopes.values() {
-        stats.scopes.add(&scope.stats(cx.now));
+        stats.scopes.add(&scope.stats(cx.now()));
     }
     stats
 }
@@ -66,33 +66,33 @@ pub(super) fn sizes(
     crashes: &CrashDetector,
 ) -> Vec<Size> {
     debug_assert!(scopes.values().all(Scope::are_counts_right), "the counts of a scope are inconsistent");
-    let limits = &cx.config.limits;
-    let (open, half_open, backlog) = cx.links.sizes();
+    let limits = &cx.config().limits;
+    let (open, half_open, backlog) = cx.links().sizes();
     // Outputs that a fault site withholds wait for the next input, which may come after this call.
-    let outputs = if cx.sites.is_withholding() { 0 } else { cx.outputs.len() };
+    let outputs = cx.outputs_ready();
     let most = |size: fn(&Scope) -> usize| scopes.values().map(size).max().unwrap_or(0);
-    let stat = |of: fn(ScopeStats) -> u64| scopes.values().map(|it| of(it.stats(cx.now)) as usize).max().unwrap_or(0);
+    let stat = |of: fn(ScopeStats) -> u64| scopes.values().map(|it| of(it.stats(cx.now())) as usize).max().unwrap_or(0);
     vec![
         Size::limited("scopes", scopes.len(), limits.scopes_max),
-        Size::limited("members", cx.membership.known(), limits.members_max),
+        Size::limited("members", cx.membership().known(), limits.members_max),
         Size::limited("accepted streams", open, limits.streams_max + HALF_OPEN_MAX),
         Size::limited("half-open streams", half_open, HALF_OPEN_MAX),
-        Size::limited("standing streams", cx.links.watching(), WATCHES_MAX * 2),
+        Size::limited("standing streams", cx.links().watching(), WATCHES_MAX * 2),
         Size::limited("senders", auth.sizes().0, limits.members_max),
         Size::limited("challenges", auth.sizes().1, CHALLENGES_MAX),
         Size::limited("pending joins", joins.len(), HALF_OPEN_MAX),
         Size::limited("crash checks", crashes.len(), CHECKS_MAX),
         Size::limited("bytes queued for a stream", backlog, limits.stream_backlog_bytes_max),
-        Size::limited("rumours", cx.gossip.len(), RUMOURS_MAX),
+        Size::limited("rumours", cx.gossip().len(), RUMOURS_MAX),
         Size::limited("desired children", most(|scope| scope.table().records_len()), limits.children_max),
         Size::counted("records", stat(|stats| stats.records)),
         Size::counted("writers seen", stat(|stats| stats.writers_seen)),
         Size::counted("ranges seen", stat(|stats| stats.ranges_seen)),
         Size::limited("waiting calls", stat(|stats| stats.calls_waiting), limits.waiting_calls_max),
-        Size::transient("children that start or move", cx.budget.taken() + cx.budget.reserved()),
+        Size::transient("children that start or move", cx.budget().taken() + cx.budget().reserved()),
         Size::transient("children that wait to start or move", most(|scope| scope.runner_state().held_len())),
         Size::transient("outputs", outputs),
-        Size::transient("members that are still to be asked", cx.questions.len()),
+        Size::transient("members that are still to be asked", cx.questions().len()),
         Size::transient("rounds", most(|scope| scope.table().count(Activity::Waiting))),
         Size::transient("rounds that have not asked", most(|scope| scope.runner_state().rounds_len().0)),
         Size::transient("children in no stable state", most(|scope| scope.table().unstable_len())),

@@ -23,7 +23,7 @@ impl Pause {
     /// Whether this pause can be why the node was declared down, if it learns of that now. Suspicions raised during the pause end within
     /// `suspicion_max`. After a long pause that report may be slow too: the host is busy, or this node is the first of many to resume.
     fn explains_down(self, cx: &Context) -> bool {
-        cx.now.since(self.to) <= self.duration().max(cx.membership.suspicion_max())
+        cx.now().since(self.to) <= self.duration().max(cx.membership().suspicion_max())
     }
 }
 
@@ -37,26 +37,28 @@ impl Pauses {
     /// Handles a pause that has just ended.
     pub(super) fn handle_pause(&mut self, cx: &mut Context, scopes: &mut Scopes, duration: Duration) {
         // No member is declared down sooner. A starved process has many short pauses, and asking after each would make them longer.
-        let may_be_down = duration >= cx.config.profile.suspicion_min();
-        cx.resumed = if may_be_down { Some(cx.now) } else { cx.resumed };
+        let may_be_down = duration >= cx.config().profile.suspicion_min();
+        if may_be_down {
+            cx.set_resumed(Some(cx.now()));
+        }
         for scope in scopes.values_mut() {
-            if !cx.rules.lacks(Rule::PauseRestartsWait) {
-                scope.syncer().restart_settling(cx.now);
+            if !cx.lacks(Rule::PauseRestartsWait) {
+                scope.syncer().restart_settling(cx.now());
             }
             // After a shorter pause, start permissions expire before any member can be declared down.
-            if may_be_down && !cx.rules.lacks(Rule::PauseVoidsRounds) {
+            if may_be_down && !cx.lacks(Rule::PauseVoidsRounds) {
                 scope.runner().void_rounds(cx);
             }
         }
         // Short pauses often follow a long one, which is still the one that counts.
-        let pause = Pause { from: cx.now - duration, to: cx.now };
+        let pause = Pause { from: cx.now() - duration, to: cx.now() };
         let longer = self.last.filter(|earlier| earlier.explains_down(cx) && earlier.duration() > pause.duration());
         self.last = Some(longer.unwrap_or(pause));
-        if may_be_down && !cx.rules.lacks(Rule::PauseAsks) {
+        if may_be_down && !cx.lacks(Rule::PauseAsks) {
             // A member that has declared this node down answers any message by saying so, and the others may have newer state.
             // Several are asked, because one may be silent.
-            let count = cx.fanout.max() as u32 / cx.membership.stretch();
-            for member in cx.membership.sample(count as usize) {
+            let count = cx.fanout().max() as u32 / cx.membership().stretch();
+            for member in cx.membership_mut().sample(count as usize) {
                 scopes::send_roots(cx, scopes, member);
             }
         }
@@ -67,15 +69,15 @@ impl Pauses {
     pub(super) fn handle_declared_down(&mut self, cx: &mut Context, scopes: &mut Scopes) {
         if let Some(pause) = self.last.take()
             && pause.explains_down(cx)
-            && !cx.rules.lacks(Rule::PauseEndsRuns)
+            && !cx.lacks(Rule::PauseEndsRuns)
         {
             scopes.values_mut().for_each(|scope| scope.runner().stop_taken_over(cx, pause.from));
-            cx.resumed = None;
+            cx.set_resumed(None);
         }
     }
 }
 
 /// Returns the delay that counts as a pause: half the lifetime of a start permission.
 pub(super) fn pause_min(cx: &Context) -> Duration {
-    cx.config.profile.ask_ttl() / 2
+    cx.config().profile.ask_ttl() / 2
 }

@@ -33,19 +33,19 @@ struct Hold {
 impl RequestHold {
     /// Returns until when runs may get requests, given the next deadline of the node.
     pub(super) fn allowed_until(&self, cx: &Context, deadline: Option<Time>) -> Time {
-        match deadline.filter(|_| cx.size() > 1 && !cx.rules.lacks(Rule::PauseHoldsRequests)) {
+        match deadline.filter(|_| cx.size() > 1 && !cx.lacks(Rule::PauseHoldsRequests)) {
             Some(_) if self.current.is_some() => Time::ZERO,
             // From this time on, the next input would begin a hold.
-            Some(due) => (cx.now + cx.config.profile.suspicion_min()).max(due + pause_min(cx)),
+            Some(due) => (cx.now() + cx.config().profile.suspicion_min()).max(due + pause_min(cx)),
             None => Time::from_nanos(u64::MAX),
         }
     }
 
     /// Begins a hold if the node may have been declared down in the `downtime` since its last input.
     pub(super) fn handle_pause(&mut self, cx: &mut Context, downtime: Duration) {
-        if downtime >= cx.config.profile.suspicion_min() && cx.size() > 1 && cx.serves_calls {
-            let number = PROBE_BIT | cx.stats.pauses;
-            self.current = Some(Hold { number, since: cx.now, unanswered: BTreeSet::new(), is_answered: false });
+        if downtime >= cx.config().profile.suspicion_min() && cx.size() > 1 && cx.serves_calls() {
+            let number = PROBE_BIT | cx.stats().pauses;
+            self.current = Some(Hold { number, since: cx.now(), unanswered: BTreeSet::new(), is_answered: false });
             self.probe(cx, number);
         }
     }
@@ -53,15 +53,15 @@ impl RequestHold {
     /// Probes a few members. Ends the hold instead if one has answered, and the others had until now to object, or if the time is up.
     pub(super) fn probe(&mut self, cx: &mut Context, number: u64) {
         let Some(hold) = self.current.as_mut().filter(|hold| hold.number == number) else { return };
-        if hold.is_answered || cx.now.since(hold.since) >= cx.config.profile.suspicion_min() {
+        if hold.is_answered || cx.now().since(hold.since) >= cx.config().profile.suspicion_min() {
             return self.release();
         }
-        let members = cx.membership.sample(PROBED_MAX);
+        let members = cx.membership_mut().sample(PROBED_MAX);
         hold.unanswered = members.iter().map(|member| member.instance).collect();
         for member in members {
             cx.send_datagram(member.addr, &Message::Probe(number));
         }
-        cx.set_timer(cx.config.profile.question_period(), Wakeup::Membership, Timer::Hold(number));
+        cx.set_timer(cx.config().profile.question_period(), Wakeup::Membership, Timer::Hold(number));
     }
 
     /// Handles an echo. Returns whether it answers one of these probes.

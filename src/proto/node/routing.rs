@@ -30,7 +30,7 @@ impl Node {
     pub(super) fn route_datagram(&mut self, from: SocketAddr, bytes: &[u8]) -> bool {
         let mut plaintext = std::mem::take(&mut self.plaintext);
         let screened = self.auth.screen(&self.cx, from, bytes);
-        let packet = screened.and_then(|()| self.cx.codec.open(bytes, Binding::Datagram, &mut plaintext));
+        let packet = screened.and_then(|()| self.cx.codec().open(bytes, Binding::Datagram, &mut plaintext));
         let is_decrypted = packet.is_ok();
         match packet {
             Ok(packet) if !auth::has_valid_source(&self.cx, from, &packet) => {
@@ -38,15 +38,17 @@ impl Node {
             }
             Ok(packet) if self.authenticate(from, &packet) => {
                 let cx = &mut self.cx;
-                cx.membership.note_datagram(cx.now);
+                cx.update_members(|members, now, _| members.note_datagram(now));
                 if greeting_packets::take_greeting(cx, &packet) {
                     self.joiner.advance(cx);
                 }
                 if !packet.swim.is_empty() && !greeting_packets::defers_membership(cx) {
-                    cx.stats.swim_packets_received += 1;
-                    cx.stats.swim_bytes_received += packet.swim.len() as u64;
+                    cx.count().swim_packets_received += 1;
+                    cx.count().swim_bytes_received += packet.swim.len() as u64;
                     let encrypted_by = packet.stamp.map(|stamp| stamp.sender.instance);
-                    cx.membership.handle_packet(cx.now, packet.swim, encrypted_by, &mut cx.stats);
+                    cx.update_members(|members, now, stats| {
+                        members.handle_packet(now, packet.swim, encrypted_by, stats)
+                    });
                     self.apply_membership();
                 }
                 self.route_messages(from, &packet, false);
@@ -82,12 +84,13 @@ impl Node {
 
     /// Returns whether the number belongs to a visit or to a pending join.
     fn route_udp_answer(&mut self, number: u64) -> bool {
-        if self.cx.admission.take_number(self.cx.now, number) {
+        let now = self.cx.now();
+        if self.cx.admission_mut().take_number(now, number) {
             self.joiner.advance(&mut self.cx);
             return true;
         }
         let Some(request) = self.pending_joins.take_answered(number) else { return false };
-        if self.cx.links.addr(request.conn).is_some() {
+        if self.cx.links().addr(request.conn).is_some() {
             self.welcome(&request);
         }
         true
@@ -108,7 +111,7 @@ impl Node {
         match event {
             StreamEvent::Connected => handshake::send_hello(cx, conn, scopes::has_settled(&self.scopes)),
             StreamEvent::Accepted { from } => {
-                if let Some(reason) = cx.links.accepted(now, conn, from, &mut cx.outputs, &mut cx.stats) {
+                if let Some(reason) = cx.connections().accepted(conn, from) {
                     self.auth.report_refusal(cx, from, reason);
                 }
                 cx.schedule_sweep();
@@ -116,11 +119,12 @@ impl Node {
             StreamEvent::Frame(bytes) => self.route_frame(conn, bytes),
             StreamEvent::Refused | StreamEvent::Closed => {
                 if matches!(event, StreamEvent::Closed) {
-                    cx.admission.note_broken(now, conn, cx.rules);
+                    let rules = cx.rules();
+                    cx.admission_mut().note_broken(now, conn, rules);
                 }
                 self.joiner.handle_closed(cx, conn);
-                if let Some(ended) = cx.links.closed(conn) {
-                    cx.outputs.extend(ended.dial_failure());
+                if let Some(ended) = cx.links_mut().closed(conn) {
+                    cx.output_all(ended.dial_failure());
                     self.connection_ended(ended);
                 }
             }
@@ -129,16 +133,17 @@ impl Node {
 
     fn route_frame(&mut self, conn: ConnId, bytes: &[u8]) {
         let cx = &mut self.cx;
-        cx.stats.frames_received += 1;
-        cx.stats.frame_bytes_received += bytes.len() as u64;
-        let Some(from) = cx.links.addr(conn) else {
+        cx.count().frames_received += 1;
+        cx.count().frame_bytes_received += bytes.len() as u64;
+        let Some(from) = cx.links().addr(conn) else {
             // It may be a connection for calls that is drained because its key was removed. The driver ignores any other.
-            if cx.codec.is_keyed() {
-                cx.outputs.push_back(Output::CallFrame { conn, bytes: bytes.to_vec() });
+            if cx.codec().is_keyed() {
+                cx.output(Output::CallFrame { conn, bytes: bytes.to_vec() });
             }
             return;
         };
-        let expected = cx.links.expect(cx.now, conn);
+        let now = cx.now();
+        let expected = cx.links_mut().expect(now, conn);
         let mut handshake = Handshake { cx, auth: &mut self.auth, conn, from };
         match expected {
             Expect::Hello => match handshake.read_request(bytes, scopes::has_settled(&self.scopes)) {
@@ -150,18 +155,19 @@ impl Node {
                 self.route_response(conn, from, purpose, response);
             }
             Expect::Nothing => {}
-            Expect::Calls => cx.outputs.push_back(Output::CallFrame { conn, bytes: bytes.to_vec() }),
+            Expect::Calls => cx.output(Output::CallFrame { conn, bytes: bytes.to_vec() }),
             _ => {
                 let mut plaintext = std::mem::take(&mut self.plaintext);
-                let binding = cx.links.binding(conn);
-                let kept = matches!(expected, Expect::Proof { .. }).then(|| cx.links.take_kept_keys(conn)).flatten();
-                let removed = kept.as_deref().filter(|_| cx.codec.open(bytes, binding, &mut plaintext).is_err());
-                let packet = removed.unwrap_or(&cx.codec).open(bytes, binding, &mut plaintext);
+                let binding = cx.links().binding(conn);
+                let kept =
+                    matches!(expected, Expect::Proof { .. }).then(|| cx.links_mut().take_kept_keys(conn)).flatten();
+                let removed = kept.as_deref().filter(|_| cx.codec().open(bytes, binding, &mut plaintext).is_err());
+                let packet = removed.unwrap_or(cx.codec()).open(bytes, binding, &mut plaintext);
                 if let Err(refused) = packet.and_then(|it| self.route_later_frame(conn, from, &it, expected, removed)) {
                     self.auth.refuse(&mut self.cx, from, refused);
-                    if self.cx.links.is_watch(conn) {
+                    if self.cx.links().is_watch(conn) {
                         self.watchers.abandon(&mut self.cx, conn);
-                    } else if self.cx.codec.is_keyed() {
+                    } else if self.cx.codec().is_keyed() {
                         // Whatever follows would be out of order.
                         self.close(conn);
                     }
@@ -218,7 +224,7 @@ impl Node {
         expected: Expect,
         removed: Option<&Codec>,
     ) -> Result<(), Refused> {
-        if !self.cx.links.note_next_frame(conn, packet.stamp) {
+        if !self.cx.links_mut().note_next_frame(conn, packet.stamp) {
             return Err(Refused::Forged);
         }
         match expected {
@@ -259,7 +265,7 @@ impl Node {
                 return self.udp.answer(&mut self.cx, from, number, packet);
             }
             Ok((Message::Examined(number, _), _)) if !is_stream => {
-                self.cx.stats.refused_malformed += u64::from(!self.route_udp_answer(number));
+                self.cx.count().refused_malformed += u64::from(!self.route_udp_answer(number));
                 return;
             }
             _ => {}
@@ -267,18 +273,18 @@ impl Node {
         let cx = &mut self.cx;
         let Some(sender) = packet.from.filter(|sender| sender.addr != cx.me().addr) else { return };
         if let (Ok((message @ (Message::YouAreDown(..) | Message::Challenge(_)), after)), false) = (&first, is_stream) {
-            cx.stats.note_received(message.topic(), packet.messages.len() - after.len());
+            cx.count().note_received(message.topic(), packet.messages.len() - after.len());
         }
         match first {
             // A sender that regards this node as down may not be a member here.
             Ok((Message::YouAreDown(who, bump), _)) => {
-                cx.membership.handle_you_are_down(cx.now, who, bump, &mut cx.stats);
+                cx.update_members(|members, now, stats| members.handle_you_are_down(now, who, bump, stats));
                 return self.apply_membership();
             }
             Ok((Message::Challenge(number), _)) if !is_stream => return auth::answer_challenge(cx, from, number),
             _ => {}
         }
-        let sender = if is_stream { cx.membership.newest_identity(sender) } else { sender };
+        let sender = if is_stream { cx.membership().newest_identity(sender) } else { sender };
         if !self.gate.admit(cx, sender) {
             return;
         }
@@ -297,26 +303,26 @@ impl Node {
                 Ok((Message::Rumour(len), after)) if !envelope.is_stream => {
                     rest = after;
                     if let (Some(scope), Some((rumour, after))) = (envelope.scope, after.split_at_checked(len.into()))
-                        && self.cx.gossip.has_heard(scope, rumour)
+                        && self.cx.gossip().has_heard(scope, rumour)
                     {
-                        self.cx.stats.rumours_heard_again += 1;
+                        self.cx.count().rumours_heard_again += 1;
                         rest = after;
                     }
                 }
                 Ok((Message::Scoped(message), after @ [DELTA_TAG, ..])) => {
-                    self.cx.stats.note_received(message.topic(), rest.len() - after.len());
+                    self.cx.count().note_received(message.topic(), rest.len() - after.len());
                     self.inbox().deliver(&envelope, message.clone());
                     let after = self.inbox().deliver_deltas(&envelope, message, after);
-                    self.cx.stats.refused_malformed += u64::from(after.is_none());
+                    self.cx.count().refused_malformed += u64::from(after.is_none());
                     rest = after.unwrap_or_default();
                 }
                 Ok((message, after)) => {
-                    self.cx.stats.note_received(message.topic(), rest.len() - after.len());
+                    self.cx.count().note_received(message.topic(), rest.len() - after.len());
                     rest = after;
                     self.route_message(&mut envelope, message);
                 }
                 Err(_) => {
-                    self.cx.stats.refused_malformed += 1;
+                    self.cx.count().refused_malformed += 1;
                     return;
                 }
             }
@@ -358,12 +364,12 @@ impl Node {
                 self.apply_membership();
                 self.inbox().deliver_deferred();
             }
-            Message::CheckCalls(token) => cx.outputs.push_back(Output::CheckCalls { caller: sender.instance, token }),
-            Message::CallsServed(token) => cx.outputs.push_back(Output::CallsServed { conn: ConnId(token) }),
+            Message::CheckCalls(token) => cx.output(Output::CheckCalls { caller: sender.instance, token }),
+            Message::CallsServed(token) => cx.output(Output::CallsServed { conn: ConnId(token) }),
             Message::Relay(to, bytes) if to == cx.me() => self.route_relayed(sender, sender, &bytes),
-            Message::Relay(_, bytes) if bytes.len() > RELAY_BYTES_MAX => cx.stats.refused_limit += 1,
+            Message::Relay(_, bytes) if bytes.len() > RELAY_BYTES_MAX => cx.count().refused_limit += 1,
             Message::Relay(to, bytes) => {
-                if cx.membership.presence(to) == Presence::Active {
+                if cx.membership().presence(to) == Presence::Active {
                     cx.send(to, &Message::Relayed(sender, bytes));
                 }
             }
@@ -382,7 +388,7 @@ impl Node {
             | Message::CallBack(_)
             | Message::Delta(_)
             | Message::Capabilities(_)
-            | Message::Settled(_) => cx.stats.refused_malformed += 1,
+            | Message::Settled(_) => cx.count().refused_malformed += 1,
         }
         self.declare_crashed(crashed);
     }
@@ -391,12 +397,12 @@ impl Node {
     fn route_members(&mut self, from: Identity, members: Members) -> MemberSet {
         let (cx, hash) = (&mut self.cx, (members.active, members.gone));
         // The usual case.
-        if members.active == cx.membership.hash() || cx.rules.lacks(Rule::AnswersCarryMembers) {
+        if members.active == cx.membership().hash() || cx.lacks(Rule::AnswersCarryMembers) {
             return MemberSet { hash, is_known: true };
         }
-        if !cx.membership.knows_all(hash) {
+        if !cx.membership().knows_all(hash) {
             for identity in members.recent.into_iter().take(RECENT_MAX) {
-                cx.membership.ensure_active(cx.now, identity, &mut cx.stats);
+                cx.update_members(|members, now, stats| members.ensure_active(now, identity, stats));
             }
             self.apply_membership();
         }
@@ -416,7 +422,7 @@ impl Node {
             return;
         }
         self.apply_membership();
-        self.cx.via = Some(via);
+        self.cx.set_via(Some(via));
         let mut envelope = Envelope { sender: origin, is_stream: false, scope: None, members: None };
         while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
             rest = after;
@@ -424,7 +430,7 @@ impl Node {
                 self.route_message(&mut envelope, message);
             }
         }
-        self.cx.via = None;
+        self.cx.set_via(None);
     }
 }
 
@@ -434,7 +440,7 @@ impl Node {
         let cx = &mut self.cx;
         match timer {
             Timer::Scope(id, timer) => self.in_scope(id, |scope, cx| scope.handle_timer(cx, timer)),
-            Timer::Questions => cx.questions.begin_turn(),
+            Timer::Questions => cx.questions_mut().begin_turn(),
             // Slots are granted after every input.
             Timer::Slots => {}
             Timer::Gossip => packer::gossip(cx),

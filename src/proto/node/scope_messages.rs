@@ -33,27 +33,27 @@ impl Inbox<'_> {
     pub(super) fn deliver(&mut self, envelope: &Envelope, message: ScopeMessage) {
         let (cx, sender) = (&mut *self.cx, envelope.sender);
         let Some(id) = envelope.scope else {
-            cx.stats.refused_malformed += 1;
+            cx.count().refused_malformed += 1;
             return;
         };
         if let ScopeMessage::Answer(answer) = &message {
-            cx.unanswered.forget(sender.instance);
+            cx.note_answered(sender.instance);
             let Some(members) = envelope.members else {
-                cx.stats.refused_malformed += 1;
+                cx.count().refused_malformed += 1;
                 return;
             };
-            if !members.is_known || cx.sites.fires(Site::DeferAnswer) {
+            if !members.is_known || cx.fires(Site::DeferAnswer) {
                 return self.tables.defer(cx, sender, members.hash, id, answer.clone());
             }
         }
         let wants_reply =
             matches!(message, ScopeMessage::Find(..) | ScopeMessage::Inquiry(..) | ScopeMessage::StatusRequest);
-        if wants_reply && cx.outbox.backlog_bytes(sender.instance) > REPLIES_BYTES_MAX {
-            cx.stats.refused_limit += 1;
+        if wants_reply && cx.outbox().backlog_bytes(sender.instance) > REPLIES_BYTES_MAX {
+            cx.count().refused_limit += 1;
             return;
         }
         if matches!(message, ScopeMessage::Exchange(_)) && !envelope.is_stream {
-            cx.stats.refused_malformed += 1;
+            cx.count().refused_malformed += 1;
             return;
         }
         match self.scopes.get_mut(&id) {
@@ -82,7 +82,7 @@ impl Inbox<'_> {
                 && ahead.len() < READ_AHEAD
             {
                 let (delta, after) = postcard::take_from_bytes::<Delta>(bytes).ok()?;
-                self.cx.stats.note_received(topic, rest.len() - after.len());
+                self.cx.count().note_received(topic, rest.len() - after.len());
                 ahead.push(delta);
                 rest = after;
             }
@@ -103,7 +103,7 @@ impl Inbox<'_> {
     /// Delivers the deferred answers whose member sets have become known.
     pub(super) fn deliver_deferred(&mut self) {
         for (from, scope, answer) in self.tables.take_ready(self.cx) {
-            if self.cx.membership.identity_of(from.instance).is_some()
+            if self.cx.membership().identity_of(from.instance).is_some()
                 && let Some(scope) = self.scopes.get_mut(&scope)
             {
                 scope.handle_answer(self.cx, from.instance, &answer);
@@ -127,10 +127,10 @@ fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, mes
                 fate,
                 run: 0,
             });
-            cx.stats.answers_free += 1;
-            if let Some(relay) = cx.via.filter(|relay| relay.instance != from.instance) {
+            cx.count().answers_free += 1;
+            if let Some(relay) = cx.via().filter(|relay| relay.instance != from.instance) {
                 let mut bytes = Vec::new();
-                encode(&mut bytes, &Message::Members(cx.membership.summary(RECENT_MAX)));
+                encode(&mut bytes, &Message::Members(cx.membership().summary(RECENT_MAX)));
                 encode(&mut bytes, &Message::Scope(scope));
                 encode(&mut bytes, &Message::Scoped(answer.clone()));
                 cx.send(relay, &Message::Relay(from, bytes));

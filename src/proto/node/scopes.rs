@@ -26,7 +26,7 @@ pub(super) fn join(
     setup: ScopeSetup,
     store: Option<StoreSetup>,
 ) -> Result<ScopeId, JoinScopeError> {
-    if cx.draining {
+    if cx.is_draining() {
         return Err(Unavailable::Leaving.into());
     }
     let len = setup.name.len();
@@ -38,7 +38,7 @@ pub(super) fn join(
     if scopes.contains_key(&id) {
         return Err(JoinScopeError::AlreadyJoined(name));
     }
-    let max = cx.config.limits.scopes_max;
+    let max = cx.config().limits.scopes_max;
     if scopes.len() >= max {
         return Err(JoinScopeError::TooManyScopes(max));
     }
@@ -63,11 +63,11 @@ pub(super) fn join(
     check_store(&setup, store)?;
     scopes.insert(id, Scope::new(cx, setup, store));
     cx.add_scope(id);
-    if let Some(refusal) = cx.last_refusal.clone().filter(|_| cx.size() == 1) {
+    if let Some(refusal) = cx.last_refusal().cloned().filter(|_| cx.size() == 1) {
         cx.event(id, refusal);
     }
-    if cx.standing != Standing::Looking {
-        cx.event(id, Event::Standing(cx.standing.clone()));
+    if *cx.standing() != Standing::Looking {
+        cx.event(id, Event::Standing(cx.standing().clone()));
     }
     Ok(id)
 }
@@ -109,7 +109,7 @@ pub(super) fn member_infos(scopes: &Scopes, member: InstanceId) -> Vec<(ScopeId,
 
 /// Returns the address of another live member that has the name that `sender` wants. A predecessor at its address does not count.
 pub(super) fn name_holder(cx: &Context, scopes: &Scopes, name: &str, sender: Identity) -> Option<SocketAddr> {
-    let mine = (cx.name.as_ref() == name).then(|| cx.me().addr);
+    let mine = (cx.name().as_ref() == name).then(|| cx.me().addr);
     let others = scopes.values().flat_map(|scope| {
         let others = scope.roster().iter().filter(|(instance, _)| *instance != sender.instance);
         others.filter(|(_, it)| *it.record.name == *name && !it.record.left).map(|(_, it)| it.addr)

@@ -27,17 +27,18 @@ impl StartSlots {
 
     /// Grants one slot to the next scope. Returns `false` if no slot is free or no child waits.
     fn grant_slot(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        if !cx.budget.is_awaited() {
+        if !cx.budget().is_awaited() {
             return false;
         }
-        if let Some(due) = cx.budget.expire(cx.now)
-            && self.timer_due.is_none_or(|set| set <= cx.now || set > due)
+        let now = cx.now();
+        if let Some(due) = cx.budget_mut().expire(now)
+            && self.timer_due.is_none_or(|set| set <= now || set > due)
         {
             self.timer_due = Some(due);
-            cx.set_timer(due.since(cx.now), Wakeup::Ask, Timer::Slots);
+            cx.set_timer(due.since(cx.now()), Wakeup::Ask, Timer::Slots);
         }
         let is_contested = scopes.values().any(|scope| scope.runner_state().rounds_len().0 > 0);
-        let Some(attempt) = cx.budget.next_turn(is_contested) else { return false };
+        let Some(attempt) = cx.budget_mut().next_turn(is_contested) else { return false };
         let last = &mut self.last_served[attempt as usize];
         let later = scopes.range((Bound::Excluded(*last), Bound::Unbounded));
         let Some((&id, _)) = later.chain(&*scopes).find(|(_, scope)| scope.runner_state().has_held(attempt)) else {
@@ -56,7 +57,7 @@ impl StartSlots {
 fn grant_reserve(cx: &mut Context, scopes: &mut Scopes) -> bool {
     let waiting = scopes.values_mut().filter_map(|scope| Some((scope.waiters().demand().next_for_reserve()?, scope)));
     let next = waiting.min_by_key(|(next, _)| *next);
-    let Some((_, scope)) = next.filter(|((level, _), _)| cx.budget.has_reserve(level.0)) else { return false };
+    let Some((_, scope)) = next.filter(|((level, _), _)| cx.budget().has_reserve(level.0)) else { return false };
     scope.runner().grant_reserve(cx);
     scope.reconcile_dirty(cx);
     true

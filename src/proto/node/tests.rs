@@ -84,7 +84,7 @@ fn deltas_are_handled_or_refused() {
         packet.truncate(packet.len() - cut);
         seal_plaintext(&mut packet, 0);
         nodes.nodes[0].handle_datagram(nodes.now, from.addr, &packet);
-        let stats = std::mem::take(&mut nodes.nodes[0].cx.stats);
+        let stats = std::mem::take(nodes.nodes[0].cx.count());
         (stats.answers_free, stats.refused_malformed)
     };
     assert_eq!(take(&[&[&scope, &ask][..], &[&delta; 60], &[&ask]].concat(), 0), (62, 0));

@@ -47,9 +47,10 @@ pub(super) fn report(cx: &mut Context, scopes: &Scopes, member: Identity, blocke
 /// Records whether a dialled connection was ever open, and reports a member to which connections keep failing.
 pub(super) fn note_dialled(cx: &mut Context, scopes: &Scopes, ended: Ended) {
     if ended.was_open {
-        cx.membership.reachability().opened(ended.peer);
-    } else if let Some(member) = cx.membership.identity_of(ended.peer)
-        && let Some(blocked) = cx.membership.reachability().failed_to_open(cx.now, ended.peer)
+        cx.membership_mut().reachability().opened(ended.peer);
+    } else if let Some(member) = cx.membership().identity_of(ended.peer)
+        && let Some(blocked) =
+            cx.update_members(|members, now, _| members.reachability().failed_to_open(now, ended.peer))
     {
         report(cx, scopes, member, blocked);
     }

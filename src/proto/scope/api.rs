@@ -150,7 +150,7 @@ impl Api<'_> {
             Command::Delete { id, .. } => self.delete_child(cx, request, ChildKey::new(id)),
             Command::Apply { set, .. } => self.apply(cx, request, set),
             Command::WhichChildren { which, .. } => {
-                cx.reply(request, Reply::Children(self.listing().list(cx.now, which)))
+                cx.reply(request, Reply::Children(self.listing().list(cx.now(), which)))
             }
             Command::Whereis { id, .. } => cx.reply(request, Reply::Whereis(self.listing().locate(&ChildKey::new(id)))),
             Command::AwaitReady { .. } => cx.reply(request, Reply::Ready),
@@ -178,10 +178,10 @@ impl Api<'_> {
     fn queue(&mut self, cx: &mut Context, request: RequestId, command: Command) {
         if let Some(unavailable) = cx.shut_out() {
             cx.reply(request, Reply::Unavailable(unavailable));
-        } else if self.state.queued.len() < cx.config.limits.waiting_calls_max {
+        } else if self.state.queued.len() < cx.config().limits.waiting_calls_max {
             self.state.queued.insert(request, command);
         } else {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_limit += 1;
             cx.reply(request, Reply::Unavailable(Unavailable::Busy));
         }
     }
@@ -250,11 +250,11 @@ impl Api<'_> {
 
     /// Checks that another child may be started through this node.
     fn check_room(&self, cx: &mut Context) -> Result<(), StartError> {
-        let max = cx.config.limits.children_max;
-        if cx.draining {
+        let max = cx.config().limits.children_max;
+        if cx.is_draining() {
             Err(StartError::Unavailable(Unavailable::Leaving))
         } else if self.table.records_len() >= max {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_limit += 1;
             Err(StartError::TooManyChildren { max })
         } else {
             Ok(())

@@ -101,7 +101,7 @@ pub(crate) struct Delivery<'a> {
 impl Delivery<'_> {
     /// Whether a command can be answered without informing any other member.
     pub(super) fn is_alone(&self, cx: &Context) -> bool {
-        cx.rules.lacks(Rule::CallsKeepOrder) || self.roster.settled_others().next().is_none()
+        cx.lacks(Rule::CallsKeepOrder) || self.roster.settled_others().next().is_none()
     }
 
     /// Returns the other members that must act on a change of a child: its owner, and those that claim it.

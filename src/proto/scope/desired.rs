@@ -79,7 +79,7 @@ impl Writer<'_> {
     /// Writes a new version of a child. The caller delivers it.
     pub(super) fn write(&mut self, cx: &mut Context, key: &ChildKey, spec: Arc<Spec>) {
         let old = self.table.record(key).cloned();
-        if cx.rules.lacks(Rule::BirthIsNoClock) {
+        if cx.lacks(Rule::BirthIsNoClock) {
             self.table.replicas().desired.count_from(cx.wall_ms());
         }
         self.table.write_desired(key, Desired { spec, run: 0 });
@@ -130,7 +130,7 @@ impl Writer<'_> {
         self.placement.update_node_wait(key, old, new);
         self.placement.update_group(key, old, new);
         if new.is_some_and(|record| !record.is_ended()) {
-            self.waiters.outcomes().forget(cx.rules, key);
+            self.waiters.outcomes().forget(cx.rules(), key);
         }
         // Only start-up children, placeholders and revisions have this clock, so the records of users cost no further lookup.
         let is_declared = [old, new].into_iter().flatten().any(|record| record.birth == 0);
@@ -162,7 +162,7 @@ impl Writer<'_> {
             new.birth == old.birth
                 && (new.value.spec.restart != Restart::Temporary || new.value.spec.is_same(&old.value.spec))
         };
-        if old.birth > 0 && !cx.rules.lacks(Rule::WinnerCountsOn) && self.table.record(key).is_some_and(continues) {
+        if old.birth > 0 && !cx.lacks(Rule::WinnerCountsOn) && self.table.record(key).is_some_and(continues) {
             self.table.raise_run(key, old.value.run);
         }
     }
@@ -171,17 +171,17 @@ impl Writer<'_> {
     fn note_replaced(&mut self, cx: &mut Context, key: &ChildKey, old: &Record<Desired>) {
         let Some(new) = self.table.record(key) else { return };
         if new.over == Some(old.dot) {
-            cx.stats.replaced_over += u64::from(new.dot.writer != self.table.me());
+            cx.count().replaced_over += u64::from(new.dot.writer != self.table.me());
             return;
         }
         // A call accepts any spec.
         let is_promised = || !old.is_ended() && !old.value.spec.is_on_demand();
         if old.dot.writer == self.table.me() && !new.value.spec.is_same(&old.value.spec) && is_promised() {
             let lost = Box::new(old.value.spec.shown());
-            cx.stats.starts_lost += 1;
+            cx.count().starts_lost += 1;
             cx.event(self.table.scope(), Event::StartLost { id: key.id().clone(), lost });
         }
-        self.delivery.losers().note(cx.now, key, old.clone());
+        self.delivery.losers().note(cx.now(), key, old.clone());
     }
 
     /// Warns, once per kind, that no member knows the kind of a child that was started here.

@@ -163,7 +163,8 @@ impl Durability<'_> {
             self.handle_identity(cx, result);
         } else if self.store.lease.channel.awaits(ticket) {
             self.handle_session(cx, result);
-        } else if let Some(late) = self.store.lease.take_late(cx.now, ticket, matches!(result, Ok(Answer::Renewed(_))))
+        } else if let Some(late) =
+            self.store.lease.take_late(cx.now(), ticket, matches!(result, Ok(Answer::Renewed(_))))
         {
             self.handle_late_renewal(cx, late, result);
         } else if self.state.deletions.channel.awaits(ticket) {
@@ -182,9 +183,9 @@ impl Durability<'_> {
     }
 
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
-        self.state.timer.take_if(|due| *due <= cx.now);
-        let overdue: Vec<u64> = self.channels().filter_map(|channel| channel.overdue(cx.now)).collect();
-        if self.store.lease.channel.overdue(cx.now).is_some() {
+        self.state.timer.take_if(|due| *due <= cx.now());
+        let overdue: Vec<u64> = self.channels().filter_map(|channel| channel.overdue(cx.now())).collect();
+        if self.store.lease.channel.overdue(cx.now()).is_some() {
             self.store.lease.keep_late(cx);
         }
         for ticket in overdue {
@@ -225,12 +226,12 @@ impl Durability<'_> {
             store.lease.next_phase(),
             state.commands.expiry(&store.journal),
             state.deletions.expiry(),
-            state.applies.next_check(cx.now),
+            state.applies.next_check(cx.now()),
         ];
-        let due = requests.into_iter().filter(|_| may_send).chain(others).flatten().min().map(|due| due.max(cx.now));
+        let due = requests.into_iter().filter(|_| may_send).chain(others).flatten().min().map(|due| due.max(cx.now()));
         if let Some(due) = due.filter(|due| state.timer.is_none_or(|set| *due < set)) {
             self.state.timer = Some(due);
-            cx.set_scope_timer(self.table.scope(), due.since(cx.now), Wakeup::Store, ScopeTimer::Store);
+            cx.set_scope_timer(self.table.scope(), due.since(cx.now()), Wakeup::Store, ScopeTimer::Store);
         }
     }
 }

@@ -25,7 +25,7 @@ impl Scope {
     }
 
     fn route(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage) {
-        let (sender, via) = (from.instance, cx.via);
+        let (sender, via) = (from.instance, cx.via());
         match message {
             ScopeMessage::Lead { echo, record, .. } => {
                 record.into_iter().for_each(|record| self.merge_owned(cx, &OwnedKey::member(sender), *record));
@@ -91,11 +91,11 @@ impl Scope {
             ScopeMessage::Succeed => self.roster.succeed(cx, &mut self.table, sender),
             // A settled node has seen the absences itself.
             ScopeMessage::Absent { .. } if self.is_settled() => {}
-            ScopeMessage::Absent { record, ago } => self.placement.merge_absence(cx.now, record, ago),
+            ScopeMessage::Absent { record, ago } => self.placement.merge_absence(cx.now(), record, ago),
             ScopeMessage::Inquiry(token, key) => self.api().answer_inquiry(cx, from, token, key),
             ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, (sender, token), &key, report),
             ScopeMessage::Wanted(key, level) => {
-                self.waiters.demand_mut().add_wanted(cx.now, &mut self.table, &key, level);
+                self.waiters.demand_mut().add_wanted(cx.now(), &mut self.table, &key, level);
                 self.runner().tell_caller(cx, from, &key);
             }
         }
@@ -128,7 +128,7 @@ impl Scope {
         if answer.to != self.table.me() {
             return;
         }
-        if !cx.rules.lacks(Rule::AnswersCarryLife) {
+        if !cx.lacks(Rule::AnswersCarryLife) {
             if answer.fate == Fate::Replaced {
                 self.runner().void_free(from, answer);
                 return self.reconcile_dirty(cx);
@@ -197,7 +197,7 @@ impl Scope {
                 }
             }
             (Owned::Claim(_), Some(_)) => self.runner().claim_merged(cx, key, &record, old.as_ref()),
-            _ => cx.stats.refused_malformed += 1,
+            _ => cx.count().refused_malformed += 1,
         }
     }
 

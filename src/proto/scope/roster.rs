@@ -247,12 +247,12 @@ impl Roster {
     pub(super) fn update(&mut self, cx: &mut Context, instance: InstanceId, record: &Record<Owned>) -> bool {
         let Owned::Member(new) = &record.value else { return false };
         let old = self.get(instance);
-        let identity = if instance == self.me { Some(cx.me()) } else { cx.membership.identity_of(instance) };
+        let identity = if instance == self.me { Some(cx.me()) } else { cx.membership().identity_of(instance) };
         let Some(identity) = identity.filter(|_| old.is_none_or(|old| old.serial < record.dot.n)) else { return false };
         let member = Member::new(new, record.dot.n, identity.addr, self.candidate_of(new), old);
-        let reads_deltas = member.capabilities.reads_deltas() || cx.rules.lacks(Rule::SequelsOnlyToReaders);
+        let reads_deltas = member.capabilities.reads_deltas() || cx.lacks(Rule::SequelsOnlyToReaders);
         if reads_deltas && cx.supports_deltas() {
-            cx.outbox.readers.insert(instance);
+            cx.outbox().readers.insert(instance);
         }
         if old.is_none() && instance != self.me {
             cx.event(self.scope, Event::MemberUp(member.info(instance)));
@@ -335,7 +335,7 @@ impl Roster {
                 let loser = member.addr;
                 self.member_changed(instance, false);
                 if is_shadowed {
-                    cx.stats.name_conflicts += 1;
+                    cx.count().name_conflicts += 1;
                     line!(
                         SCOPE,
                         [name, loser],

@@ -127,7 +127,7 @@ fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
 }
 
 fn count_loss(cx: &mut Context, key: &ChildKey, reason: &'static str) {
-    cx.stats.states_lost += 1;
+    cx.count().states_lost += 1;
     line!(
         SCOPE,
         [id = key.id().clone(), reason],
@@ -148,9 +148,9 @@ impl Transfers<'_> {
     fn is_last_run(&self, cx: &Context, key: &ChildKey, epoch: Epoch) -> bool {
         let Some(record) = self.table.live(key) else { return false };
         let is_same_birth = record.birth == epoch.birth;
-        let is_renumbered = (!is_same_birth || record.birth == 0) && !cx.rules.lacks(Rule::StateFollowsRecord);
+        let is_renumbered = (!is_same_birth || record.birth == 0) && !cx.lacks(Rule::StateFollowsRecord);
         let is_last = is_same_birth && record.value.run <= epoch.run || is_renumbered && !has_run(record);
-        is_last || cx.rules.lacks(Rule::LastRunLeaves)
+        is_last || cx.lacks(Rule::LastRunLeaves)
     }
 
     /// A state proves that its run has happened, so the next one is numbered above it. Not for a Temporary child, which would count as
@@ -173,7 +173,7 @@ impl Transfers<'_> {
         if is_only
             && (record.dot, record.birth) == (run.version, run.epoch.birth)
             && !self.is_last_run(cx, key, run.epoch)
-            && !cx.rules.lacks(Rule::SurvivorHasNewestState)
+            && !cx.lacks(Rule::SurvivorHasNewestState)
             && let Some(run) = self.table.run_mut(key)
         {
             run.history().outlived_run = Some(last);
@@ -208,14 +208,14 @@ impl Transfers<'_> {
     /// Drops the state of a run that could not decode it and is about to fail.
     pub(super) fn drop_unreadable_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
-        if run.discards_state || cx.rules.lacks(Rule::UnreadableStateIsDropped) {
+        if run.discards_state || cx.lacks(Rule::UnreadableStateIsDropped) {
             return;
         }
         // Only a state that is dropped now earns a free retry, so a child can't loop on it.
         let had_state = self.states.held.get(key).is_some_and(|held| matches!(held.content, Content::State(_)));
         run.history().has_dropped_state = had_state && run.phase() == Phase::Starting;
         self.states.hold(key, run.epoch, Content::Missing(Missing::Counted), None);
-        cx.stats.states_lost += 1;
+        cx.count().states_lost += 1;
         line!(
             SCOPE,
             [id = key.id().clone(), error],
@@ -237,7 +237,7 @@ impl Transfers<'_> {
         let Some(held) = self.states.held.get_mut(key) else { return (None, self.status_without_state(key, reason)) };
         (held.epoch, held.source, held.is_known_elsewhere) = (epoch, None, false);
         // Copies on other nodes have the earlier epoch, and will be dropped as outdated.
-        if !cx.rules.lacks(Rule::StateIsOfferedAgain) {
+        if !cx.lacks(Rule::StateIsOfferedAgain) {
             self.states.routes.cancel(key);
         }
         match &mut held.content {
@@ -284,8 +284,8 @@ impl Transfers<'_> {
     pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
         let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
         keys.iter().for_each(|key| self.drop_outdated_state(cx, key));
-        self.states.routes.drop_idle(cx.now);
-        self.states.senders.drop_idle(cx.now);
+        self.states.routes.drop_idle(cx.now());
+        self.states.senders.drop_idle(cx.now());
     }
 
     /// Ends all transfers from and to a member that is down.

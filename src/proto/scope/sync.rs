@@ -141,7 +141,7 @@ impl Syncer<'_> {
     /// Compares a member's root hash with this node's, and pulls if they have differed for long enough. `is_last` says that the
     /// member is about to leave.
     pub(crate) fn handle_root(&mut self, cx: &mut Context, from: Identity, root: u64, is_last: bool) {
-        let (now, mine, state) = (cx.now, self.table.root(), &mut *self.state);
+        let (now, mine, state) = (cx.now(), self.table.root(), &mut *self.state);
         if state.compared.0 != mine {
             state.compared = (mine, now);
             let changes = self.table.owned_replica().seen().changes();
@@ -149,11 +149,11 @@ impl Syncer<'_> {
                 state.batch.1 = now + DIFFER_MIN;
             }
         }
-        let was_full = cx.gossip_full.is_some_and(|full| now.since(full) < OVERFLOW_MAX);
+        let was_full = cx.gossip_full().is_some_and(|full| now.since(full) < OVERFLOW_MAX);
         let is_overflow = was_full && !cx.is_small() && state.pull.is_none();
-        let is_spreading = now.since(state.compared.1) < DIFFER_MIN && cx.gossip.len() < RUMOURS_MAX;
+        let is_spreading = now.since(state.compared.1) < DIFFER_MIN && cx.gossip().len() < RUMOURS_MAX;
         // What a member knew before it joined or rejoined is not being gossiped.
-        let is_new = cx.peers.get(&from.instance).is_some_and(|peer| now.since(peer.up_since) < 2 * PULL_INTERVAL);
+        let is_new = cx.uptime_of(from.instance).is_some_and(|uptime| uptime < 2 * PULL_INTERVAL);
         let interval = match (is_overflow, is_spreading && !is_new && !cx.is_small()) {
             (true, _) => OVERFLOW_PULL_INTERVAL,
             (false, true) => BUSY_PULL_INTERVAL,
@@ -163,7 +163,7 @@ impl Syncer<'_> {
         let is_due = if root == mine {
             state.synced = now;
             state.differing.remove(&from.instance);
-            may_pull && cx.sites.fires(Site::NeedlessPull)
+            may_pull && cx.fires(Site::NeedlessPull)
         } else {
             let since = *state.differing.entry(from.instance).or_insert(now);
             let is_first = is_new && since == now && (may_pull || cx.is_small());
@@ -217,11 +217,11 @@ impl Syncer<'_> {
 
     /// Aborts the pull if a step of it was invalid.
     pub(super) fn end_step(&mut self, cx: &mut Context, from: Identity, is_valid: bool) {
-        if self.state.pull.as_ref().is_some_and(Pull::has_snapshot) && cx.sites.fires(Site::AbortPull) {
+        if self.state.pull.as_ref().is_some_and(Pull::has_snapshot) && cx.fires(Site::AbortPull) {
             self.skip_pull(cx);
         }
         if !is_valid {
-            cx.stats.refused_malformed += 1;
+            cx.count().refused_malformed += 1;
             if self.is_pulling_from(from.instance) {
                 self.skip_pull(cx);
             }
@@ -230,8 +230,8 @@ impl Syncer<'_> {
 
     /// Makes sure that [`check`](Self::check) runs within this time.
     fn check_within(&mut self, cx: &mut Context, after: Duration) {
-        let at = cx.now + after;
-        if self.state.next_check.is_none_or(|next| next > at || next <= cx.now) {
+        let at = cx.now() + after;
+        if self.state.next_check.is_none_or(|next| next > at || next <= cx.now()) {
             self.state.next_check = Some(at);
             cx.set_scope_timer(self.table.scope(), after, Wakeup::Stream, ScopeTimer::Sync);
         }
@@ -239,11 +239,11 @@ impl Syncer<'_> {
 
     /// Aborts a stalled pull, drops stalled served ones, and starts the next pull.
     pub(super) fn check(&mut self, cx: &mut Context) {
-        let now = cx.now;
+        let now = cx.now();
         if let Some(pull) = &self.state.pull {
             if now.since(pull.progress) >= PULL_TIMEOUT {
                 // The connection may be stuck in retransmissions that outlast a partition, so the next pull gets a new one.
-                cx.links.close_peer(pull.from, &mut cx.outputs);
+                cx.connections().close_peer(pull.from);
                 self.abort_pull(cx);
             } else {
                 self.check_within(cx, (pull.progress + PULL_TIMEOUT).since(now));
@@ -261,7 +261,7 @@ impl Syncer<'_> {
 
     fn abort_pull(&mut self, cx: &mut Context) {
         let Some(pull) = self.state.pull.take() else { return };
-        cx.stats.pulls_aborted += 1;
+        cx.count().pulls_aborted += 1;
         let replicas = self.table.replicas();
         replicas.desired.abort_pull();
         replicas.owned.abort_pull();
@@ -304,8 +304,8 @@ impl Syncer<'_> {
 
     /// Pulls from every member, because this node was declared down.
     pub(super) fn resync(&mut self, cx: &mut Context) {
-        self.state.resync = cx.membership.active().keys().copied().collect();
-        self.state.resync_since = cx.now;
+        self.state.resync = cx.membership().active().keys().copied().collect();
+        self.state.resync_since = cx.now();
         for instance in self.state.resync.clone() {
             self.pull_soon(cx, instance);
         }

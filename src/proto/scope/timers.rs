@@ -12,14 +12,14 @@ impl Scope {
                 }
             }
             ScopeTimer::NodeWait => {
-                if self.placement.expire_node_waits(cx.now, &mut self.table) {
+                if self.placement.expire_node_waits(cx.now(), &mut self.table) {
                     self.reconcile_dirty(cx);
                     self.placement.set_node_wait_timer(cx, self.table.scope());
                 }
             }
             ScopeTimer::Sync => self.syncer().check(cx),
             ScopeTimer::Settle => {
-                let does_store_block = self.durability.as_ref().is_some_and(|it| it.is_blocked(cx.now));
+                let does_store_block = self.durability.as_ref().is_some_and(|it| it.is_blocked(cx.now()));
                 self.api().refuse_queued(cx, does_store_block);
                 if self.syncer().check_settling(cx) {
                     self.settle_alone(cx);
@@ -63,7 +63,7 @@ impl Scope {
         self.table.mark_all(unstable);
         let (downgrade, mut writer) = self.downgrade();
         downgrade.rewrite_some(cx, &mut writer);
-        self.waiters.demand_mut().expire(cx.now);
+        self.waiters.demand_mut().expire(cx.now());
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
         self.runner().continue_trials();

@@ -3,8 +3,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rand_core::Rng;
-
 use super::packet::{Packet, Refused, Stamp};
 use super::source_limits::SourceLimits;
 use crate::config::key::{KEYS_MAX, Key};
@@ -36,8 +34,8 @@ pub(crate) struct Auth {
 impl Auth {
     pub(crate) fn new(cx: &Context) -> Self {
         Auth {
-            senders: Senders::new(cx.config.limits.members_max),
-            sources: SourceLimits::new(cx.me().instance, cx.now),
+            senders: Senders::new(cx.config().limits.members_max),
+            sources: SourceLimits::new(cx.me().instance, cx.now()),
             refusals: LogThrottle::new(REFUSAL_INTERVAL, NOTICES_MAX),
         }
     }
@@ -45,11 +43,11 @@ impl Auth {
     /// Rejects a datagram before decryption if it is foreign or replayed, or if its source sends too many from unknown senders. The
     /// header is not authenticated yet, so it is only used to reject.
     pub(crate) fn screen(&mut self, cx: &Context, from: SocketAddr, bytes: &[u8]) -> Result<(), Refused> {
-        let Some(stamp) = cx.codec.look_at(bytes)? else { return Ok(()) };
+        let Some(stamp) = cx.codec().look_at(bytes)? else { return Ok(()) };
         let trust = if is_own(cx, stamp) { Trust::Replayed } else { self.senders.peek(stamp, is_member(cx, stamp)) };
         match trust {
-            Trust::Replayed if !cx.rules.lacks(Rule::ReplayWindow) => Err(Refused::Replayed),
-            Trust::Unproven if !self.sources.admits(cx.now, from) => Err(Refused::Rate),
+            Trust::Replayed if !cx.lacks(Rule::ReplayWindow) => Err(Refused::Replayed),
+            Trust::Unproven if !self.sources.admits(cx.now(), from) => Err(Refused::Rate),
             _ => Ok(()),
         }
     }
@@ -58,8 +56,8 @@ impl Auth {
     pub(crate) fn check(&mut self, cx: &Context, stamp: Stamp) -> Trust {
         let trust = if is_own(cx, stamp) { Trust::Replayed } else { self.senders.enter(stamp, is_member(cx, stamp)) };
         match trust {
-            Trust::Replayed if cx.rules.lacks(Rule::ReplayWindow) => Trust::Trusted,
-            Trust::Unproven if cx.rules.lacks(Rule::LivesProveThemselves) => Trust::Trusted,
+            Trust::Replayed if cx.lacks(Rule::ReplayWindow) => Trust::Trusted,
+            Trust::Unproven if cx.lacks(Rule::LivesProveThemselves) => Trust::Trusted,
             trust => trust,
         }
     }
@@ -67,8 +65,8 @@ impl Auth {
     /// Refuses the datagram of an unproven sender, and asks the sender to prove that it is alive.
     pub(crate) fn challenge(&mut self, cx: &mut Context, from: SocketAddr, stamp: Stamp) {
         self.refuse(cx, from, Refused::Unproven);
-        if let Some(number) = self.senders.challenge(cx.now, stamp.sender, || cx.rng.next_u64()) {
-            cx.stats.challenges_sent += 1;
+        if let Some(number) = self.senders.challenge(cx.now(), stamp.sender, || cx.random()) {
+            cx.count().challenges_sent += 1;
             // It goes to the source address and is hardly longer than the shortest datagram, so it does not amplify.
             cx.send_datagram(from, &Message::Challenge(number));
         }
@@ -76,16 +74,16 @@ impl Auth {
 
     /// Whether `number` answers the challenge to this sender. Each challenge can be answered once.
     pub(crate) fn is_proof(&mut self, cx: &Context, stamp: Stamp, number: u64) -> bool {
-        self.senders.is_proof(cx.now, stamp.sender, number)
+        self.senders.is_proof(cx.now(), stamp.sender, number)
     }
 
     /// Trusts a sender that has proved that it is alive. Returns whether there is room to remember it.
     pub(crate) fn trust(&mut self, cx: &mut Context, stamp: Stamp) -> bool {
         if self.senders.is_full() {
-            self.senders.forget_all_but(|instance| cx.membership.active().contains_key(&instance));
+            self.senders.forget_all_but(|instance| cx.membership().active().contains_key(&instance));
         }
         let has_room = self.senders.admit(stamp);
-        cx.stats.refused_limit += u64::from(!has_room);
+        cx.count().refused_limit += u64::from(!has_room);
         has_room
     }
 
@@ -101,7 +99,7 @@ impl Auth {
 
     /// Counts and reports a refused packet.
     pub(crate) fn refuse(&mut self, cx: &mut Context, from: SocketAddr, refused: Refused) {
-        let stats = &mut cx.stats;
+        let stats = cx.count();
         let (counter, reason) = match refused {
             Refused::Malformed => (&mut stats.refused_malformed, RefusalReason::Malformed),
             Refused::Corrupt => (&mut stats.refused_corrupt, RefusalReason::Corrupt),
@@ -122,7 +120,7 @@ impl Auth {
 
     /// Reports refused input to the log and the scopes, at a limited rate.
     pub(crate) fn report_refusal(&mut self, cx: &mut Context, from: SocketAddr, reason: RefusalReason) {
-        let Some(count) = self.refusals.note(cx.now, reason) else { return };
+        let Some(count) = self.refusals.note(cx.now(), reason) else { return };
         line!(NET, [from, reason, count], warn!(%from, %reason, count, "input was refused; see the reason"));
         cx.notify_scopes(&Event::InputRefused { reason, count, from });
     }
@@ -133,38 +131,38 @@ fn is_own(cx: &Context, stamp: Stamp) -> bool {
 }
 
 fn is_member(cx: &Context, stamp: Stamp) -> bool {
-    cx.membership.identity_of(stamp.sender.instance).is_some()
+    cx.membership().identity_of(stamp.sender.instance).is_some()
 }
 
 /// Whether a datagram comes from the address that its sender advertises, or `check_source` is off.
 pub(crate) fn has_valid_source(cx: &Context, from: SocketAddr, packet: &Packet<'_>) -> bool {
     let sender = || packet.from.or_else(|| Membership::sender_of(packet.swim));
     let canonical = |addr: SocketAddr| (addr.ip().to_canonical(), addr.port());
-    !cx.config.check_source || sender().is_none_or(|sender| canonical(sender.addr) == canonical(from))
+    !cx.config().check_source || sender().is_none_or(|sender| canonical(sender.addr) == canonical(from))
 }
 
 /// Proves that this node is alive. A replayed challenge is answered too, but that proves nothing, because each number is used once.
 pub(crate) fn answer_challenge(cx: &mut Context, from: SocketAddr, number: u64) {
-    match cx.codec.is_keyed() {
+    match cx.codec().is_keyed() {
         true => cx.send_datagram(from, &Message::Proof(number)),
-        false => cx.stats.refused_malformed += 1,
+        false => cx.count().refused_malformed += 1,
     }
 }
 
 /// Replaces the keyring. Trusted senders stay trusted, and connections stay open as long as their key is in the ring.
 pub(crate) fn set_keyring(cx: &mut Context, keys: &[Key]) -> Result<(), SetKeyringError> {
     let count = keys.len();
-    if !cx.codec.is_keyed() {
+    if !cx.codec().is_keyed() {
         return Err(SetKeyringError::Plaintext);
     }
     if !(1..=KEYS_MAX).contains(&count) {
         return Err(SetKeyringError::KeyCount { count });
     }
-    let previous = cx.codec.set_keys(keys);
-    if !cx.rules.lacks(Rule::HandshakesKeepTheirKeys) {
-        cx.links.keep_for_callers(&previous);
+    let previous = cx.codec_mut().set_keys(keys);
+    if !cx.lacks(Rule::HandshakesKeepTheirKeys) {
+        cx.links_mut().keep_for_callers(&previous);
     }
-    cx.links.close_unkeyed(&cx.codec, &mut cx.outputs);
+    cx.connections().close_unkeyed();
     line!(NET, [count], info!(count, "the keyring was replaced"));
     Ok(())
 }

@@ -5,18 +5,15 @@
 
 use std::net::SocketAddr;
 
-use rand_core::Rng;
-
 use super::auth::Auth;
-use super::links;
-use super::packet::{Binding, Codec, Packet, Refused, Stamp, StreamNonce};
+use super::packet::{Codec, Packet, Refused, Stamp, StreamNonce};
 use crate::logging::line;
 use crate::proto::context::{Context, Notice};
 use crate::proto::crdt::Capabilities;
 use crate::proto::rpc::Ciphers;
 use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, TableEntry, Welcome, encode_sender};
-use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, placement};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Stats, placement};
 
 impl Hello {
     /// Returns why its sender is incompatible with a node of this cluster, if it is.
@@ -71,7 +68,7 @@ impl Request {
 
     /// Whether the connection is open as soon as it is welcomed, without a third frame.
     pub(crate) fn opens_at_once(&self, cx: &Context) -> bool {
-        self.hello.purpose != Purpose::Examine && !cx.codec.is_keyed() && !self.hello.purpose.carries_calls()
+        self.hello.purpose != Purpose::Examine && !cx.codec().is_keyed() && !self.hello.purpose.carries_calls()
     }
 
     /// Sends a refusal. The caller then closes the connection.
@@ -92,46 +89,47 @@ impl Request {
     pub(crate) fn welcome(&self, cx: &mut Context, has_settled: bool) {
         let nonce = draw_nonce(cx);
         if self.hello.purpose == Purpose::Examine {
-            cx.stats.examinations += 1;
+            cx.count().examinations += 1;
         } else if !self.opens_at_once(cx) {
-            cx.links.awaits_proof(self.conn, self.hello.purpose, self.hello.nonce, nonce);
+            cx.links_mut().awaits_proof(self.conn, self.hello.purpose, self.hello.nonce, nonce);
         }
-        let table = if self.wants_membership() { cx.membership.table() } else { Vec::new() };
-        let welcome = Welcome { name: cx.name.to_string(), table, nonce };
+        let table = if self.wants_membership() { cx.membership().table() } else { Vec::new() };
+        let welcome = Welcome { name: cx.name().to_string(), table, nonce };
         self.answer(cx, &Message::Welcome(welcome), has_settled);
     }
 
     fn answer(&self, cx: &mut Context, answer: &Message, has_settled: bool) {
         let mut frame = cx.frame();
-        cx.stats.encode(&mut frame, answer);
+        cx.count().encode(&mut frame, answer);
         if self.call_back.is_some() {
-            cx.stats.encode(&mut frame, &Message::Settled(has_settled));
+            cx.count().encode(&mut frame, &Message::Settled(has_settled));
         } else if self.hello.purpose.carries_calls() && matches!(answer, Message::Welcome(_)) {
-            cx.stats.encode(&mut frame, &Message::Capabilities(Capabilities::ALL));
+            cx.count().encode(&mut frame, &Message::Capabilities(Capabilities::ALL));
         }
-        links::put(self.conn, frame, Binding::Welcome(self.hello.nonce), &mut cx.codec, &mut cx.outputs);
+        cx.connections().answer(self.conn, frame, self.hello.nonce);
     }
 }
 
 /// Sends the Hello on a connection that this node has dialled.
 pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
     let nonce = draw_nonce(cx);
-    let call_back = cx.admission.number_of(conn);
+    let call_back = cx.admission().number_of(conn);
     let mut frame = Vec::new();
-    cx.codec.begin(&mut frame, &[]);
+    cx.codec().begin(&mut frame, &[]);
     encode_sender(&mut frame, cx.me());
-    let (cluster, name) = (cx.config.cluster.clone(), cx.name.to_string());
-    let hello = |purpose| {
+    let (cluster, name) = (cx.config().cluster.clone(), cx.name().to_string());
+    let reports_settled = !cx.lacks(Rule::DatagramsBeforeJoin);
+    let hello = |purpose, stats: &mut Stats| {
         let hello = Hello { cluster, placement: placement::fingerprint(), name, purpose, nonce };
-        cx.stats.encode(&mut frame, &Message::Hello(hello));
+        stats.encode(&mut frame, &Message::Hello(hello));
         if let Some(number) = call_back {
-            cx.stats.encode(&mut frame, &Message::CallBack(number));
-        } else if purpose == Purpose::Join && !cx.rules.lacks(Rule::DatagramsBeforeJoin) {
-            cx.stats.encode(&mut frame, &Message::Settled(has_settled));
+            stats.encode(&mut frame, &Message::CallBack(number));
+        } else if purpose == Purpose::Join && reports_settled {
+            stats.encode(&mut frame, &Message::Settled(has_settled));
         }
         frame
     };
-    cx.links.connected(cx.now, conn, nonce, hello, &mut cx.codec, &mut cx.outputs);
+    cx.connections().connected(conn, nonce, hello);
 }
 
 /// The outcome of a connection that this node has dialled. In all cases but the first, the caller closes it.
@@ -176,12 +174,12 @@ impl Handshake<'_> {
         let refused = match first {
             // Only the host can be compared, because connections come from another port.
             Ok((sender, Message::Hello(_), _))
-                if cx.config.check_source && sender.addr.ip().to_canonical() != from.ip().to_canonical() =>
+                if cx.config().check_source && sender.addr.ip().to_canonical() != from.ip().to_canonical() =>
             {
                 Refused::Source
             }
             Ok((sender, Message::Hello(hello), extra)) => {
-                let is_visit = hello.purpose == Purpose::Examine && !cx.rules.lacks(Rule::DatagramsBeforeJoin);
+                let is_visit = hello.purpose == Purpose::Examine && !cx.lacks(Rule::DatagramsBeforeJoin);
                 let call_back = match extra {
                     Some(Message::CallBack(number)) if is_visit => Some(number),
                     _ => None,
@@ -193,7 +191,7 @@ impl Handshake<'_> {
         };
         auth.refuse(cx, from, refused);
         if let Some(hint) = RefusalHint::about(refused, has_settled) {
-            cx.outputs.push_back(Output::Frame { conn, bytes: hint.to_frame() });
+            cx.output(Output::Frame { conn, bytes: hint.to_frame() });
         }
         None
     }
@@ -214,7 +212,7 @@ impl Handshake<'_> {
                 }
                 Response::Visited(Acceptance {
                     seed,
-                    stamp: self.cx.links.heard(self.conn),
+                    stamp: self.cx.links().heard(self.conn),
                     is_settled: settled(extra),
                     table,
                 })
@@ -222,7 +220,7 @@ impl Handshake<'_> {
             Ok((sender, Message::Welcome(welcome), extra)) => self.complete(sender, purpose, &welcome, extra),
             Ok((_, Message::Refuse(_), _)) if !purpose.carries_messages() => Response::Declined,
             Ok((_, Message::Refuse(refusal), extra)) => {
-                Response::Refused { reason: refusal.explain(&self.cx.config.cluster), is_settled: settled(extra) }
+                Response::Refused { reason: refusal.explain(&self.cx.config().cluster), is_settled: settled(extra) }
             }
             invalid => {
                 self.auth.refuse(self.cx, self.from, invalid.err().unwrap_or(Refused::Malformed));
@@ -233,26 +231,26 @@ impl Handshake<'_> {
 
     fn complete(&mut self, sender: Identity, purpose: Purpose, welcome: &Welcome, extra: Option<Message>) -> Response {
         let (cx, conn) = (&mut *self.cx, self.conn);
-        if let Some(stamp) = cx.links.heard(conn) {
+        if let Some(stamp) = cx.links().heard(conn) {
             self.auth.trust(cx, stamp);
         }
-        cx.links.greeted(conn, sender.instance, &mut cx.stats);
-        if cx.codec.is_keyed() || purpose == Purpose::Calls {
+        cx.connections().greeted(conn, sender.instance);
+        if cx.codec().is_keyed() || purpose == Purpose::Calls {
             let mut proof = cx.frame();
             if purpose == Purpose::Calls {
-                cx.stats.encode(&mut proof, &Message::Capabilities(Capabilities::ALL));
+                cx.count().encode(&mut proof, &Message::Capabilities(Capabilities::ALL));
             }
-            cx.links.prove(conn, welcome.nonce, proof, &mut cx.codec, &mut cx.outputs);
+            cx.connections().prove(conn, welcome.nonce, proof);
         }
         if purpose == Purpose::Calls {
             self.begin_calls(sender.instance, Message::capabilities(extra), purpose, (None, 0));
         } else if sender.addr == cx.me().addr {
             return Response::Useless;
         } else if purpose == Purpose::Join {
-            if let Some(seed) = cx.links.addr(conn) {
-                cx.admission.note_joined(seed);
+            if let Some(seed) = cx.links().addr(conn) {
+                cx.admission_mut().note_joined(seed);
             }
-            cx.membership.handle_welcome(cx.now, sender, &welcome.table, &mut cx.stats);
+            cx.update_members(|members, now, stats| members.handle_welcome(now, sender, &welcome.table, stats));
         }
         Response::Open
     }
@@ -273,15 +271,15 @@ impl Handshake<'_> {
         if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls && removed.is_none()) {
             self.auth.trust(cx, stamp);
         }
-        if !cx.links.has_room_for_caller(purpose) {
-            cx.stats.streams_refused += 1;
+        if !cx.links().has_room_for_caller(purpose) {
+            cx.count().streams_refused += 1;
             return false;
         }
-        cx.links.greeted_for(conn, sender.instance, purpose, &mut cx.stats);
+        cx.connections().greeted_for(conn, sender.instance, purpose);
         let capabilities = Message::capabilities(postcard::from_bytes(packet.messages).ok());
         self.begin_calls(sender.instance, capabilities, purpose, (removed, packet.key));
         if removed.is_some() {
-            self.cx.links.close_unkeyed(&self.cx.codec, &mut self.cx.outputs);
+            self.cx.connections().close_unkeyed();
         }
         true
     }
@@ -295,11 +293,11 @@ impl Handshake<'_> {
         (ring, key): (Option<&Codec>, usize),
     ) {
         let (cx, conn) = (&mut *self.cx, self.conn);
-        let keys = cx.links.nonces(conn).and_then(|nonces| ring.unwrap_or(&cx.codec).call_keys(key, nonces));
-        cx.links.note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
+        let keys = cx.links().nonces(conn).and_then(|nonces| ring.unwrap_or(cx.codec()).call_keys(key, nonces));
+        cx.links_mut().note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let ciphers = Ciphers::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
         let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
-        cx.outputs.push_back(Output::Calls { conn, peer, capabilities, ciphers, client_of });
+        cx.output(Output::Calls { conn, peer, capabilities, ciphers, client_of });
     }
 
     /// Returns the sender of a first frame, its message, and the extra message that may follow. Nodes of 0.1.0 neither send nor read one.
@@ -307,25 +305,25 @@ impl Handshake<'_> {
     /// Frames of another cluster are read too, so that their sender gets a reason instead of silence.
     fn read_first(&mut self, bytes: &[u8]) -> Result<(Identity, Message, Option<Message>), Refused> {
         let (cx, conn) = (&mut *self.cx, self.conn);
-        let (binding, mut plaintext) = (cx.links.binding(conn), Vec::new());
-        let packet = match cx.codec.open(bytes, binding, &mut plaintext) {
+        let (binding, mut plaintext) = (cx.links().binding(conn), Vec::new());
+        let packet = match cx.codec().open(bytes, binding, &mut plaintext) {
             // If its keys differ as well, nothing more can be learned.
             Err(Refused::OtherCluster) => {
-                cx.codec.open_foreign(bytes, binding, &mut plaintext).map_err(|_| Refused::OtherCluster)
+                cx.codec().open_foreign(bytes, binding, &mut plaintext).map_err(|_| Refused::OtherCluster)
             }
             packet => packet,
         }?;
         let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).map_err(|_| Refused::Malformed)?;
-        cx.stats.note_received(message.topic(), packet.messages.len());
-        cx.links.note_first_frame(conn, packet.stamp);
+        cx.count().note_received(message.topic(), packet.messages.len());
+        cx.links_mut().note_first_frame(conn, packet.stamp);
         Ok((packet.from.ok_or(Refused::Malformed)?, message, postcard::from_bytes(after).ok()))
     }
 }
 
 fn draw_nonce(cx: &mut Context) -> StreamNonce {
     let mut nonce = StreamNonce::default();
-    if cx.codec.is_keyed() {
-        cx.rng.fill_bytes(&mut nonce);
+    if cx.codec().is_keyed() {
+        cx.fill_random(&mut nonce);
     }
     nonce
 }

@@ -7,16 +7,18 @@
 //!
 //! This module does not interpret frames beyond the handshake, or decide what the end of a connection means.
 
+mod connections;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::connections::Connections;
 use super::half_open::HalfOpen;
 use super::packet::{Binding, Codec, KeyMark, Stamp, StreamNonce, Turn};
 use crate::proto::wire::Purpose;
-use crate::proto::{ConnId, Identity, InstanceId, Output, Stats, Time};
-use crate::status::RefusalReason;
+use crate::proto::{ConnId, InstanceId, Output, Time};
 
 /// If a handshake takes longer, the peer is not haulout or its host has died.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -103,7 +105,7 @@ impl Link {
 }
 
 /// Encrypts a frame and sends it.
-pub(crate) fn put(conn: ConnId, mut bytes: Vec<u8>, binding: Binding, codec: &mut Codec, out: &mut VecDeque<Output>) {
+fn put(conn: ConnId, mut bytes: Vec<u8>, binding: Binding, codec: &mut Codec, out: &mut VecDeque<Output>) {
     codec.seal(&mut bytes, 0, binding);
     out.push_back(Output::Frame { conn, bytes });
 }
@@ -211,60 +213,6 @@ impl Links {
         }
     }
 
-    /// Sends a frame to a member, dialling it if there is no connection.
-    pub(crate) fn send(
-        &mut self,
-        now: Time,
-        to: Identity,
-        bytes: Vec<u8>,
-        codec: &mut Codec,
-        out: &mut VecDeque<Output>,
-        stats: &mut Stats,
-    ) {
-        let conn = match self.by_peer.get(&to.instance) {
-            Some(&conn) => conn,
-            None => self.dial(now, to.addr, Some(to.instance), Purpose::Messages, out, stats),
-        };
-        let Some(link) = self.links.get_mut(&conn) else { return };
-        link.used = now;
-        if link.takes_frames(codec) {
-            link.put(conn, bytes, codec, out);
-        } else if link.queued_bytes + bytes.len() <= self.backlog_bytes_max {
-            link.queued_bytes += bytes.len();
-            link.queue.push_back(bytes);
-        } else {
-            stats.refused_limit += 1;
-        }
-    }
-
-    /// Dials a seed in order to join, unless such a connection already exists.
-    pub(crate) fn join(&mut self, now: Time, seed: SocketAddr, out: &mut VecDeque<Output>, stats: &mut Stats) {
-        if !self.links.values().any(|link| link.purpose == Purpose::Join && link.addr == seed) {
-            self.dial(now, seed, None, Purpose::Join, out, stats);
-        }
-    }
-
-    /// Dials a seed to ask whether this node would be admitted.
-    pub(crate) fn examine(
-        &mut self,
-        now: Time,
-        seed: SocketAddr,
-        out: &mut VecDeque<Output>,
-        stats: &mut Stats,
-    ) -> ConnId {
-        self.dial(now, seed, None, Purpose::Examine, out, stats)
-    }
-
-    /// Dials a watch connection, by which that member watches this node.
-    pub(crate) fn watch(&mut self, now: Time, by: Identity, out: &mut VecDeque<Output>, stats: &mut Stats) {
-        self.dial(now, by.addr, Some(by.instance), Purpose::Watch, out, stats);
-    }
-
-    /// Dials a member to call its children.
-    pub(crate) fn call(&mut self, now: Time, host: Identity, out: &mut VecDeque<Output>, stats: &mut Stats) {
-        self.dial(now, host.addr, Some(host.instance), Purpose::Calls, out, stats);
-    }
-
     /// Iterates over the watch connections that this node has dialled, with their peers.
     pub(crate) fn watches(&self) -> impl Iterator<Item = (ConnId, InstanceId)> + '_ {
         let dialled = self.links.range(..ConnId::accepted(0)).filter(|(_, link)| link.purpose == Purpose::Watch);
@@ -281,82 +229,11 @@ impl Links {
 
     /// Returns all watch connections, dialled and accepted.
     pub(crate) fn all_watches(&self) -> Vec<ConnId> {
-        self.links.iter().filter(|(_, link)| link.purpose == Purpose::Watch).map(|(&conn, _)| conn).collect()
+        self.select(|link| link.purpose == Purpose::Watch)
     }
 
-    /// Sends a frame on a connection, if its handshake is far enough along.
-    pub(crate) fn send_on(&mut self, conn: ConnId, bytes: Vec<u8>, codec: &mut Codec, out: &mut VecDeque<Output>) {
-        if let Some(link) = self.links.get_mut(&conn).filter(|link| link.takes_frames(codec)) {
-            link.put(conn, bytes, codec, out);
-        }
-    }
-
-    /// Allocates the id of a connection to dial. The caller manages a connection itself if it has no handshake.
-    pub(crate) fn next_conn(&mut self, stats: &mut Stats) -> ConnId {
-        self.dialled += 1;
-        stats.streams_opened += 1;
-        ConnId(self.dialled)
-    }
-
-    fn dial(
-        &mut self,
-        now: Time,
-        addr: SocketAddr,
-        peer: Option<InstanceId>,
-        purpose: Purpose,
-        out: &mut VecDeque<Output>,
-        stats: &mut Stats,
-    ) -> ConnId {
-        let conn = self.next_conn(stats);
-        self.links.insert(conn, Link::new(Stage::Dialling, addr, peer, purpose, now));
-        if let Some(peer) = peer.filter(|_| purpose == Purpose::Messages) {
-            self.by_peer.insert(peer, conn);
-        }
-        out.push_back(Output::Connect { conn, to: addr });
-        conn
-    }
-
-    /// Sends the Hello on a newly connected socket. In plaintext, queued frames follow at once.
-    pub(crate) fn connected(
-        &mut self,
-        now: Time,
-        conn: ConnId,
-        nonce: StreamNonce,
-        hello: impl FnOnce(Purpose) -> Vec<u8>,
-        codec: &mut Codec,
-        out: &mut VecDeque<Output>,
-    ) {
-        let Some(link) = self.links.get_mut(&conn) else { return };
-        link.stage = Stage::Greeting;
-        link.took = now.since(link.used);
-        link.used = now;
-        link.session.dialler = nonce;
-        put(conn, hello(link.purpose), Binding::Hello, codec, out);
-        if !codec.is_keyed() {
-            link.put_queued(conn, codec, out);
-        }
-    }
-
-    /// Registers an accepted connection. Returns the reason if this one is refused or an older one is evicted.
-    pub(crate) fn accepted(
-        &mut self,
-        now: Time,
-        conn: ConnId,
-        from: SocketAddr,
-        out: &mut VecDeque<Output>,
-        stats: &mut Stats,
-    ) -> Option<RefusalReason> {
-        if self.accepted - self.callers - self.clients - self.half_open.len() >= self.accepted_max {
-            stats.streams_refused += 1;
-            out.push_back(Output::Close { conn });
-            return Some(RefusalReason::StreamsFull);
-        }
-        let evicted = self.half_open.insert(conn, from);
-        self.links.insert(conn, Link::new(Stage::Expecting, from, None, Purpose::Messages, now));
-        self.accepted += 1;
-        self.close(evicted?, out);
-        stats.half_open_evicted += 1;
-        Some(RefusalReason::HalfOpenStreams)
+    fn select(&self, matches: impl Fn(&Link) -> bool) -> Vec<ConnId> {
+        self.links.iter().filter(|(_, link)| matches(link)).map(|(&conn, _)| conn).collect()
     }
 
     /// Returns what the next frame on a connection must be.
@@ -430,11 +307,6 @@ impl Links {
         self.links.get_mut(&conn)?.welcomed_with.take()
     }
 
-    /// Closes the connections for calls whose key was removed from the keyring.
-    pub(crate) fn close_unkeyed(&mut self, codec: &Codec, out: &mut VecDeque<Output>) {
-        self.close_all(|link| link.key.is_some_and(|key| !codec.holds(key)), out);
-    }
-
     /// Returns the binding of the next incoming frame on a connection.
     pub(crate) fn binding(&self, conn: ConnId) -> Binding {
         match self.links.get(&conn) {
@@ -465,53 +337,11 @@ impl Links {
         self.links.get(&conn)?.session.peer
     }
 
-    /// Completes the handshake of an accepted connection, and records its purpose.
-    pub(crate) fn greeted_for(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose, stats: &mut Stats) {
-        if let Some(link) = self.links.get_mut(&conn) {
-            link.purpose = purpose;
-        }
-        self.greeted(conn, peer, stats);
-    }
-
     /// Records a Hello that may still be a replay. The connection is not assigned to a peer until the proof arrives.
     pub(crate) fn awaits_proof(&mut self, conn: ConnId, purpose: Purpose, dialler: StreamNonce, acceptor: StreamNonce) {
         if let Some(link) = self.links.get_mut(&conn) {
             link.stage = Stage::Proving(purpose);
             link.session = Session { dialler, acceptor, ..link.session };
-        }
-    }
-
-    /// Records the acceptor's nonce, and sends the proof, followed by the queued frames.
-    pub(crate) fn prove(
-        &mut self,
-        conn: ConnId,
-        acceptor: StreamNonce,
-        proof: Vec<u8>,
-        codec: &mut Codec,
-        out: &mut VecDeque<Output>,
-    ) {
-        let Some(link) = self.links.get_mut(&conn) else { return };
-        link.session.acceptor = acceptor;
-        link.put(conn, proof, codec, out);
-        link.put_queued(conn, codec, out);
-    }
-
-    /// Completes the handshake, now that the peer has identified itself.
-    pub(crate) fn greeted(&mut self, conn: ConnId, peer: InstanceId, stats: &mut Stats) {
-        let Some(link) = self.links.get_mut(&conn) else { return };
-        self.half_open.remove(conn);
-        link.stage = Stage::Open;
-        if let Some(meant) = link.peer.filter(|meant| *meant != peer)
-            && self.by_peer.get(&meant) == Some(&conn)
-        {
-            self.by_peer.remove(&meant);
-        }
-        link.peer = Some(peer);
-        match link.purpose {
-            Purpose::Watch => stats.watches_opened += 1,
-            Purpose::Calls => self.callers += usize::from(conn.is_accepted()),
-            Purpose::Client(_) => self.clients += 1,
-            _ => drop(self.by_peer.entry(peer).or_insert(conn)),
         }
     }
 
@@ -540,25 +370,6 @@ impl Links {
         Some(Ended { peer, purpose: link.purpose, was_open, was_dialled, used: link.used })
     }
 
-    /// Closes a connection from this side.
-    pub(crate) fn close(&mut self, conn: ConnId, out: &mut VecDeque<Output>) -> Option<Ended> {
-        if self.links.contains_key(&conn) {
-            out.push_back(Output::Close { conn });
-        }
-        let ended = self.closed(conn);
-        out.extend(ended.and_then(Ended::dial_failure));
-        ended
-    }
-
-    /// Closes the watch connections that an instance has dialled, because it has dialled a new one.
-    pub(crate) fn close_watches_from(&mut self, peer: InstanceId, out: &mut VecDeque<Output>) {
-        let accepted = self.links.range(ConnId::accepted(0)..);
-        let replaced = accepted.filter(|(_, link)| link.peer == Some(peer) && link.purpose == Purpose::Watch);
-        for conn in replaced.map(|(&conn, _)| conn).collect::<Vec<_>>() {
-            self.close(conn, out);
-        }
-    }
-
     /// If an instance has opened too many connections for messages, returns the least recently used one.
     pub(crate) fn crowded_out(&self, peer: InstanceId) -> Option<ConnId> {
         let carries = |link: &Link| link.stage == Stage::Open && link.purpose.carries_messages();
@@ -566,37 +377,6 @@ impl Links {
         let of_peer = accepted.filter(|(_, link)| link.peer == Some(peer) && carries(link));
         let has_too_many = of_peer.clone().count() > STREAMS_PER_PEER_MAX;
         of_peer.min_by_key(|(conn, link)| (link.used, **conn)).map(|(&conn, _)| conn).filter(|_| has_too_many)
-    }
-
-    /// Closes all connections to an unresponsive instance, except those for calls.
-    pub(crate) fn close_peer(&mut self, peer: InstanceId, out: &mut VecDeque<Output>) {
-        self.close_all(|link| link.peer == Some(peer) && link.purpose != Purpose::Calls, out);
-    }
-
-    /// Closes all connections to an instance that is gone.
-    pub(crate) fn close_gone(&mut self, peer: InstanceId, out: &mut VecDeque<Output>) {
-        self.close_all(|link| link.peer == Some(peer), out);
-    }
-
-    fn close_all(&mut self, is_over: impl Fn(&Link) -> bool, out: &mut VecDeque<Output>) {
-        let conns: Vec<_> = self.links.iter().filter(|(_, link)| is_over(link)).map(|(&conn, _)| conn).collect();
-        for conn in conns {
-            self.close(conn, out);
-        }
-    }
-
-    /// Closes the connections that are idle for `idle_max` or whose handshake has timed out, and returns them.
-    pub(crate) fn sweep(&mut self, now: Time, idle_max: Duration, out: &mut VecDeque<Output>) -> Vec<Ended> {
-        let is_over = |link: &Link| {
-            let limit = match (link.stage, link.purpose) {
-                (Stage::Open, purpose) if !purpose.carries_messages() => return false,
-                (Stage::Open, _) => idle_max,
-                _ => HANDSHAKE_TIMEOUT,
-            };
-            now.since(link.used) >= limit
-        };
-        let over: Vec<_> = self.links.iter().filter(|(_, link)| is_over(link)).map(|(&conn, _)| conn).collect();
-        over.into_iter().filter_map(|conn| self.close(conn, out)).collect()
     }
 
     /// Whether the handshake of a connection is complete.

@@ -32,28 +32,29 @@ pub(crate) struct Packer {
 impl Packer {
     /// Packs everything that is waiting to be sent.
     pub(crate) fn flush(&mut self, cx: &mut Context, scopes: &impl ScopeHeaders) {
-        while let Some(to) = cx.membership.poll_packet(&mut self.swim) {
-            cx.stats.swim_packets_sent += 1;
-            cx.stats.swim_bytes_sent += self.swim.len() as u64;
-            cx.codec.begin(&mut self.packet, &self.swim);
-            if !cx.membership.has_left() {
+        while let Some(to) = cx.membership_mut().poll_packet(&mut self.swim) {
+            cx.count().swim_packets_sent += 1;
+            cx.count().swim_bytes_sent += self.swim.len() as u64;
+            cx.codec().begin(&mut self.packet, &self.swim);
+            if !cx.membership().has_left() {
                 piggyback(cx, scopes, &mut self.packet);
             }
             cx.transmit(to.addr, &self.packet);
         }
-        while let Some(batch) = cx.outbox.pop() {
+        while let Some(batch) = cx.outbox().pop() {
             self.send_batch(cx, scopes, &batch);
-            cx.outbox.recycle(batch);
+            cx.outbox().recycle(batch);
         }
-        while let Some(batch) = cx.questions.pop(cx.now) {
+        let now = cx.now();
+        while let Some(batch) = cx.questions_mut().pop(now) {
             self.send_batch(cx, scopes, &batch);
-            cx.questions.recycle(batch);
+            cx.questions_mut().recycle(batch);
         }
         cx.schedule_questions();
     }
 
     fn send_batch(&mut self, cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch) {
-        if batch.is_bulk() || cx.sites.fires(Site::StreamBatch) {
+        if batch.is_bulk() || cx.fires(Site::StreamBatch) {
             send_frames(cx, scopes, batch);
         } else {
             send_datagrams(cx, scopes, batch, &mut self.packet);
@@ -64,8 +65,8 @@ impl Packer {
 /// Sends a round of gossip to a few random members.
 pub(crate) fn gossip(cx: &mut Context) {
     let mut packet = Vec::with_capacity(DATAGRAM_BYTES_MAX);
-    for member in cx.membership.sample(GOSSIP_FANOUT) {
-        let mut turn = cx.gossip.turn();
+    for member in cx.membership_mut().sample(GOSSIP_FANOUT) {
+        let mut turn = cx.gossip_mut().turn();
         for _ in 0..GOSSIP_PACKETS_MAX {
             cx.begin_packet(&mut packet);
             if fill_rumours(cx, &mut packet, &mut turn) == 0 {
@@ -79,32 +80,32 @@ pub(crate) fn gossip(cx: &mut Context) {
 
 /// Fills the rest of a SWIM packet: first with the roots of a few scopes, then with rumours.
 fn piggyback(cx: &mut Context, scopes: &impl ScopeHeaders, packet: &mut Vec<u8>) {
-    let roots = scopes.piggyback_roots(cx.stats.datagrams_sent as usize);
-    if (roots.is_none() && cx.gossip.is_empty()) || cx.sites.fires(Site::DropPiggyback) {
+    let roots = scopes.piggyback_roots(cx.stats().datagrams_sent as usize);
+    if (roots.is_none() && cx.gossip().is_empty()) || cx.fires(Site::DropPiggyback) {
         return;
     }
     encode_sender(packet, cx.me());
     if let Some(roots) = roots.filter(|roots| !roots.is_empty()) {
-        cx.stats.encode(packet, &Message::Roots(roots));
+        cx.count().encode(packet, &Message::Roots(roots));
     }
-    let mut turn = cx.gossip.turn();
+    let mut turn = cx.gossip_mut().turn();
     fill_rumours(cx, packet, &mut turn);
 }
 
 /// Appends as many rumours as fit, and returns their number.
 fn fill_rumours(cx: &mut Context, packet: &mut Vec<u8>, turn: &mut Turn) -> usize {
     let start = packet.len();
-    let filled = cx.gossip.fill(packet, OPEN_BYTES_MAX, turn);
-    cx.stats.note_sent(Topic::Record, filled, packet.len() - start);
+    let filled = cx.gossip_mut().fill(packet, OPEN_BYTES_MAX, turn);
+    cx.count().note_sent(Topic::Record, filled, packet.len() - start);
     filled
 }
 
 fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, packet: &mut Vec<u8>) {
     let mut writer = Writer::default();
-    let is_single = cx.sites.fires(Site::SingleBatch);
+    let is_single = cx.fires(Site::SingleBatch);
     packet.clear();
     for (item, bytes) in batch.items() {
-        cx.stats.note_sent(item.topic, item.messages, bytes.len());
+        cx.count().note_sent(item.topic, item.messages, bytes.len());
         let (end, written) = (packet.len(), writer);
         if end > 0 {
             writer.write(cx, scopes, packet, batch.to.instance, &item, bytes);
@@ -112,7 +113,7 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
                 continue;
             }
             packet.truncate(end);
-            written.count(&mut cx.stats);
+            written.count(cx.count());
             cx.transmit(batch.to.addr, packet);
             packet.clear();
             writer = Writer::default();
@@ -121,13 +122,13 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
         writer.write(cx, scopes, packet, batch.to.instance, &item, bytes);
         if packet.len() > OPEN_BYTES_MAX {
             // The headers are too long for a datagram: this member has many kinds or labels.
-            writer.count(&mut cx.stats);
+            writer.count(cx.count());
             cx.send_frame(batch.to, std::mem::take(packet));
             writer = Writer::default();
         }
     }
     if !packet.is_empty() {
-        writer.count(&mut cx.stats);
+        writer.count(cx.count());
         cx.transmit(batch.to.addr, packet);
     }
 }
@@ -135,11 +136,11 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
 fn send_frames(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch) {
     let mut frame = Vec::new();
     let mut writer = Writer::default();
-    let bytes_max = if cx.sites.fires(Site::SingleBatch) { 0 } else { FRAME_BYTES_TARGET };
+    let bytes_max = if cx.fires(Site::SingleBatch) { 0 } else { FRAME_BYTES_TARGET };
     for (item, bytes) in batch.items() {
-        cx.stats.note_sent(item.topic, item.messages, bytes.len());
+        cx.count().note_sent(item.topic, item.messages, bytes.len());
         if frame.len() + bytes.len() > bytes_max && !frame.is_empty() {
-            writer.count(&mut cx.stats);
+            writer.count(cx.count());
             cx.send_frame(batch.to, std::mem::take(&mut frame));
             writer = Writer::default();
         }
@@ -150,7 +151,7 @@ fn send_frames(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch) {
         writer.write(cx, scopes, &mut frame, batch.to.instance, &item, bytes);
     }
     if !frame.is_empty() {
-        writer.count(&mut cx.stats);
+        writer.count(cx.count());
         cx.send_frame(batch.to, frame);
     }
 }
@@ -177,11 +178,11 @@ impl Writer {
     ) {
         if item.wants_members && !self.has_members {
             self.has_members = true;
-            self.write_header(packet, &Message::Members(cx.membership.summary(RECENT_BESIDE_ANSWER_MAX)));
+            self.write_header(packet, &Message::Members(cx.membership().summary(RECENT_BESIDE_ANSWER_MAX)));
         }
         if let Some(scope) = item.scope
             && self.scope != Some(scope)
-            && (self.scope.is_none() || !cx.rules.lacks(Rule::ScopesAreNamed))
+            && (self.scope.is_none() || !cx.lacks(Rule::ScopesAreNamed))
         {
             self.scope = Some(scope);
             self.has_lead = false;

@@ -32,7 +32,7 @@ struct Reported {
 impl Progress {
     /// Reports to each scope how many of its children are still here. Takes constant time while none is stopping.
     pub(super) fn report(&mut self, cx: &mut Context, scopes: &Scopes) {
-        let is_due = self.next <= cx.now;
+        let is_due = self.next <= cx.now();
         for scope in scopes.values() {
             let left = scope.table().runs_len();
             let last = self.scopes.entry(scope.id()).or_default();
@@ -48,7 +48,7 @@ impl Progress {
             }
         }
         if is_due {
-            self.next = cx.now + REPORT_INTERVAL;
+            self.next = cx.now() + REPORT_INTERVAL;
         }
     }
 }

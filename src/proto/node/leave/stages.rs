@@ -35,9 +35,9 @@ impl Stages {
     /// Begins the next stage, with an equal share of the time until `deadline`.
     pub(super) fn begin_next(&mut self, cx: &mut Context, scopes: &mut Scopes, deadline: Time) {
         let (stage, left) = (self.later.pop_first(), self.later.len());
-        self.until = cx.now + deadline.since(cx.now) / (left as u32 + 1);
+        self.until = cx.now() + deadline.since(cx.now()) / (left as u32 + 1);
         // The last stage takes all that is left, including children that arrived after the leave began.
-        cx.leave_stage = stage.filter(|_| left > 0).unwrap_or(i8::MAX);
+        cx.set_leave_stage(stage.filter(|_| left > 0).unwrap_or(i8::MAX));
         scopes.values_mut().for_each(|scope| scope.begin_stage(cx));
     }
 
@@ -50,8 +50,8 @@ impl Stages {
         mut draining: impl Iterator<Item = i8>,
         awaits_newcomer: bool,
     ) -> bool {
-        let stage = cx.leave_stage;
-        if cx.now >= self.until {
+        let stage = cx.leave_stage();
+        if cx.now() >= self.until {
             line!(NODE, [stage], info!(stage, "a stage of the leave timed out, so the next one begins"));
             self.awaited_from = stage.saturating_add(1);
             return true;

@@ -48,13 +48,14 @@ fn note_reply(applying: &mut Applying, reply: Reply) {
 impl Api<'_> {
     pub(super) fn apply(&mut self, cx: &mut Context, request: RequestId, set: ChildSet) {
         let mut applying = Applying::new(request, set);
-        if let Some(refusal) = applying.conflict(self.table).or(cx.draining.then_some(Unavailable::Leaving.into())) {
+        if let Some(refusal) = applying.conflict(self.table).or(cx.is_draining().then_some(Unavailable::Leaving.into()))
+        {
             return cx.reply(request, Reply::Applied(Err(refusal)));
         }
-        if !self.writer().follows_lists(cx) || cx.rules.lacks(Rule::AppliedInTurn) {
+        if !self.writer().follows_lists(cx) || cx.lacks(Rule::AppliedInTurn) {
             applying.step = Step::Terminate(None);
         }
-        self.declarations.sets().applying().insert(cx.subcommands.begin(), applying);
+        self.declarations.sets().applying().insert(cx.subcommands().begin(), applying);
         self.schedule_apply(cx);
     }
 
@@ -75,7 +76,7 @@ impl Api<'_> {
                 self.end_apply(cx, &mut applying);
             }
             match applying.step {
-                Step::Done(until) if until <= cx.now => continue,
+                Step::Done(until) if until <= cx.now() => continue,
                 Step::Start(_) if self.is_paused(cx) => {}
                 Step::Terminate(_) | Step::Start(_) if applying.unanswered < UNANSWERED_MAX => self.schedule_apply(cx),
                 _ => {}
@@ -86,7 +87,7 @@ impl Api<'_> {
 
     fn end_apply(&mut self, cx: &mut Context, applying: &mut Applying) {
         let is_spread = applying.refusal.is_some() || applying.applied.started == 0 || self.delivery().is_alone(cx);
-        applying.step = Step::Done(if is_spread { cx.now } else { cx.now + SPREAD_WITHIN });
+        applying.step = Step::Done(if is_spread { cx.now() } else { cx.now() + SPREAD_WITHIN });
         if !is_spread {
             cx.set_scope_timer(self.table.scope(), SPREAD_WITHIN, Wakeup::Call, ScopeTimer::Apply);
         }
@@ -122,7 +123,7 @@ impl Api<'_> {
             return self.terminate_unlisted(cx, id, applying, None);
         }
         applying.unanswered += 1;
-        let request = cx.subcommands.next(id);
+        let request = cx.subcommands().next(id);
         self.delivery().answer_when_replicated(cx, &applying.mark, (request, 0, Reply::Ready));
     }
 
@@ -141,14 +142,14 @@ impl Api<'_> {
         let unlisted: Vec<ChildKey> = unlisted.map(|(key, _)| key.clone()).collect();
         applying.unanswered += unlisted.len();
         for key in unlisted {
-            let request = cx.subcommands.next(id);
+            let request = cx.subcommands().next(id);
             self.terminate_child(cx, request, key, 0);
         }
         applying.step = next.map_or(Step::Start(0), |end| Step::Terminate(Some(end)));
     }
 
     fn is_paused(&self, cx: &Context) -> bool {
-        self.delivery.batched_len() >= UNDELIVERED_MAX && cx.now < self.state.applies_paused_until
+        self.delivery.batched_len() >= UNDELIVERED_MAX && cx.now() < self.state.applies_paused_until
     }
 
     fn start_listed(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, mut next: usize) {
@@ -169,7 +170,7 @@ impl Api<'_> {
                 }
                 Some(false) => {
                     updated += 1;
-                    let request = cx.subcommands.next(id);
+                    let request = cx.subcommands().next(id);
                     self.update_child(cx, request, spec.clone(), 0);
                 }
             }
@@ -184,7 +185,7 @@ impl Api<'_> {
             note_reply(applying, Reply::Started(Err(refusal)));
         }
         if self.delivery.batched_len() >= UNDELIVERED_MAX {
-            self.state.applies_paused_until = cx.now + DELIVERY_WAIT;
+            self.state.applies_paused_until = cx.now() + DELIVERY_WAIT;
             cx.set_scope_timer(self.table.scope(), DELIVERY_WAIT, Wakeup::Call, ScopeTimer::Apply);
         }
     }
@@ -217,7 +218,7 @@ impl Api<'_> {
         let written: Vec<_> = keys.filter(|key| self.table.live(key).is_some_and(is_mine)).collect();
         applying.unanswered += written.len();
         for key in written {
-            let request = cx.subcommands.next(id);
+            let request = cx.subcommands().next(id);
             self.delivery().answer_when_replicated(cx, &key, (request, 0, Reply::Ready));
         }
     }
@@ -225,7 +226,7 @@ impl Api<'_> {
     /// Collects the replies to the changes of single children.
     pub(crate) fn collect_apply_replies(&mut self, cx: &mut Context) {
         let all = self.declarations.sets().applying();
-        let replies = cx.subcommands.take(|id| all.contains_key(&id));
+        let replies = cx.subcommands().take(|id| all.contains_key(&id));
         if replies.is_empty() {
             return;
         }

@@ -85,7 +85,7 @@ impl Api<'_> {
     }
 
     pub(super) fn answer_lookups(&mut self, cx: &mut Context, key: &ChildKey) {
-        let (listing, rules) = (Listing(self.placement.owners(self.table, self.roster)), cx.rules);
+        let (listing, rules) = (Listing(self.placement.owners(self.table, self.roster)), cx.rules());
         self.waiters.answer_lookups(cx, key, |not| match listing.0.table.live(key) {
             Some(_) => listing.host_of(key, not, rules),
             None => Some(Err(Undelivered::NotFound)),
@@ -94,7 +94,7 @@ impl Api<'_> {
 
     /// Fails the lookups of children that will wait for this leaving node to return, so that they don't delay the leave.
     pub(crate) fn refuse_lookups_of_waiting(&mut self, cx: &mut Context) {
-        let waiting = self.waiters.lookups().filter(|(_, key)| self.owners().is_left_waiting(cx.now, key));
+        let waiting = self.waiters.lookups().filter(|(_, key)| self.owners().is_left_waiting(cx.now(), key));
         for request in waiting.map(|(request, _)| request).collect::<Vec<_>>() {
             self.cancel(request);
             cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));

@@ -24,7 +24,7 @@ impl Listing<'_> {
 
     fn summary(self, cx: &Context, key: &ChildKey, entry: &Entry) -> Option<ChildSummary> {
         let run = best(entry.claims());
-        let info = self.info(cx.now, key, entry, run)?;
+        let info = self.info(cx.now(), key, entry, run)?;
         let (owner, record) = (entry.child()?.owner(), entry.live());
         let is_other = |(instance, claim): &(InstanceId, &Claim)| {
             claim.state == ClaimState::Running && run.is_some_and(|(first, _)| first != *instance)
@@ -62,7 +62,7 @@ impl Listing<'_> {
         wait: Option<(Option<String>, Option<u64>)>,
     ) -> Option<Explanation> {
         let child = self.summary(cx, key, self.0.table.entry(key)?)?;
-        let (record, not_running) = (self.0.table.live(key), self.explain(cx.now, key));
+        let (record, not_running) = (self.0.table.live(key), self.explain(cx.now(), key));
         let candidates = record.map(|record| self.0.verdicts(key, record)).unwrap_or_default();
         let (detail, since_ms) = wait.unwrap_or_default();
         let summary = match (&not_running, record, detail) {
@@ -112,7 +112,7 @@ impl Listing<'_> {
                 owner.is_none() || is_up && planned.stays_on(*instance, spec)
             };
             let to = match remaining.filter(stays) {
-                Some((instance, _)) if !cx.rules.lacks(Rule::PlansKeepStayingChildren) => Some(instance),
+                Some((instance, _)) if !cx.lacks(Rule::PlansKeepStayingChildren) => Some(instance),
                 _ if has_run(record) && spec.restart == Restart::Temporary => None,
                 _ => owner,
             };

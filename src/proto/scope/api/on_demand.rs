@@ -70,12 +70,12 @@ impl Api<'_> {
             return self.look_up(cx, request, key, not);
         }
         let is_expected = self.state.unmerged.0.get(&key).is_some_and(|version| !self.table.has_seen(*version));
-        if is_expected && !cx.rules.lacks(Rule::UnmergedAsksCount) {
+        if is_expected && !cx.lacks(Rule::UnmergedAsksCount) {
             return self.search(cx, request, key, Purpose::Lookup(not));
         }
         match self.checked(cx, &key, spec) {
             Ok(spec) => {
-                cx.stats.starts_on_demand += 1;
+                cx.count().starts_on_demand += 1;
                 self.writer().write(cx, &key, spec);
                 self.delivery().publish(cx, &key);
                 self.delivery().send_to_affected(cx, &key);
@@ -89,13 +89,13 @@ impl Api<'_> {
     fn checked(&mut self, cx: &mut Context, key: &ChildKey, spec: &Spec) -> Result<Arc<Spec>, Undelivered> {
         // It may come from a client.
         let child = ChildSpec::from_parts(key.id(), spec.clone()).map_err(|error| not_started(error, false))?;
-        let (child, max) = (ChildSpec::of_desired(key.id().clone(), child.spec()), cx.config.limits.children_max);
+        let (child, max) = (ChildSpec::of_desired(key.id().clone(), child.spec()), cx.config().limits.children_max);
         if let Some(conflict) = self.owners().group_conflict(&child, false) {
             return Err(not_started(conflict, false));
         } else if spec.is_exclusive() && !self.table.has_store() {
             return Err(not_started(SpecError::ExclusiveWithoutStore, false));
         } else if self.table.records_len() >= max {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_limit += 1;
             return Err(not_started(StartError::TooManyChildren { max }, true));
         } else if self.owners().find(key, spec, self.table.desired().next_dot()).is_some() {
             return Ok(self.roster.desired_spec(child));

@@ -63,15 +63,15 @@ impl Api<'_> {
     /// Begins a search. For a change every settled member is asked, because none may still hold the child after a `NotFound`.
     pub(super) fn search(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, purpose: Purpose) {
         let pending: InstanceSet = if cx.is_small() {
-            cx.membership.active().keys().copied().collect()
+            cx.membership().active().keys().copied().collect()
         } else if purpose.is_change() {
             self.roster.settled_others().collect()
         } else {
             self.owners().likely(&key, LIKELY_OWNERS).into_iter().collect()
         };
-        cx.stats.finds += u64::from(!pending.is_empty());
+        cx.count().finds += u64::from(!pending.is_empty());
         let token = self.delivery.next_token();
-        self.state.searches.insert(token, Search { request, key, purpose, acks: Acks::new(cx.now, pending) });
+        self.state.searches.insert(token, Search { request, key, purpose, acks: Acks::new(cx.now(), pending) });
         self.retry_search(cx, token);
     }
 

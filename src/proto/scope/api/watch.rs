@@ -49,17 +49,16 @@ impl Api<'_> {
     /// Returns `None` if the child is not live, or runs on a member whose record has not arrived.
     fn live_status(&self, cx: &Context, key: &ChildKey) -> Option<ChildStatus> {
         let running = self.listing().locate_version(key, self.table.live(key)?.dot).map(ChildStatus::Running);
-        running.or_else(|| self.listing().why_not_running(cx.now, key).map(ChildStatus::NotRunning))
+        running.or_else(|| self.listing().why_not_running(cx.now(), key).map(ChildStatus::NotRunning))
     }
 
     fn inquire(&mut self, cx: &mut Context, key: &ChildKey) {
         let is_asked = |instance: &InstanceId| {
-            self.roster.get(*instance).is_some_and(|it| it.capabilities.takes_calls())
-                && !cx.rules.lacks(Rule::EndsAreAsked)
+            self.roster.get(*instance).is_some_and(|it| it.capabilities.takes_calls()) && !cx.lacks(Rule::EndsAreAsked)
         };
         let pending = self.roster.settled_others().filter(is_asked).collect();
         let (token, completed) = (self.delivery.next_token(), self.waiters.outcomes().of(key));
-        self.state.inquiries.insert(key.clone(), Inquiry { token, acks: Acks::new(cx.now, pending), completed });
+        self.state.inquiries.insert(key.clone(), Inquiry { token, acks: Acks::new(cx.now(), pending), completed });
         self.retry_inquiry(cx, key, token);
     }
 

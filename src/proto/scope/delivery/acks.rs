@@ -61,12 +61,12 @@ impl Acks {
 
     /// Stops waiting for members that are down and, with `may_excuse`, for silent ones. Returns how many were excused.
     pub(crate) fn prune(&mut self, cx: &Context, silence: &Silence, may_excuse: bool) -> u64 {
-        self.pending.retain(|member| cx.membership.identity_of(member).is_some());
+        self.pending.retain(|member| cx.membership().identity_of(member).is_some());
         let before = self.pending.len();
         if may_excuse {
-            let is_overdue = cx.now.since(self.began) >= cx.patience(ACKNOWLEDGED_WITHIN);
+            let is_overdue = cx.now().since(self.began) >= cx.patience(ACKNOWLEDGED_WITHIN);
             let is_excused =
-                |member| cx.is_silent(silence, member) || is_overdue && silence.of(cx.now, member).is_none();
+                |member| cx.is_silent(silence, member) || is_overdue && silence.of(cx.now(), member).is_none();
             self.pending.retain(|member| !is_excused(member));
         }
         (before - self.pending.len()) as u64
@@ -75,8 +75,8 @@ impl Acks {
     /// Counts another try, and returns the members to send it to.
     pub(crate) fn next_try(&mut self, cx: &Context, silence: &mut Silence) -> Vec<Identity> {
         self.tries += 1;
-        let to: Vec<Identity> = self.pending.iter().filter_map(|member| cx.membership.identity_of(member)).collect();
-        to.iter().for_each(|member| _ = silence.note_sent(cx.now, member.instance));
+        let to: Vec<Identity> = self.pending.iter().filter_map(|member| cx.membership().identity_of(member)).collect();
+        to.iter().for_each(|member| _ = silence.note_sent(cx.now(), member.instance));
         to
     }
 

@@ -49,7 +49,7 @@ impl Delivery<'_> {
                 self.send_to_affected(cx, &key);
                 continue;
             }
-            let Some(owner) = self.table.owner(&key).and_then(|owner| cx.membership.identity_of(owner)) else {
+            let Some(owner) = self.table.owner(&key).and_then(|owner| cx.membership().identity_of(owner)) else {
                 continue;
             };
             let Some(record) = self.table.record(&key).cloned() else { continue };
@@ -74,8 +74,8 @@ impl Delivery<'_> {
             true => ScopeMessage::PutDirect(key, record),
             false => ScopeMessage::Put(key, record),
         });
-        cx.outbox.push_atomic(to, self.table.scope(), messages);
-        self.state.silence.note_sent(cx.now, to.instance);
+        cx.outbox().push_atomic(to, self.table.scope(), messages);
+        self.state.silence.note_sent(cx.now(), to.instance);
         let batches = &mut self.state.batches;
         batches.starts += versions.len();
         batches.sent.insert(last, Batch { to: to.instance, versions });
@@ -91,10 +91,10 @@ impl Delivery<'_> {
 
     /// Sends the starts of an unacknowledged batch one by one.
     pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
-        let batch = self.state.batches.take(last).filter(|_| !cx.rules.lacks(Rule::ParcelsAreRepeated));
+        let batch = self.state.batches.take(last).filter(|_| !cx.lacks(Rule::ParcelsAreRepeated));
         for (key, dot) in batch.into_iter().flat_map(|batch| batch.versions) {
             if self.table.record(&key).is_some_and(|record| record.dot == dot) && !self.state.is_sending(&key) {
-                cx.stats.directs_retried += 1;
+                cx.count().directs_retried += 1;
                 self.send_to_affected(cx, &key);
             }
         }

@@ -71,7 +71,8 @@ impl Delivery<'_> {
         if members.len() >= count {
             return;
         }
-        for identity in cx.membership.sample(cx.membership.active().len()) {
+        let others = cx.membership().active().len();
+        for identity in cx.membership_mut().sample(others) {
             // Nodes of the cluster that are not in the scope store nothing of it.
             if members.len() < count && self.roster.get(identity.instance).is_some_and(|it| !it.record.left) {
                 members.insert(identity.instance);
@@ -126,8 +127,8 @@ impl Delivery<'_> {
             return;
         }
         let new = all.iter().filter(|member| put.acks.expect(*member));
-        let to: Vec<Identity> = new.filter_map(|member| cx.membership.identity_of(member)).collect();
-        to.iter().for_each(|member| _ = self.state.silence.note_sent(cx.now, member.instance));
+        let to: Vec<Identity> = new.filter_map(|member| cx.membership().identity_of(member)).collect();
+        to.iter().for_each(|member| _ = self.state.silence.note_sent(cx.now(), member.instance));
         self.send_put(cx, key, &to);
     }
 
@@ -157,7 +158,7 @@ impl Delivery<'_> {
         let older = self.state.puts.remove(key);
         let is_for_all = older.as_ref().is_some_and(|older| older.is_for_all);
         let waits = wait.into_iter().chain(older.into_iter().flat_map(|older| older.waits)).collect();
-        let put = Put { token, dot, acks: Acks::new(cx.now, pending), is_for_all, waits };
+        let put = Put { token, dot, acks: Acks::new(cx.now(), pending), is_for_all, waits };
         self.state.puts.insert(key.clone(), put);
         self.retry_put(cx, key, token);
     }
@@ -171,14 +172,14 @@ impl Delivery<'_> {
             put.acks.expect(owner);
         }
         let may_excuse = put.is_for_all && put.waits.iter().all(|wait| put.acks.received() >= wait.count);
-        cx.stats.answers_unconfirmed += put.acks.prune(cx, &self.state.silence, may_excuse);
+        cx.count().answers_unconfirmed += put.acks.prune(cx, &self.state.silence, may_excuse);
         let is_awaited = put.is_for_all || !put.waits.is_empty();
         if put.acks.is_complete() || (put.acks.tries() >= TRIES_MAX && !is_awaited) {
             return self.end_put(cx, key);
         }
         let to = put.acks.next_try(cx, &mut self.state.silence);
         let (tries, retry) = (put.acks.tries(), put.acks.retry_delay(cx, Duration::ZERO, in_flight));
-        cx.stats.directs_retried += u64::from(tries > 1);
+        cx.count().directs_retried += u64::from(tries > 1);
         self.send_put(cx, key, &to);
         if tries >= RELAY_FROM_ATTEMPT {
             self.relay_put(cx, key, &to, tries == RELAY_FROM_ATTEMPT);
@@ -192,7 +193,7 @@ impl Delivery<'_> {
         if to.len() > UNPACED_MAX {
             cx.ask_all(to.iter().copied(), self.table.scope(), &[put]);
         } else {
-            cx.outbox.push_to_all(to.iter().copied(), self.table.scope(), put);
+            cx.outbox().push_to_all(to.iter().copied(), self.table.scope(), put);
         }
     }
 
@@ -200,7 +201,7 @@ impl Delivery<'_> {
         let Some(record) = self.table.record(key) else { return };
         let put = [ScopeMessage::PutDirect(key.clone(), record.clone())];
         for target in to {
-            cx.stats.directs_relayed += self.relay(cx, *target, &put);
+            cx.count().directs_relayed += self.relay(cx, *target, &put);
         }
         if is_first {
             // A silent owner sends no asks, so until it is declared down only this node would know of the start.

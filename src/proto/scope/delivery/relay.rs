@@ -14,7 +14,7 @@ const RELAYS: usize = 2;
 impl Delivery<'_> {
     /// Sends messages through up to two random members. Returns through how many.
     pub(crate) fn relay(&self, cx: &mut Context, target: Identity, messages: &[ScopeMessage]) -> u64 {
-        let relays = cx.membership.sample(RELAYS + 1);
+        let relays = cx.membership_mut().sample(RELAYS + 1);
         let bytes = self.encode_relayed(cx, target.instance, messages);
         let mut sent = 0;
         for relay in relays.into_iter().filter(|relay| relay.instance != target.instance).take(RELAYS) {
@@ -32,14 +32,14 @@ impl Delivery<'_> {
         }
         match messages {
             [message] => cx.send_scoped(to, self.table.scope(), message.clone()),
-            messages => cx.outbox.push_together(std::iter::once(to), self.table.scope(), messages.iter().cloned()),
+            messages => cx.outbox().push_together(std::iter::once(to), self.table.scope(), messages.iter().cloned()),
         }
     }
 
     /// Encodes messages with the headers that they need on their own.
     fn encode_relayed(&self, cx: &Context, to: InstanceId, messages: &[ScopeMessage]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        encode(&mut bytes, &Message::Members(cx.membership.summary(RECENT_MAX)));
+        encode(&mut bytes, &Message::Members(cx.membership().summary(RECENT_MAX)));
         encode(&mut bytes, &Message::Scope(self.table.scope()));
         encode(&mut bytes, &Message::Scoped(self.roster.lead(self.table, to)));
         messages.iter().for_each(|message| encode(&mut bytes, &Message::Scoped(message.clone())));

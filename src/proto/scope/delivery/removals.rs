@@ -144,8 +144,8 @@ impl Delivery<'_> {
         if !cx.is_small() && !is_idle(&notices) {
             let (scope, birth) = (self.table.scope(), self.table.desired().top());
             let del = ScopeMessage::Del { key: key.clone(), dot, birth, direct: false };
-            let to: Vec<_> = affected.iter().filter_map(|instance| cx.membership.identity_of(instance)).collect();
-            cx.outbox.push_to_all(to.into_iter(), scope, del.clone());
+            let to: Vec<_> = affected.iter().filter_map(|instance| cx.membership().identity_of(instance)).collect();
+            cx.outbox().push_to_all(to.into_iter(), scope, del.clone());
             cx.spread(scope, del);
             self.placeholder(key).into_iter().for_each(|put| cx.spread(scope, put));
         }
@@ -237,7 +237,7 @@ impl Delivery<'_> {
         let token = self.state.next_token();
         let pending: InstanceSet = self.roster.settled_others().collect();
         if cx.is_small() {
-            let unsettled = cx.membership.active().values().filter(|identity| !pending.contains(identity.instance));
+            let unsettled = cx.membership().active().values().filter(|identity| !pending.contains(identity.instance));
             let unsettled: Vec<Identity> = unsettled.copied().collect();
             // A member that has just rejoined may still run an idle child, and would take a plain removal for a terminate. It may also be
             // too old for the other kind, so it is left to the next exchange.
@@ -248,7 +248,7 @@ impl Delivery<'_> {
             }
         }
         self.state.removals.in_flight += removals.len();
-        let group = Group { removals, acks: Acks::new(cx.now, pending), is_large };
+        let group = Group { removals, acks: Acks::new(cx.now(), pending), is_large };
         self.state.removals.sent.insert(token, group);
         self.retry_removals(cx, token);
     }
@@ -261,13 +261,13 @@ impl Delivery<'_> {
             Notice::Reply(..) | Notice::Event(_) | Notice::Idle => true,
         };
         let may_excuse = group.removals.iter().flat_map(|removal| &removal.notices).all(is_replicated);
-        cx.stats.answers_unconfirmed += group.acks.prune(cx, &self.state.silence, may_excuse);
+        cx.count().answers_unconfirmed += group.acks.prune(cx, &self.state.silence, may_excuse);
         if group.acks.is_complete() {
             return self.end_group(cx, token);
         }
         let to = group.acks.next_try(cx, &mut self.state.silence);
         let Group { removals, acks, is_large } = &self.state.removals.sent[&token];
-        cx.stats.directs_retried += u64::from(acks.tries() > 1);
+        cx.count().directs_retried += u64::from(acks.tries() > 1);
         let has_idle = removals.iter().any(|removal| removal.is_idle);
         let knows_idle = |to: &Identity| {
             has_idle && self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand))
@@ -278,7 +278,7 @@ impl Delivery<'_> {
             messages.extend(removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
             if acks.tries() >= RELAY_FROM_ATTEMPT && !is_large {
                 for target in &to {
-                    cx.stats.directs_relayed += self.relay(cx, *target, &messages);
+                    cx.count().directs_relayed += self.relay(cx, *target, &messages);
                 }
             }
             cx.ask_all(to.into_iter(), self.table.scope(), &messages);
@@ -298,9 +298,9 @@ impl Delivery<'_> {
     pub(crate) fn repeat_removal(&mut self, cx: &mut Context, to: Identity, key: &ChildKey, dot: Dot) {
         let knows_idle = self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand));
         let is_over = self.table.record(key).is_none() && self.table.has_seen(dot);
-        if knows_idle && is_over && !cx.rules.lacks(Rule::CallersCheckTheirVersion) {
+        if knows_idle && is_over && !cx.lacks(Rule::CallersCheckTheirVersion) {
             let removal = ScopeMessage::DelIdle { key: key.clone(), dot, birth: self.table.desired().top() };
-            self.reply(cx, to, cx.via, &[removal]);
+            self.reply(cx, to, cx.via(), &[removal]);
         }
     }
 
@@ -324,7 +324,7 @@ impl Delivery<'_> {
         // It was written without knowing of the removal. Its writer reports that in `over`; from others only the clock shows it.
         let is_concurrent = held.over.is_some() || held.birth <= removal.first.1;
         let is_own = held.dot.writer == self.table.me();
-        let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.rules.lacks(Rule::TerminateFollows);
+        let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.lacks(Rule::TerminateFollows);
         (is_gone || is_followed).then(|| Removal {
             key: key.clone(),
             dot: held.dot,
@@ -349,7 +349,7 @@ impl Delivery<'_> {
         // In a large cluster the sender may only be passing it on.
         let origin = cx.is_small().then_some(from);
         let removals = &mut self.state.removals;
-        let next = removals.seen.note(cx.now, &key, (origin, dot), self.table.desired().next_dot().n);
+        let next = removals.seen.note(cx.now(), &key, (origin, dot), self.table.desired().next_dot().n);
         let has_other = self.table.live(&key).is_some() || self.state.losers.first(&key).is_some();
         // The first removal of a command determines since when this node knows of it.
         let is_new = |conflict: &Conflict| conflict.from != from || conflict.key != key;
@@ -361,8 +361,8 @@ impl Delivery<'_> {
     /// Records a removal that this node has learnt from an answer or a pull. The terminate itself may arrive later.
     pub(crate) fn note_indirect_removal(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
         self.note_maybe_idle(cx, key, dot);
-        if !cx.rules.lacks(Rule::IndirectRemovalsCount) {
-            self.state.removals.seen.note(cx.now, key, (None, dot), self.table.desired().next_dot().n);
+        if !cx.lacks(Rule::IndirectRemovalsCount) {
+            self.state.removals.seen.note(cx.now(), key, (None, dot), self.table.desired().next_dot().n);
         }
     }
 
@@ -370,7 +370,7 @@ impl Delivery<'_> {
     pub(crate) fn note_maybe_idle(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
         let is_current = self.table.record(key).is_none_or(|record| record.dot == dot);
         if let Some(run) = self.table.run_mut(key).filter(|run| is_current && run.may_idle) {
-            run.may_have_ended_elsewhere = !cx.rules.lacks(Rule::IdleIsNoTerminate);
+            run.may_have_ended_elsewhere = !cx.lacks(Rule::IdleIsNoTerminate);
         }
     }
 
@@ -397,6 +397,6 @@ impl Delivery<'_> {
             let other = last.first().map_or_else(held, |conflict| self.conflicting_version(conflict));
             answer.push(ScopeMessage::Found(token, key, other));
         }
-        self.reply(cx, from, cx.via, &answer);
+        self.reply(cx, from, cx.via(), &answer);
     }
 }

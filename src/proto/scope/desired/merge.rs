@@ -17,22 +17,22 @@ impl Writer<'_> {
             return false;
         }
         let held = self.table.record(key);
-        let is_full = held.is_none() && self.table.records_len() >= cx.config.limits.children_max;
+        let is_full = held.is_none() && self.table.records_len() >= cx.config().limits.children_max;
         if is_full || record.value.spec.is_too_large() {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_limit += 1;
             return false;
         }
         let is_concurrent = held.is_some_and(|held| held.dot != record.dot && record.over != Some(held.dot));
         let concurrent = is_concurrent.then(|| record.clone());
         match (self.table.merge_desired(key, record), concurrent) {
             (Merge::Ignored, _) => {
-                cx.stats.puts_ignored_in_pull += 1;
+                cx.count().puts_ignored_in_pull += 1;
                 return false;
             }
             (Merge::Won(old), _) => self.changed(cx, key, old),
             (Merge::Lost, Some(loser)) => {
                 self.declarations.sets.note_loser(cx, self.table, key, &loser);
-                self.delivery.losers().note(cx.now, key, loser);
+                self.delivery.losers().note(cx.now(), key, loser);
             }
             (Merge::Known | Merge::Lost, _) => {}
         }
@@ -45,8 +45,8 @@ impl Writer<'_> {
             return self.table.refuse_forged(cx, dot);
         }
         if !self.table.has_seen(dot) {
-            cx.stats.removed_unheld += 1;
-            self.waiters.outcomes().forget(cx.rules, key);
+            cx.count().removed_unheld += 1;
+            self.waiters.outcomes().forget(cx.rules(), key);
             self.waiters.mark_if_awaited(self.table, key);
         }
         if let Some(removed) = self.table.merge_removal(key, dot, birth) {
@@ -154,7 +154,7 @@ impl Writer<'_> {
     fn note_run(&mut self, cx: &Context, child: &ChildKey, claim: &Claim) {
         let is_higher =
             |record: &Record<Desired>| record.birth == claim.epoch.birth && record.value.run < claim.epoch.run;
-        if self.table.record(child).is_some_and(is_higher) && !cx.rules.lacks(Rule::RunOutlivesClaim) {
+        if self.table.record(child).is_some_and(is_higher) && !cx.lacks(Rule::RunOutlivesClaim) {
             self.table.raise_run(child, claim.epoch.run);
         }
     }

@@ -106,7 +106,7 @@ impl Sets {
     pub(crate) fn schedule(&mut self, cx: &mut Context, scope: ScopeId) {
         // A timer for the present moment would fire before any other input is handled.
         const SOON: Duration = Duration::from_nanos(1);
-        if std::mem::replace(&mut self.next_turn, cx.now + SOON) <= cx.now {
+        if std::mem::replace(&mut self.next_turn, cx.now() + SOON) <= cx.now() {
             cx.set_scope_timer(scope, SOON, Wakeup::Call, ScopeTimer::Apply);
         }
     }

@@ -135,7 +135,7 @@ impl Writer<'_> {
 
     /// Whether every member supports placeholders and revision records.
     pub(crate) fn follows_lists(&self, cx: &Context) -> bool {
-        !self.is_mixed() && !cx.rules.lacks(Rule::ListsAreFollowed)
+        !self.is_mixed() && !cx.lacks(Rule::ListsAreFollowed)
     }
 
     fn was_written(&self, name: EntryName) -> bool {
@@ -162,10 +162,10 @@ impl Writer<'_> {
     fn write_listed(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(entry) = self.declarations.startup.entries.get(key) else { return };
         let (spec, writer) = (self.roster.desired_spec(entry.spec.clone()), entry.writer());
-        if cx.rules.lacks(Rule::StartupIsOneLife) {
+        if cx.lacks(Rule::StartupIsOneLife) {
             return self.write(cx, key, spec);
         }
-        let is_once = self.is_mixed() || cx.rules.lacks(Rule::ListedAgainIsNew);
+        let is_once = self.is_mixed() || cx.lacks(Rule::ListedAgainIsNew);
         let n = if is_once { 1 } else { self.table.desired().seen().last(writer).saturating_add(1) };
         let old = self.table.record(key).cloned();
         let run = first_run(&entry.spec, n, old.as_ref());
@@ -243,7 +243,7 @@ impl Writer<'_> {
         let list = &mut self.declarations.startup;
         match (self.table.record(key), list.entries.get(key)) {
             (None, None) => return,
-            (None, Some(_)) => list.disappeared = Some(cx.now),
+            (None, Some(_)) => list.disappeared = Some(cx.now()),
             (Some(record), _) if record.birth > 0 || record.revision().is_some() => return,
             (Some(record), Some(entry)) if entry.is_satisfied_by(record) => return,
             (Some(_), _) => {}
@@ -256,14 +256,14 @@ impl Writer<'_> {
     fn may_have_missed_terminate(&self, cx: &Context) -> bool {
         self.declarations.startup.disappeared.is_some_and(|at| !self.sync.has_synced_after(at))
             && self.roster.settled_others().next().is_some()
-            && !cx.rules.lacks(Rule::RelistAfterSync)
+            && !cx.lacks(Rule::RelistAfterSync)
     }
 
     /// Schedules a check for when nothing has changed for a while.
     fn schedule_check(&mut self, cx: &mut Context) {
         let list = &mut self.declarations.startup;
         let after = AGREED_FOR + TURN * list.turn;
-        if self.sync.is_settled() && list.next_check.replace(cx.now + after).is_none() {
+        if self.sync.is_settled() && list.next_check.replace(cx.now() + after).is_none() {
             cx.set_scope_timer(self.table.scope(), after, Wakeup::Settle, ScopeTimer::StartupList);
         }
     }
@@ -272,8 +272,8 @@ impl Writer<'_> {
     /// publish that in its member record.
     pub(crate) fn check_startup_list(&mut self, cx: &mut Context) -> Option<ChildKey> {
         let due = self.declarations.startup.next_check?;
-        if due > cx.now {
-            cx.set_scope_timer(self.table.scope(), due.since(cx.now), Wakeup::Settle, ScopeTimer::StartupList);
+        if due > cx.now() {
+            cx.set_scope_timer(self.table.scope(), due.since(cx.now()), Wakeup::Settle, ScopeTimer::StartupList);
             return None;
         }
         self.declarations.startup.next_check = None;
@@ -332,7 +332,7 @@ impl Writer<'_> {
 
     /// Returns the list entry that needs a placeholder when this child is terminated or completes, or a list would bring it back.
     pub(super) fn placeholder_for(&self, cx: &Context, key: &ChildKey) -> Option<EntryName> {
-        if !self.follows_lists(cx) || cx.rules.lacks(Rule::EndedHoldsItsPlace) {
+        if !self.follows_lists(cx) || cx.lacks(Rule::EndedHoldsItsPlace) {
             return None;
         }
         let (entry, record) = (self.declarations.startup.entries.get(key), self.table.live(key)?);

@@ -49,9 +49,9 @@ impl Applies {
 
 impl Durability<'_> {
     pub(super) fn begin_apply(&mut self, cx: &Context, request: RequestId, command: Command) {
-        let comparison = if cx.rules.lacks(Rule::CommandsReadFirst) { 0 } else { self.state.comparisons.request() };
+        let comparison = if cx.lacks(Rule::CommandsReadFirst) { 0 } else { self.state.comparisons.request() };
         let step = Step::Read(comparison, Box::new(command));
-        self.state.applies.0.push(Apply { request, step, reply: None, since: cx.now });
+        self.state.applies.0.push(Apply { request, step, reply: None, since: cx.now() });
     }
 
     pub(super) fn advance_applies(&mut self, cx: &mut Context) {
@@ -68,14 +68,14 @@ impl Durability<'_> {
             let (comparisons, journal) = (&mut self.state.comparisons, &self.store.journal);
             apply.step = match apply.step {
                 Step::Read(comparison, command) if comparisons.has_finished(comparison) => {
-                    let parent = cx.subcommands.begin();
-                    let subcommand = cx.subcommands.next(parent);
+                    let parent = cx.subcommands().begin();
+                    let subcommand = cx.subcommands().next(parent);
                     self.api().command(cx, subcommand, *command);
                     Step::Run(parent)
                 }
-                Step::Run(parent) => match cx.subcommands.take(|it| it == parent).pop() {
+                Step::Run(parent) => match cx.subcommands().take(|it| it == parent).pop() {
                     None => return Some(apply),
-                    Some((_, reply @ Reply::Applied(Ok(_)))) if !cx.rules.lacks(Rule::RepliesAwaitCommit) => {
+                    Some((_, reply @ Reply::Applied(Ok(_)))) if !cx.lacks(Rule::RepliesAwaitCommit) => {
                         apply.reply = Some(reply);
                         Step::Commit(journal.barrier())
                     }
@@ -92,7 +92,7 @@ impl Durability<'_> {
                 }
                 _ => return self.check_apply(cx, apply),
             };
-            apply.since = cx.now;
+            apply.since = cx.now();
         }
     }
 
@@ -101,17 +101,17 @@ impl Durability<'_> {
         let (comparisons, journal) = (&self.state.comparisons, &self.store.journal);
         let channel = match apply.step {
             Step::Read(..) | Step::Verify(_) => {
-                if self.is_comparison_alive(cx.now) {
-                    apply.since = cx.now;
+                if self.is_comparison_alive(cx.now()) {
+                    apply.since = cx.now();
                 }
                 &comparisons.channel
             }
             Step::Run(_) | Step::Commit(_) | Step::Repair(_) => &journal.channel,
         };
-        if cx.now.since(apply.since.max(channel.succeeded())) < COMMAND_TIMEOUT {
+        if cx.now().since(apply.since.max(channel.succeeded())) < COMMAND_TIMEOUT {
             return Some(apply);
         }
-        let error = match (&apply.reply, channel.error(cx.now)) {
+        let error = match (&apply.reply, channel.error(cx.now())) {
             (None, error) => DurabilityError::NotApplied(error),
             (Some(_), error) => DurabilityError::NotDurable(error),
         };

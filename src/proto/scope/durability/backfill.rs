@@ -35,7 +35,7 @@ impl Backfill {
         self.sources.retain(|source| roster.get(*source).is_some());
         for (instance, member) in roster.others() {
             let is_source = member.store.is_none_or(|store| store.is_backfilling);
-            if is_source && self.sources.insert(instance) && !cx.rules.lacks(Rule::DurableAwaitsBackfill) {
+            if is_source && self.sources.insert(instance) && !cx.lacks(Rule::DurableAwaitsBackfill) {
                 self.repair = Repair::Due;
             }
         }

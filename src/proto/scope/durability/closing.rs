@@ -42,13 +42,13 @@ impl Durability<'_> {
     /// Takes the next steps, and returns whether the node should wait for more. Progress extends the wait up to `deadline`.
     pub(crate) fn finish(&mut self, cx: &mut Context, deadline: Time) -> bool {
         self.note_changes();
-        let progress = self.last_progress(cx.now);
+        let progress = self.last_progress(cx.now());
         let (store, state) = (&*self.store, &mut *self.state);
-        let new = Closing { began: cx.now, until: cx.now + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };
+        let new = Closing { began: cx.now(), until: cx.now() + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };
         let closing = state.closing.get_or_insert(new);
         closing.until = closing.until.max((progress + CLOSE_TIMEOUT).min(deadline));
         // Members that leave together may learn of each other only after they have deleted their sessions.
-        if self.sync.is_settled() && !state.status.has_successor() && !cx.rules.lacks(Rule::LastNodeRepairsStore) {
+        if self.sync.is_settled() && !state.status.has_successor() && !cx.lacks(Rule::LastNodeRepairsStore) {
             closing.repair.get_or_insert(Repair::Due);
         }
         let is_written =
@@ -59,14 +59,14 @@ impl Durability<'_> {
         }
         let is_repairing = closing.is_repairing() || closing.repair.is_some() && state.backfill.is_under_way();
         // A release also deletes an empty slot. It may wait for a locked row, so it gets only a part of the time.
-        let is_released = store.locks.is_empty() || cx.now.since(closing.began) > CLOSE_TIMEOUT / 2;
+        let is_released = store.locks.is_empty() || cx.now().since(closing.began) > CLOSE_TIMEOUT / 2;
         let may_delete = is_written && !is_repairing && is_released && !store.lease.channel.is_busy();
         if closing.step == CloseStep::Flush && may_delete {
             closing.step = store.lease.id().map_or(CloseStep::Done, CloseStep::Delete);
-            self.store.lease.abandon(cx.now);
+            self.store.lease.abandon(cx.now());
             self.publish_lease(cx);
         }
-        let is_open = |closing: &Closing| (closing.step != CloseStep::Done || is_repairing) && cx.now < closing.until;
+        let is_open = |closing: &Closing| (closing.step != CloseStep::Done || is_repairing) && cx.now() < closing.until;
         self.state.closing.as_ref().is_some_and(is_open) && self.state.status.refusal().is_none()
     }
 

@@ -175,13 +175,13 @@ impl Durability<'_> {
             match (self.state.status.refusal(), key) {
                 (Some(error), _) => commands.fail(cx, request, DurabilityError::NotApplied(error.clone())),
                 (None, None) => self.begin_apply(cx, request, command),
-                (None, Some(key)) if cx.rules.lacks(Rule::CommandsReadFirst) => self.decide(cx, request, key, command),
-                (None, Some(_)) if commands.unread.len() >= cx.config.limits.children_max => {
-                    cx.stats.refused_limit += 1;
+                (None, Some(key)) if cx.lacks(Rule::CommandsReadFirst) => self.decide(cx, request, key, command),
+                (None, Some(_)) if commands.unread.len() >= cx.config().limits.children_max => {
+                    cx.count().refused_limit += 1;
                     commands.answer(cx, request, Reply::Unavailable(Unavailable::Busy));
                 }
                 (None, Some(key)) => {
-                    commands.unread.push_back(Unread { request, key, command, since: cx.now, is_repeated: false })
+                    commands.unread.push_back(Unread { request, key, command, since: cx.now(), is_repeated: false })
                 }
             }
         }
@@ -189,7 +189,7 @@ impl Durability<'_> {
 
     pub(super) fn send_reads(&mut self, cx: &mut Context) {
         let commands = &self.state.commands;
-        if commands.unread.is_empty() || !commands.channel.is_ready(cx.now) {
+        if commands.unread.is_empty() || !commands.channel.is_ready(cx.now()) {
             return;
         }
         let reading = commands.unread.len().min(READS_MAX);
@@ -241,7 +241,7 @@ impl Durability<'_> {
         }
         let commands = &mut self.state.commands;
         if !again.is_empty() {
-            commands.channel.pause(cx.now);
+            commands.channel.pause(cx.now());
         }
         again.into_iter().rev().for_each(|it| commands.unread.push_front(it));
     }
@@ -252,7 +252,7 @@ impl Durability<'_> {
             return (read.is_repeated && self.table.live(&read.key).is_none()).then_some(Reply::Terminated(Ok(())));
         };
         let is_other = |kind: &&Kind| self.roster.kinds().others().get(&spec.kind).is_some_and(|it| it.contains(kind));
-        let other = saved_by.filter(is_other).filter(|_| !cx.rules.lacks(Rule::KindsDoNotMix))?;
+        let other = saved_by.filter(is_other).filter(|_| !cx.lacks(Rule::KindsDoNotMix))?;
         self.api()
             .needs_start(&read.key, spec)
             .then(|| Reply::Found(Err(Undelivered::other_kind("the saved state", other))))
@@ -268,8 +268,8 @@ impl Durability<'_> {
         }
         // No member is asked for the child: what it has and the store lacks was either never acknowledged, or has been terminated.
         let is_unknown = self.table.live(&key).is_none() && self.state.status.is_shared_by_all();
-        let parent = cx.subcommands.begin();
-        let subcommand = cx.subcommands.next(parent);
+        let parent = cx.subcommands().begin();
+        let subcommand = cx.subcommands().next(parent);
         self.state.commands.deciding.insert(parent, (request, key));
         match command {
             Command::Update { .. } if is_unknown => cx.reply(subcommand, Reply::Updated(Err(UpdateError::NotFound))),
@@ -281,16 +281,15 @@ impl Durability<'_> {
     pub(super) fn collect_replies(&mut self, cx: &mut Context) {
         self.note_changes();
         let (commands, journal) = (&mut self.state.commands, &self.store.journal);
-        let must_wait =
-            |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.rules.lacks(Rule::RepliesAwaitCommit);
-        for (parent, reply) in cx.subcommands.take(|parent| commands.deciding.contains_key(&parent)) {
+        let must_wait = |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.lacks(Rule::RepliesAwaitCommit);
+        for (parent, reply) in cx.subcommands().take(|parent| commands.deciding.contains_key(&parent)) {
             let Some((request, key)) = commands.deciding.remove(&parent) else { continue };
             if promises(&reply) && must_wait(&key, cx) {
                 commands.uncommitted.push_back(Uncommitted {
                     request,
                     reply,
                     barrier: journal.barrier(),
-                    since: cx.now,
+                    since: cx.now(),
                 });
             } else {
                 commands.answer(cx, request, reply);
@@ -310,14 +309,14 @@ impl Durability<'_> {
     pub(super) fn release_replies(&mut self, cx: &mut Context) {
         let (commands, journal) = (&mut self.state.commands, &self.store.journal);
         while let Some(first) = commands.uncommitted.front() {
-            let is_late = cx.now.since(first.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
+            let is_late = cx.now().since(first.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
             let is_committed = journal.has_passed(first.barrier);
             let Some(first) = (is_committed || is_late).then(|| commands.uncommitted.pop_front()).flatten() else {
                 break;
             };
             match is_committed {
                 true => commands.answer(cx, first.request, first.reply),
-                false => commands.fail(cx, first.request, DurabilityError::NotDurable(journal.channel.error(cx.now))),
+                false => commands.fail(cx, first.request, DurabilityError::NotDurable(journal.channel.error(cx.now()))),
             }
         }
         while commands.completions.front().is_some_and(|(barrier, _)| journal.has_passed(*barrier))
@@ -325,10 +324,10 @@ impl Durability<'_> {
         {
             cx.event(self.table.scope(), event);
         }
-        while commands.unread.front().is_some_and(|first| cx.now.since(first.since) >= COMMAND_TIMEOUT)
+        while commands.unread.front().is_some_and(|first| cx.now().since(first.since) >= COMMAND_TIMEOUT)
             && let Some(first) = commands.remove_unread(0)
         {
-            commands.fail(cx, first.request, DurabilityError::NotApplied(commands.channel.error(cx.now)));
+            commands.fail(cx, first.request, DurabilityError::NotApplied(commands.channel.error(cx.now())));
         }
     }
 
@@ -339,17 +338,17 @@ impl Durability<'_> {
         if let Some(at) = commands.unread.iter().position(|it| it.request == request) {
             commands.remove_unread(at);
             commands.deleting.remove(&request);
-            return Some(failure(DurabilityError::NotApplied(commands.channel.error(cx.now))));
+            return Some(failure(DurabilityError::NotApplied(commands.channel.error(cx.now()))));
         }
         let is_confirmed = commands.deciding.values().any(|(it, key)| *it == request && !journal.contains(key));
-        (!is_confirmed).then(|| failure(DurabilityError::NotDurable(journal.channel.error(cx.now))))
+        (!is_confirmed).then(|| failure(DurabilityError::NotDurable(journal.channel.error(cx.now()))))
     }
 
     /// Fails all commands, because the node has left. Call after the API has failed their subcommands.
     pub(crate) fn close(&mut self, cx: &mut Context) {
         self.advance(cx);
         self.warn_of_unstored();
-        let (commands, error) = (&mut self.state.commands, self.store.journal.channel.error(cx.now));
+        let (commands, error) = (&mut self.state.commands, self.store.journal.channel.error(cx.now()));
         for Uncommitted { request, .. } in std::mem::take(&mut commands.uncommitted) {
             commands.fail(cx, request, DurabilityError::NotDurable(error.clone()));
         }

@@ -83,7 +83,7 @@ impl Comparisons {
 
     /// Notes the checksums after a renewal, and begins a comparison if they call for one.
     pub(super) fn note_checksums(&mut self, cx: &Context, checksums: (u64, u64)) {
-        let now = cx.now;
+        let now = cx.now();
         if checksums.0 == checksums.1 {
             return (self.disagreement, self.is_suspicious) = (None, false);
         }
@@ -93,7 +93,7 @@ impl Comparisons {
         }
         let is_stable = seen.stable_since.is_some_and(|since| now.since(since) >= STABLE_FOR);
         let is_due = self.is_suspicious || is_stable || now.since(seen.since) >= BUSY_INTERVAL;
-        if is_due && self.wanted <= self.finished && !cx.rules.lacks(Rule::StoreIsCompared) {
+        if is_due && self.wanted <= self.finished && !cx.lacks(Rule::StoreIsCompared) {
             (seen.since, seen.stable_since, self.is_suspicious) = (now, None, false);
             self.request();
         }
@@ -133,7 +133,7 @@ impl Durability<'_> {
 
     pub(super) fn send_snapshot(&mut self, cx: &mut Context) {
         let comparisons = &mut self.state.comparisons;
-        if comparisons.is_running() && comparisons.merging.is_none() && comparisons.channel.is_ready(cx.now) {
+        if comparisons.is_running() && comparisons.merging.is_none() && comparisons.channel.is_ready(cx.now()) {
             comparisons.begun += 1;
             comparisons.named = (!comparisons.needs_rows).then(|| self.table.desired().checksum());
             let (timeout, unless) = (comparisons.channel.stretched(SNAPSHOT_TIMEOUT), comparisons.named);
@@ -151,9 +151,9 @@ impl Durability<'_> {
         self.table.replicas().desired.note_top(top);
         match rows {
             Some(rows) => {
-                cx.stats.store_comparisons += 1;
+                cx.count().store_comparisons += 1;
                 let merging =
-                    Merging { rows: rows.into(), seen, stored: Seen::default(), has_refused: false, due: cx.now };
+                    Merging { rows: rows.into(), seen, stored: Seen::default(), has_refused: false, due: cx.now() };
                 comparisons.merging = Some(merging);
                 self.continue_comparison(cx);
             }
@@ -164,7 +164,9 @@ impl Durability<'_> {
 
     /// Merges the next rows of the snapshot.
     pub(super) fn continue_comparison(&mut self, cx: &mut Context) {
-        let Some(mut merging) = self.state.comparisons.merging.take_if(|merging| merging.due <= cx.now) else { return };
+        let Some(mut merging) = self.state.comparisons.merging.take_if(|merging| merging.due <= cx.now()) else {
+            return;
+        };
         for _ in 0..merging.rows.len().min(ROWS_PER_TURN) {
             let Some((key, row)) = merging.rows.pop_front() else { break };
             let stored = row.record.dot;
@@ -175,7 +177,7 @@ impl Durability<'_> {
                 Merged::Refused => merging.has_refused = true,
                 Merged::Later => {
                     merging.rows.push_back((key, row));
-                    merging.due = cx.now + PULL_RETRY;
+                    merging.due = cx.now() + PULL_RETRY;
                 }
             }
         }

@@ -60,7 +60,7 @@ impl Deletions {
 impl Durability<'_> {
     pub(super) fn send_erasures(&mut self, cx: &mut Context) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
-        if erasing.is_empty() || !channel.is_ready(cx.now) {
+        if erasing.is_empty() || !channel.is_ready(cx.now()) {
             return;
         }
         let mut slots = BTreeMap::new();
@@ -88,15 +88,15 @@ impl Durability<'_> {
             match erased {
                 Some(Erased::Done) => done.push((*request, key.clone())),
                 Some(Erased::Token(current)) => *token = current,
-                Some(Erased::Busy) => channel.pause(cx.now),
+                Some(Erased::Busy) => channel.pause(cx.now()),
                 None => {}
             }
             erased != Some(Erased::Done)
         });
         for (request, key) in done {
-            match cx.rules.lacks(Rule::DeletesEndLaterRuns) {
+            match cx.lacks(Rule::DeletesEndLaterRuns) {
                 true => self.state.commands.answer(cx, request, Reply::Terminated(Ok(()))),
-                false => self.state.commands.terminate_again(cx.now, self.table.scope(), request, key),
+                false => self.state.commands.terminate_again(cx.now(), self.table.scope(), request, key),
             }
         }
     }
@@ -105,11 +105,11 @@ impl Durability<'_> {
     pub(super) fn advance_deletions(&mut self, cx: &mut Context) {
         let (deletions, commands) = (&mut self.state.deletions, &mut self.state.commands);
         let terminated = commands.take_terminated().into_iter();
-        deletions.erasing.extend(terminated.map(|(request, key)| Erasure { request, key, token: 0, since: cx.now }));
-        while deletions.expiry().is_some_and(|due| due <= cx.now)
+        deletions.erasing.extend(terminated.map(|(request, key)| Erasure { request, key, token: 0, since: cx.now() }));
+        while deletions.expiry().is_some_and(|due| due <= cx.now())
             && let Some(Erasure { request, .. }) = deletions.erasing.pop_front()
         {
-            commands.fail(cx, request, DurabilityError::NotDurable(deletions.channel.error(cx.now)));
+            commands.fail(cx, request, DurabilityError::NotDurable(deletions.channel.error(cx.now())));
         }
     }
 }

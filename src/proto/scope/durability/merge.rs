@@ -98,7 +98,7 @@ impl Durability<'_> {
                         Merged::Done => self.store.journal.retry(sent),
                         Merged::Later => {
                             self.store.journal.retry(sent);
-                            self.store.journal.channel.pause(cx.now);
+                            self.store.journal.channel.pause(cx.now());
                         }
                         Merged::Refused => {}
                     }

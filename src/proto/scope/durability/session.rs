@@ -24,13 +24,13 @@ fn are_valid(sessions: &[Session]) -> bool {
 impl Durability<'_> {
     /// L6, L7: stops and aborts the exclusive children as the lease runs out, and publishes whether this node has one.
     pub(super) fn check_lease(&mut self, cx: &mut Context) {
-        let is_ending = self.store.lease.begins_to_end(cx.now);
-        let has_lease = self.store.lease.is_valid(cx.now) || cx.rules.lacks(Rule::OwnersNeedLease);
+        let is_ending = self.store.lease.begins_to_end(cx.now());
+        let has_lease = self.store.lease.is_valid(cx.now()) || cx.lacks(Rule::OwnersNeedLease);
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
-        let voids = !cx.rules.lacks(Rule::LapsedGrantsAreVoid);
+        let voids = !cx.lacks(Rule::LapsedGrantsAreVoid);
         if is_ending && self.state.closing.is_none() && voids {
-            let (children, left) = (self.store.locks.children(), self.store.lease.until().since(cx.now));
-            cx.stats.leases_lost += 1;
+            let (children, left) = (self.store.locks.children(), self.store.lease.until().since(cx.now()));
+            cx.count().leases_lost += 1;
             if let Some(first) = children.first() {
                 line!(
                     SCOPE,
@@ -40,8 +40,8 @@ impl Durability<'_> {
             }
             children.iter().for_each(|key| self.runner().stop_for_lease(cx, key, left));
         }
-        if self.store.lease.lapses(cx.now) && voids {
-            cx.outputs.extend(self.store.locks.void(cx.now).into_iter().map(|run| Output::RevokeChild { run }));
+        if self.store.lease.lapses(cx.now()) && voids {
+            cx.output_all(self.store.locks.void(cx.now()).into_iter().map(|run| Output::RevokeChild { run }));
         }
     }
 
@@ -60,7 +60,7 @@ impl Durability<'_> {
     }
 
     pub(super) fn send_session(&mut self, cx: &mut Context) {
-        if self.store.lease.channel.is_busy() || self.session_deadline().is_none_or(|due| due > cx.now) {
+        if self.store.lease.channel.is_busy() || self.session_deadline().is_none_or(|due| due > cx.now()) {
             return;
         }
         let operation = match (self.close_step(), self.store.lease.id()) {
@@ -75,7 +75,7 @@ impl Durability<'_> {
                     number: 0,
                     lease,
                     instance: me.instance,
-                    name: cx.name.clone(),
+                    name: cx.name().clone(),
                     addr: me.addr,
                     is_settled,
                 };
@@ -95,16 +95,17 @@ impl Durability<'_> {
     /// Returns the next renewal, unless it is not due and all changes of locks have to wait.
     fn renewal(&mut self, cx: &Context) -> Option<Renewal> {
         let (lease, locks, journal) = (&mut self.store.lease, &mut self.store.locks, &self.store.journal);
-        let expire = lease.expired(cx.now);
+        let expire = lease.expired(cx.now());
         if !expire.is_empty() {
-            locks.hurry(cx.now);
+            locks.hurry(cx.now());
         }
         let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version);
-        let must_wait = |key: &ChildKey| journal.contains(key) && !cx.rules.lacks(Rule::ReleaseAwaitsCommit);
+        let must_wait = |key: &ChildKey| journal.contains(key) && !cx.lacks(Rule::ReleaseAwaitsCommit);
         // An acquisition waits for the counter, which may be what holds up the last renewal.
-        let is_at_risk = lease.is_at_risk(cx.now);
-        let changes = if is_at_risk { &[] } else { locks.take_due((cx.now, lease.interval()), version_of, must_wait) };
-        if changes.is_empty() && lease.due() > cx.now && !is_at_risk {
+        let is_at_risk = lease.is_at_risk(cx.now());
+        let changes =
+            if is_at_risk { &[] } else { locks.take_due((cx.now(), lease.interval()), version_of, must_wait) };
+        if changes.is_empty() && lease.due() > cx.now() && !is_at_risk {
             return None;
         }
         let release = changes.iter().filter(|it| it.version.is_none()).map(|it| it.key.clone()).collect();
@@ -130,7 +131,7 @@ impl Durability<'_> {
             (Answer::Opened { id, sessions }, None) => *id < TOKEN_MAX && are_valid(sessions),
             (Answer::SessionGone, Some(_)) => true,
             // A restored store may have given the id to another node, whose numbers are higher.
-            (Answer::Ignored, Some(_)) if cx.now >= self.store.lease.until() => return Ok(Answer::SessionGone),
+            (Answer::Ignored, Some(_)) if cx.now() >= self.store.lease.until() => return Ok(Answer::SessionGone),
             // The request was repeated on its way, and the first answer is lost.
             (Answer::Ignored, Some(_)) => return Err(StoreError::Timeout),
             (Answer::Renewed(Renewed { sessions, released, grants, .. }), Some(_)) => {
@@ -149,7 +150,7 @@ impl Durability<'_> {
         self.state.comparisons.is_suspicious |= result.is_err();
         if !matches!(result, Ok(Answer::Renewed(_) | Answer::Done)) {
             // Loads and saves use other connections, and may or may not be affected.
-            self.store.saves.health.probe_at(cx.now);
+            self.store.saves.health.probe_at(cx.now());
         }
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
@@ -175,7 +176,7 @@ impl Durability<'_> {
             None => {}
         }
         for sent in self.store.locks.take_sent() {
-            self.store.locks.retry((cx.now, Duration::ZERO), &sent);
+            self.store.locks.retry((cx.now(), Duration::ZERO), &sent);
         }
     }
 
@@ -196,36 +197,36 @@ impl Durability<'_> {
     }
 
     fn abandon_session(&mut self, cx: &mut Context) {
-        self.store.lease.abandon(cx.now);
+        self.store.lease.abandon(cx.now());
         self.state.comparisons.is_suspicious = true;
         self.publish_lease(cx);
     }
 
     fn extend_lease(&mut self, cx: &mut Context, request: (Time, u64), sessions: Vec<Session>) {
         if self.store.lease.extend(cx, request, sessions) {
-            self.store.locks.hurry(cx.now);
+            self.store.locks.hurry(cx.now());
         }
         self.publish_lease(cx);
     }
 
     pub(super) fn publish_lease(&mut self, cx: &mut Context) {
-        cx.outputs.push_back(Output::Lease { scope: self.table.scope(), until: self.store.lease.until() });
+        cx.output(Output::Lease { scope: self.table.scope(), until: self.store.lease.until() });
         self.check_lease(cx);
     }
 
     fn handle_renewed(&mut self, cx: &mut Context, sent: Time, renewed: Renewed) {
         let Renewed { checksum, sessions, released, grants, .. } = renewed;
         self.extend_lease(cx, (sent, self.store.lease.last_number()), sessions);
-        let retry = (cx.now, self.store.lease.interval());
+        let retry = (cx.now(), self.store.lease.interval());
         let mut changes = self.store.locks.take_sent().into_iter();
         for (is_released, change) in released.into_iter().zip(changes.by_ref()) {
             match is_released {
-                true => self.store.locks.released(cx.now, &change),
+                true => self.store.locks.released(cx.now(), &change),
                 false => self.store.locks.retry(retry, &change),
             }
         }
         for (grant, change) in grants.into_iter().zip(changes) {
-            let is_slow = self.store.locks.waited(cx.now, &change).is_some_and(|waited| waited >= HOLDER_DELAY);
+            let is_slow = self.store.locks.waited(cx.now(), &change).is_some_and(|waited| waited >= HOLDER_DELAY);
             match grant {
                 Grant::Token(token) => self.store.lease.note_token(token),
                 Grant::HeldBy(session) => {
@@ -238,7 +239,7 @@ impl Durability<'_> {
             }
             match grant {
                 Grant::Token(token)
-                    if self.store.lease.is_valid(cx.now) && self.store.locks.granted(cx.now, &change, token) =>
+                    if self.store.lease.is_valid(cx.now()) && self.store.locks.granted(cx.now(), &change, token) =>
                 {
                     self.runner().resume(cx, &change.key);
                 }

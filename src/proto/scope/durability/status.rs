@@ -104,7 +104,7 @@ impl Durability<'_> {
         // Their fault may be that of the database, and they take this node's silence for health.
         let failing = self.roster.others().filter(|(_, member)| member.is_store_failing()).count();
         if std::mem::replace(&mut self.state.status.failing_others, failing) < failing {
-            self.store.saves.health.probe_at(cx.now);
+            self.store.saves.health.probe_at(cx.now());
         }
         self.runner().review_store(cx);
         self.report_status(cx);
@@ -113,17 +113,17 @@ impl Durability<'_> {
     /// M3: takes the id of a store that had not been reached when this node joined the scope.
     pub(super) fn handle_identity(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let (channel, status) = (&mut self.store.lease.channel, &mut self.state.status);
-        let sent = channel.in_flight().map_or(cx.now, |request| request.sent);
+        let sent = channel.in_flight().map_or(cx.now(), |request| request.sent);
         let id = result.and_then(|answer| match answer {
             Answer::Identity(id) if id != ID_UNKNOWN => Ok(id),
             _ => Err(unexpected()),
         });
         let Some((_, id)) = channel.finish(cx, id) else {
-            let findings = self.store.saves.note_blocked(cx, sent, &channel.error(cx.now));
+            let findings = self.store.saves.note_blocked(cx, sent, &channel.error(cx.now()));
             return self.runner().handle_findings(cx, findings);
         };
         status.id = id;
-        match status.trusted.take().filter(|(_, trusted)| *trusted != id && !cx.rules.lacks(Rule::OneStorePerScope)) {
+        match status.trusted.take().filter(|(_, trusted)| *trusted != id && !cx.lacks(Rule::OneStorePerScope)) {
             // The member record keeps saying nothing, because this node may be the one that has settled first by now.
             Some((node, _)) => (status.other, status.is_final) = (Some(node), true),
             None => self.roster.change_store(cx, self.table, |store| store.id = id),
@@ -147,7 +147,7 @@ impl Durability<'_> {
         // The member that settled first decides. Until one has, any disagreement stops everybody.
         let first = settled.clone().min_by_key(|(instance, member, _)| (member.record.joined, *instance));
         let other = first.or_else(|| with_store.clone().find(|(.., store)| store.id != status.id));
-        let other = other.filter(|(.., store)| store.id != status.id && !cx.rules.lacks(Rule::OneStorePerScope));
+        let other = other.filter(|(.., store)| store.id != status.id && !cx.lacks(Rule::OneStorePerScope));
         if !status.knows_id() {
             let trusted = first.map(|(_, member, store)| (member.record.name.clone(), store.id));
             status.trusted = status.trusted.take().or(trusted);
@@ -172,13 +172,13 @@ impl Durability<'_> {
     pub(crate) fn may_settle_alone(&mut self, cx: &mut Context) -> bool {
         let may_settle = self.may_settle(cx);
         let (status, lease) = (&mut self.state.status, &self.store.lease);
-        let is_awaiting = lease.awaited(cx).is_some() && !cx.rules.lacks(Rule::LiveClusterIsAwaited);
-        if !may_settle || is_awaiting || !lease.is_fresh(cx.now) {
+        let is_awaiting = lease.awaited(cx).is_some() && !cx.lacks(Rule::LiveClusterIsAwaited);
+        if !may_settle || is_awaiting || !lease.is_fresh(cx.now()) {
             status.loading = None;
             return false;
         }
         let comparisons = &mut self.state.comparisons;
-        cx.rules.lacks(Rule::ColdStartLoads) || {
+        cx.lacks(Rule::ColdStartLoads) || {
             let loading = *status.loading.get_or_insert_with(|| comparisons.request());
             comparisons.has_finished(loading)
         }
@@ -186,8 +186,9 @@ impl Durability<'_> {
 
     fn current_status(&self, cx: &Context) -> StoreStatus {
         let status = &self.state.status;
-        let failures = self.channels().filter_map(|channel| channel.failing(cx.now));
-        let failure = failures.filter(|(since, _)| cx.now.since(*since) >= FAILING_MIN).map(|(_, error)| error).next();
+        let failures = self.channels().filter_map(|channel| channel.failing(cx.now()));
+        let failure =
+            failures.filter(|(since, _)| cx.now().since(*since) >= FAILING_MIN).map(|(_, error)| error).next();
         let failure = failure.or(self.store.saves.health.failing().map(|(error, _)| error));
         match (&status.other, failure, &status.without) {
             (Some(node), ..) => StoreStatus::OtherStore { node: node.clone() },
@@ -211,7 +212,7 @@ impl Durability<'_> {
         let new = self.current_status(cx);
         let status = &mut self.state.status;
         if discriminant(&new) != discriminant(&status.reported) {
-            status.reported_at = cx.now;
+            status.reported_at = cx.now();
             cx.event(self.table.scope(), Event::Store(new.clone()));
         }
         status.reported = new;

@@ -84,7 +84,7 @@ impl NodeWaits {
     fn check_by(&mut self, cx: &mut Context, scope: ScopeId, until: Time) {
         if self.next_check.is_none_or(|next| until < next) {
             self.next_check = Some(until);
-            cx.set_scope_timer(scope, until.since(cx.now), Wakeup::Settle, ScopeTimer::NodeWait);
+            cx.set_scope_timer(scope, until.since(cx.now()), Wakeup::Settle, ScopeTimer::NodeWait);
         }
     }
 }
@@ -149,11 +149,11 @@ impl<'a> Owners<'a> {
     pub(crate) fn send_absences(self, cx: &mut Context, to: Identity) {
         let is_joining =
             self.roster.get(to.instance).is_some_and(|it| !it.record.settled && it.capabilities.knows_options());
-        if !is_joining || cx.rules.lacks(Rule::AbsencesAreTold) {
+        if !is_joining || cx.lacks(Rule::AbsencesAreTold) {
             return;
         }
         for absent in self.placement.node_waits.absent.values() {
-            let ago = absent.duration(cx.now);
+            let ago = absent.duration(cx.now());
             if ago < NODE_WAIT_MAX && !self.roster.has_candidate_named(&absent.record.name) {
                 cx.send_on_stream(to, self.table.scope(), ScopeMessage::Absent { record: absent.record.clone(), ago });
             }
@@ -214,15 +214,15 @@ impl Placement {
         }
         // A member that still runs it is asked to stop it anyway, and sends its state.
         let could_start = table.is_owner(key) && table.run(key).is_none() && !table.is_claimed_elsewhere(key);
-        let awaited = self.owners(table, roster).awaited(cx.now, key).filter(|_| could_start);
+        let awaited = self.owners(table, roster).awaited(cx.now(), key).filter(|_| could_start);
         let waits = &mut self.node_waits;
         let held = waits.held.remove(key);
         if let Some((_, until)) = awaited {
-            waits.held.insert(key.clone(), Held { since: held.map_or(cx.now, |held| held.since), until });
+            waits.held.insert(key.clone(), Held { since: held.map_or(cx.now(), |held| held.since), until });
             waits.check_by(cx, table.scope(), until);
         } else if !could_start {
             waits.expired.remove(key);
-        } else if held.is_some_and(|held| held.until <= cx.now) {
+        } else if held.is_some_and(|held| held.until <= cx.now()) {
             waits.expired.insert(key.clone());
         }
     }

@@ -34,9 +34,8 @@ impl Roster {
         for &instance in down {
             let Some(member) = self.members.get(&instance) else { continue };
             // If another member has its address, its process must have ended.
-            let has_ended = || {
-                cx.crashed.contains(&instance) || cx.membership.active().values().any(|other| other.addr == member.addr)
-            };
+            let has_ended =
+                || cx.has_crashed(instance) || cx.membership().active().values().any(|other| other.addr == member.addr);
             let end = match member.record.left {
                 true => RunEnd::Stopped,
                 false if has_ended() => RunEnd::Crashed,
@@ -53,7 +52,7 @@ impl Roster {
 
     /// Returns how a run ended whose claim has just disappeared from another member.
     pub(crate) fn ended_run(&self, cx: &Context, node: InstanceId) -> PreviousRun {
-        let end = match cx.membership.identity_of(node) {
+        let end = match cx.membership().identity_of(node) {
             Some(_) => RunEnd::Stopped,
             None => self.departures.find(node).map_or(RunEnd::Silent, |departed| departed.end),
         };

@@ -91,7 +91,7 @@ impl Member {
     }
 
     fn waits_for_place(&self, cx: &Context) -> bool {
-        self.record.place() == Some("") && !cx.rules.lacks(Rule::SuccessorsAreOfAnotherVersion)
+        self.record.place() == Some("") && !cx.lacks(Rule::SuccessorsAreOfAnotherVersion)
     }
 
     fn place(&self) -> Arc<str> {
@@ -132,7 +132,7 @@ impl Roster {
         if !self.is_me_reserve() {
             self.succession.displaced_until = None;
         } else if self.succession.waits_until.is_none() && self.succession.displaced_until.is_none() {
-            self.succession.displaced_until = Some(cx.now + DISPLACED_MAX);
+            self.succession.displaced_until = Some(cx.now() + DISPLACED_MAX);
             cx.set_scope_timer(self.scope, DISPLACED_MAX, Wakeup::Settle, ScopeTimer::Place);
         }
     }
@@ -176,8 +176,8 @@ impl Roster {
         if !self.uses_places() {
             return None;
         }
-        if self.has_older() && !cx.rules.lacks(Rule::PlacesAreTaken) {
-            self.succession.waits_until = Some(cx.now + WAIT_MAX);
+        if self.has_older() && !cx.lacks(Rule::PlacesAreTaken) {
+            self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);
             line!(
                 SCOPE,
@@ -192,14 +192,14 @@ impl Roster {
     /// Checks whether this node still has a reason to wait for a place. Returns whether it has taken one.
     pub(crate) fn check_place(&mut self, cx: &mut Context, table: &mut Table) -> bool {
         // This timer is left over from the wait, and the predecessor is about to drain.
-        if self.succession.displaced_until.is_some_and(|until| cx.now < until) {
+        if self.succession.displaced_until.is_some_and(|until| cx.now() < until) {
             return false;
         }
         if self.succession.waits_until.is_some() && !self.succession.has_waited_again && self.is_superseded() {
-            (self.succession.waits_until, self.succession.has_waited_again) = (Some(cx.now + WAIT_MAX), true);
+            (self.succession.waits_until, self.succession.has_waited_again) = (Some(cx.now() + WAIT_MAX), true);
         }
         let waits = self.succession.waits_until.is_some_and(|until| {
-            cx.now < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
+            cx.now() < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
         });
         self.succession.displaced_until = None;
         let takes_place = !waits && (self.is_me_reserve() || self.succession.waits_until.is_some());
@@ -238,7 +238,7 @@ impl Roster {
         let has_place = |member: &&Member| member.holds_since().is_some() && !member.waits_for_place(cx);
         if let Some(place) = self.get(from).filter(has_place).map(Member::place)
             && self.succession.waits_until.is_some()
-            && !cx.draining
+            && !cx.is_draining()
         {
             line!(SCOPE, [place], info!(%place, "taking the place of a node that leaves"));
             self.take_place(cx, table, Some(place));
@@ -262,7 +262,7 @@ impl Roster {
         });
         let newest = waiting.clone().filter(|(.., version)| *version != mine).max().map(|(.., version)| version);
         let is_suited = |version| match newest {
-            _ if cx.rules.lacks(Rule::SuccessorsAreOfAnotherVersion) => true,
+            _ if cx.lacks(Rule::SuccessorsAreOfAnotherVersion) => true,
             Some(newest) => version == newest,
             None => !self.expects_successor(),
         };
@@ -276,15 +276,15 @@ impl Roster {
         // This node's predecessor may name the same place while it drains.
         let stays = |instance| instance != self.me && self.get(instance).is_some_and(|it| it.holds_since().is_some());
         let has_successor = self.succession.takers(&mine).any(stays);
-        let (began, asked) = *self.succession.search.get_or_insert((cx.now, None));
-        if has_successor || cx.now.since(began) >= SEARCH_MAX {
+        let (began, asked) = *self.succession.search.get_or_insert((cx.now(), None));
+        if has_successor || cx.now().since(began) >= SEARCH_MAX {
             return false;
         }
         let Some(next) = self.next_successor(cx) else { return self.expects_successor() };
-        let is_answer_due = asked.is_some_and(|(to, at)| to == next && cx.now.since(at) < ASK_INTERVAL);
-        if !is_answer_due && let Some(to) = cx.membership.identity_of(next) {
+        let is_answer_due = asked.is_some_and(|(to, at)| to == next && cx.now().since(at) < ASK_INTERVAL);
+        if !is_answer_due && let Some(to) = cx.membership().identity_of(next) {
             cx.send_scoped(to, self.scope, ScopeMessage::Succeed);
-            self.succession.search = Some((began, Some((next, cx.now))));
+            self.succession.search = Some((began, Some((next, cx.now()))));
         }
         true
     }

@@ -16,7 +16,7 @@ impl Runner<'_> {
     /// Answers an ask whose version has been merged and reconciled.
     pub(crate) fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
         let Ask { ref key, round, attempt, version: asked, birth, .. } = *ask;
-        let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via };
+        let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via() };
         // Without the asker's record, this node can't answer that it is replaced. The asker is sent the winner by its writer.
         let wins = |held: &Record<Desired>| (held.birth, held.dot) > (birth, asked) && ask.over != Some(held.dot);
         let is_contested = || {
@@ -24,7 +24,7 @@ impl Runner<'_> {
                 && self.table.live(key).is_some_and(|it| it.value.spec.is_on_demand() && wins(it))
         };
         let verdict = match self.table.local(key) {
-            _ if is_contested() && !cx.rules.lacks(Rule::UnmergedAsksCount) => Verdict::Busy,
+            _ if is_contested() && !cx.lacks(Rule::UnmergedAsksCount) => Verdict::Busy,
             Local::Idle(_) => Verdict::Free,
             Local::Waiting(_) if self.table.is_owner(key) => Verdict::Busy,
             Local::Waiting(_) => {
@@ -47,7 +47,7 @@ impl Runner<'_> {
             self.end_run(cx, key);
             return Verdict::Free;
         }
-        let stops = !is_postponed && is_owner && self.owners().may_move(key, run, cx.draining);
+        let stops = !is_postponed && is_owner && self.owners().may_move(key, run, cx.is_draining());
         if let Some(run) = self.table.run_mut(key).filter(|_| is_postponed || stops) {
             run.asker = Some(Box::new(asker.clone()));
         }
@@ -55,10 +55,10 @@ impl Runner<'_> {
         if !stops || !runs_there && self.defers_move(cx, key, asker.instance) {
             return Verdict::Busy;
         }
-        cx.stats.stops_for_move += 1;
+        cx.count().stops_for_move += 1;
         let to = self.roster.display_name(asker.instance);
-        let returns = || self.owners().awaited_after(cx.now, key, Some(self.table.me())).is_some();
-        let reason = match (runs_there, cx.draining) {
+        let returns = || self.owners().awaited_after(cx.now(), key, Some(self.table.me())).is_some();
+        let reason = match (runs_there, cx.is_draining()) {
             (true, _) => StopReason::Superseded { by: Some(to) },
             (false, true) => StopReason::Leaving { to: (!returns()).then_some(to) },
             (false, false) => StopReason::Moved { to },
@@ -68,7 +68,7 @@ impl Runner<'_> {
         } else {
             self.stop_to_save(cx, key, reason)
         }
-        if cx.rules.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
+        if cx.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
     }
 
     /// Whether a child that is to move to a member keeps running for now, because its state could not be saved, loaded or sent at once.
@@ -77,10 +77,10 @@ impl Runner<'_> {
             self.roster.get(to).is_some_and(Member::is_store_failing)
                 && self.roster.kinds().uses_store(&run.spec.kind)
                 // That member is about to decline the child if there is a better one.
-                && (!cx.draining || self.owners().next_with_store(key, &run.spec, run.version).is_some())
+                && (!cx.is_draining() || self.owners().next_with_store(key, &run.spec, run.version).is_some())
         };
-        self.table.run(key).is_some_and(cannot_load) && !cx.rules.lacks(Rule::MovesAwaitStore)
-            || self.waits_for_turn(cx, key, Purpose::Move(cx.now))
+        self.table.run(key).is_some_and(cannot_load) && !cx.lacks(Rule::MovesAwaitStore)
+            || self.waits_for_turn(cx, key, Purpose::Move(cx.now()))
             || self.transfers().defers_stop(cx, key, to)
     }
 
@@ -93,7 +93,7 @@ impl Runner<'_> {
 
     /// Sends an answer, with what this node knows of the version that was asked for.
     pub(super) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
-        let Some(to) = cx.membership.identity_of(asker.instance) else { return };
+        let Some(to) = cx.membership().identity_of(asker.instance) else { return };
         let must_wait = verdict == Verdict::Free && self.transfers().withholds_for_state(cx, key, asker);
         let verdict = if must_wait { Verdict::Busy } else { verdict };
         let held = self.table.record(key);
@@ -106,12 +106,12 @@ impl Runner<'_> {
         });
         let fate = match is_over {
             false => Fate::Fine,
-            true if has_won && !cx.rules.lacks(Rule::ReplacedIsNotGone) => Fate::Replaced,
+            true if has_won && !cx.lacks(Rule::ReplacedIsNotGone) => Fate::Replaced,
             true => Fate::Gone(self.table.desired().top()),
         };
         match verdict {
-            Verdict::Free => cx.stats.answers_free += 1,
-            Verdict::Busy => cx.stats.answers_busy += 1,
+            Verdict::Free => cx.count().answers_free += 1,
+            Verdict::Busy => cx.count().answers_busy += 1,
         }
         if let Some(other) = other.cloned() {
             self.send_other_version(cx, to, asker, (key, other));
@@ -135,7 +135,7 @@ impl Runner<'_> {
     ) {
         if other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX {
             self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
-        } else if other.dot.writer == self.table.me() && !cx.rules.lacks(Rule::LargeWinnersAreSent) {
+        } else if other.dot.writer == self.table.me() && !cx.lacks(Rule::LargeWinnersAreSent) {
             cx.send_scoped(to, self.table.scope(), ScopeMessage::Put(key.clone(), other));
         }
     }
@@ -158,7 +158,7 @@ impl Runner<'_> {
 
     /// Sends overdue chunks again, and stops the children whose states there is room for by now.
     pub(crate) fn check_transfers(&mut self, cx: &mut Context) {
-        for (member, elapsed) in self.transfers().take_ticks(cx.now) {
+        for (member, elapsed) in self.transfers().take_ticks(cx.now()) {
             self.transfers().tick(cx, member, elapsed);
             self.resume_stops(cx, member);
             self.transfers().send_chunks(cx, member);
@@ -169,7 +169,7 @@ impl Runner<'_> {
     pub(super) fn resume_stops(&mut self, cx: &mut Context, to: InstanceId) {
         while let Some((key, asker)) = self.transfers().next_stop(cx, to) {
             let verdict = self.yield_run(cx, &key, &asker);
-            debug_assert!(verdict == Verdict::Busy || cx.rules.lacks(Rule::FreeOnlyWhenStopped));
+            debug_assert!(verdict == Verdict::Busy || cx.lacks(Rule::FreeOnlyWhenStopped));
         }
     }
 }

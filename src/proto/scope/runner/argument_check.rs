@@ -25,7 +25,7 @@ impl ArgumentChecks {
 
 /// Counts and logs that the arguments of a child can't be decoded here.
 pub(super) fn report_unreadable(cx: &mut Context, key: &ChildKey, error: &Arc<str>) {
-    cx.stats.declines += 1;
+    cx.count().declines += 1;
     line!(
         SCOPE,
         [id = key.id().clone(), error = error.clone()],
@@ -41,13 +41,13 @@ impl Runner<'_> {
         }
         let is_elsewhere = self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
         let is_prepared = self.state.preparations.contains(key);
-        if !is_elsewhere || spec.args.is_empty() || is_prepared || cx.rules.lacks(Rule::ReadBeforeAsked) {
+        if !is_elsewhere || spec.args.is_empty() || is_prepared || cx.lacks(Rule::ReadBeforeAsked) {
             return self.begin_round(cx, key);
         }
         let run = cx.next_run();
         self.state.runs.insert(run, key.clone());
         self.state.argument_checks.0.put(key.clone(), (run, version));
-        cx.outputs.push_back(Output::ReadArguments { scope: self.table.scope(), run, spec: spec.clone() });
+        cx.output(Output::ReadArguments { scope: self.table.scope(), run, spec: spec.clone() });
     }
 
     /// Handles an event if it is the result of a check. Returns whether it is.

@@ -69,7 +69,7 @@ pub(super) fn shrink<T>(queue: &mut VecDeque<T>) {
 }
 
 fn asking_max(cx: &Context) -> usize {
-    let stretch = if cx.rules.lacks(Rule::LatenessThinsAsks) { 1 } else { cx.membership.stretch() as usize };
+    let stretch = if cx.lacks(Rule::LatenessThinsAsks) { 1 } else { cx.membership().stretch() as usize };
     (ASKING_MAX / (stretch * stretch)).max(ASKING_MIN)
 }
 
@@ -88,16 +88,16 @@ impl Runner<'_> {
 
     /// Lets the rounds ask that have queued up during a tick.
     pub(crate) fn end_ask_tick(&mut self, cx: &mut Context) {
-        self.state.ask_queue.begin_tick(cx.now);
+        self.state.ask_queue.begin_tick(cx.now());
         self.dequeue_rounds(cx, BATCHED_PER_TICK);
     }
 
     fn dequeue_rounds(&mut self, cx: &mut Context, per_tick: u32) {
-        if cx.now.since(self.state.ask_queue.tick_began) >= tick(cx) {
-            self.state.ask_queue.begin_tick(cx.now);
+        if cx.now().since(self.state.ask_queue.tick_began) >= tick(cx) {
+            self.state.ask_queue.begin_tick(cx.now());
         }
         let asking_max = asking_max(cx);
-        while self.state.ask_queue.asking < asking_max.min(cx.budget.rounds_max()) {
+        while self.state.ask_queue.asking < asking_max.min(cx.budget().rounds_max()) {
             let asks = &mut self.state.ask_queue;
             let Some(key) = asks.queue.pop_front() else { return };
             shrink(&mut asks.queue);
@@ -134,7 +134,7 @@ impl Runner<'_> {
         // Other rounds may be waiting for its slot.
         if matches!(round.slot, Slot::Taken { .. }) {
             round.slot = Slot::Unneeded;
-            cx.budget.give_back();
+            cx.budget_mut().give_back();
         }
         self.stop_counting(key);
     }
@@ -148,24 +148,24 @@ impl Runner<'_> {
 
     /// Returns the least time that a round waits before it asks again. It is random, so that the rounds spread out.
     pub(super) fn overload_pause(&self, cx: &mut Context) -> Duration {
-        let overload = cx.membership.stretch() - 1;
-        if overload == 0 || cx.rules.lacks(Rule::LatenessThinsAsks) {
+        let overload = cx.membership().stretch() - 1;
+        if overload == 0 || cx.lacks(Rule::LatenessThinsAsks) {
             return Duration::ZERO;
         }
         let rounds = self.table.unstable_len().saturating_sub(self.state.ask_queue.queue.len());
-        let asks = rounds.min(ASKING_MAX) * cx.membership.active().len();
+        let asks = rounds.min(ASKING_MAX) * cx.membership().active().len();
         let pause = (OVERLOAD_PACE * overload).saturating_mul(u32::try_from(asks).unwrap_or(u32::MAX));
         pause.min(OVERLOAD_PAUSE_MAX).mul_f64(0.5 + cx.fraction())
     }
 
     /// Parks a round if its child runs on a member that is busy sending states. Returns whether it has.
     pub(super) fn park_round(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        if self.states.senders().is_empty() || cx.rules.lacks(Rule::AsksArePaced) {
+        if self.states.senders().is_empty() || cx.lacks(Rule::AsksArePaced) {
             return false;
         }
         self.update_parking(cx, key);
         let Some(sender) = self.table.up_elsewhere(key) else { return false };
-        let is_parked = self.states.senders().add(cx.now, key, sender);
+        let is_parked = self.states.senders().add(cx.now(), key, sender);
         if is_parked {
             self.suspend_round(cx, key);
         }
@@ -186,7 +186,7 @@ impl Runner<'_> {
     }
 
     fn unpark_rounds(&mut self, cx: &Context, sender: InstanceId) {
-        while let Some(key) = self.states.senders().admit_next(cx.now, sender) {
+        while let Some(key) = self.states.senders().admit_next(cx.now(), sender) {
             self.state.ask_queue.queue.push_front(key);
         }
     }

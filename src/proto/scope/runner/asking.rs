@@ -9,7 +9,6 @@ use smallvec::SmallVec;
 
 use super::Runner;
 use crate::proto::base::instance_set::InstanceSet;
-use crate::proto::base::round_trip::RoundTrip;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
@@ -32,7 +31,7 @@ impl Runner<'_> {
         let mut round = Round::new(number, version);
         let mut is_queued = false;
         if let Some(void) = self.table.round_mut(key) {
-            cx.stats.rounds_voided += 1;
+            cx.count().rounds_voided += 1;
             is_queued = void.is_queued();
             round.is_repeated = void.is_repeated || void.attempt > 0;
             round.is_counted = void.is_counted;
@@ -43,12 +42,12 @@ impl Runner<'_> {
             };
         }
         if !self.table.is_claimed_elsewhere(key) {
-            self.state.downtimes.begin(&mut round.downtime, cx.now);
+            self.state.downtimes.begin(&mut round.downtime, cx.now());
         }
         // A round that has a slot must not queue behind rounds that wait for one.
         let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Reserved);
         self.table.set_round(key, round);
-        if cx.rules.lacks(Rule::Ask) {
+        if cx.lacks(Rule::Ask) {
             self.start_run(cx, key, false);
         } else if may_ask {
             if !self.requeue_if_crowded(cx, key) {
@@ -80,7 +79,7 @@ impl Runner<'_> {
         for key in self.table.waiting() {
             let Some(round) = self.table.any_round_mut(&key) else { continue };
             let is_void = down.iter().any(|instance| round.free_until(*instance).is_none());
-            if is_void && !cx.rules.lacks(Rule::DownVoidsRound) {
+            if is_void && !cx.lacks(Rule::DownVoidsRound) {
                 self.begin_round(cx, &key);
             } else {
                 self.try_to_start(cx, &key, false);
@@ -110,7 +109,7 @@ impl Runner<'_> {
         let number = self.state.rounds;
         let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
         if self.table.run(key).is_some_and(|run| !run.is_challenging()) {
-            cx.stats.challenges += 1;
+            cx.count().challenges += 1;
             self.table.set_challenge(key, Some(Round::new(number, version)));
             self.ask(cx, key, number);
         }
@@ -147,7 +146,7 @@ impl Runner<'_> {
         let Some(round) = self.table.any_round_mut(key) else { return };
         round.are_claimers_asked = false;
         let attempt = round.attempt;
-        let needs_timer = !cx.rules.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.has_timer, true);
+        let needs_timer = !cx.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.has_timer, true);
         if matches!(round.slot, Slot::Taken { since } if attempt > since + COUNTED_ATTEMPTS_MAX) {
             self.return_slot(cx, key);
         }
@@ -163,11 +162,11 @@ impl Runner<'_> {
     /// Returns the members whose Free is missing or expires soon. Those that claim the child are asked only when all others have
     /// answered, so that it is not stopped in vain.
     fn choose_targets(&mut self, cx: &mut Context, key: &ChildKey) -> Vec<Identity> {
-        let now = cx.now;
+        let now = cx.now();
         let Some(round) = self.table.round(key) else { return Vec::new() };
         let is_missing = |member: &&Identity| round.free_until(member.instance).is_none_or(|until| until <= now);
-        let mut targets: Vec<Identity> = cx.membership.active().values().filter(is_missing).copied().collect();
-        if cx.rules.lacks(Rule::AskAll) {
+        let mut targets: Vec<Identity> = cx.membership().active().values().filter(is_missing).copied().collect();
+        if cx.lacks(Rule::AskAll) {
             targets.retain(|member| self.roster.may_own(self.table, key, member.instance));
         }
         if round.frees_len() == 0 && !round.is_repeated && !self.table.is_claimed_elsewhere(key) {
@@ -178,7 +177,7 @@ impl Runner<'_> {
         // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted.
         if round.is_repeated {
             let is_silent =
-                |member: &&Identity| cx.unanswered.of(now, member.instance).is_some_and(|it| it >= cx.ask_retry(1));
+                |member: &&Identity| cx.unanswered().of(now, member.instance).is_some_and(|it| it >= cx.ask_retry(1));
             let silent: Vec<Identity> = targets.iter().filter(is_silent).copied().collect();
             if !silent.is_empty() && !self.are_excused(cx, key, silent.iter().map(|member| member.instance)) {
                 return silent;
@@ -191,20 +190,20 @@ impl Runner<'_> {
             targets.extend(last);
         }
         // With packet loss or slow members, the first permission would otherwise expire before the last one arrives.
-        let soon = now + cx.config.profile.ask_ttl() / 2;
+        let soon = now + cx.config().profile.ask_ttl() / 2;
         if let Some(round) = self.table.round(key) {
             let expires_soon = |it: &&Identity| round.free_until(it.instance).is_some_and(|at| at > now && at <= soon);
-            targets.extend(cx.membership.active().values().filter(expires_soon));
+            targets.extend(cx.membership().active().values().filter(expires_soon));
         }
         targets
     }
 
     fn claimers(&self, cx: &Context, key: &ChildKey) -> Vec<Identity> {
-        self.table.foreign_claims(key).filter_map(|(instance, _)| cx.membership.identity_of(instance)).collect()
+        self.table.foreign_claims(key).filter_map(|(instance, _)| cx.membership().identity_of(instance)).collect()
     }
 
     fn send_asks(&mut self, cx: &mut Context, key: &ChildKey, targets: &[Identity]) {
-        let now = cx.now;
+        let now = cx.now();
         let Some(record) = self.table.record(key) else { return };
         let (version, birth, over, run) = (record.dot, record.birth, record.over, record.value.run);
         let spec = Some(record.value.spec.clone()).filter(|spec| spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX);
@@ -214,7 +213,7 @@ impl Runner<'_> {
         let scope = self.table.scope();
         let Some(round) = self.table.any_round_mut(key) else { return };
         if let Some(put) = put.filter(|_| round.attempt == 0) {
-            cx.outbox.push_to_all(targets.iter().copied(), scope, put);
+            cx.outbox().push_to_all(targets.iter().copied(), scope, put);
         }
         round.begin_attempt(now);
         let permitted = if round.attempt >= RELAY_FROM_ATTEMPT { round.permitted(now) } else { SmallVec::new() };
@@ -225,46 +224,45 @@ impl Runner<'_> {
             ScopeMessage::Ask(Ask { key: key.clone(), version, birth, over, spec, round, attempt, run })
         };
         for &target in targets {
-            cx.stats.asks_sent += 1;
-            let silent_for = cx.unanswered.note_sent(now, target.instance);
+            cx.count().asks_sent += 1;
+            let silent_for = cx.note_asked(target.instance);
             cx.ask(target, self.table.scope(), ask(target));
             // A member that answers other asks is reachable, and only busy.
-            let is_busy = || silent_for < cx.ask_retry(1) && !cx.rules.lacks(Rule::BusyAreAskedOnce);
+            let is_busy = || silent_for < cx.ask_retry(1) && !cx.lacks(Rule::BusyAreAskedOnce);
             let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
-            if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.sites.fires(Site::RelayAtOnce)) {
-                cx.stats.asks_relayed += self.delivery().relay(cx, target, &[ask(target)]);
+            if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.fires(Site::RelayAtOnce)) {
+                cx.count().asks_relayed += self.delivery().relay(cx, target, &[ask(target)]);
             }
         }
     }
 
     /// Starts the child if every other active member has permitted it or, with `may_excuse`, is excused. Returns whether it has.
     pub(super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
-        let active = cx.membership.active();
         let Some(round) = self.table.round_mut(key) else { return false };
-        if round.frees_len() < active.len() && !may_excuse {
+        if round.frees_len() < cx.membership().active().len() && !may_excuse {
             return false;
         }
-        cx.stats.frees_expired += round.expire_frees(cx.now) as u64;
-        let has_slot = round.slot.was_granted();
+        cx.count().frees_expired += round.expire_frees(cx.now()) as u64;
+        let (has_slot, active) = (round.slot.was_granted(), cx.membership().active());
         let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
-        if cx.rules.lacks(Rule::AskAll) {
+        if cx.lacks(Rule::AskAll) {
             silent.retain(|instance| self.roster.may_own(self.table, key, *instance));
         }
-        if cx.rules.lacks(Rule::ClaimsAreHints) && self.table.is_claimed_elsewhere(key) {
+        if cx.lacks(Rule::ClaimsAreHints) && self.table.is_claimed_elsewhere(key) {
             return false;
         }
-        if cx.rules.lacks(Rule::OnlyAnswersCount) && may_excuse {
+        if cx.lacks(Rule::OnlyAnswersCount) && may_excuse {
             silent.clear();
         }
         if !silent.is_empty() && (!may_excuse || !self.are_excused(cx, key, silent.iter().copied())) {
             return false;
         }
         // Reconciliation holds the child back for its node.
-        if self.owners().awaited(cx.now, key).is_some() {
+        if self.owners().awaited(cx.now(), key).is_some() {
             self.table.mark(key);
             return false;
         }
-        if !has_slot && !cx.budget.may_take() {
+        if !has_slot && !cx.budget().may_take() {
             self.wait_for_slot(cx, key);
             return false;
         }
@@ -278,21 +276,21 @@ impl Runner<'_> {
     /// Reports a start without the permission of silent members, which may run a duplicate.
     fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
         let Some(run) = self.table.run(key) else { return };
-        let silent = silent.iter().filter_map(|instance| cx.membership.identity_of(*instance)).map(|member| {
+        let silent = silent.iter().filter_map(|instance| cx.membership().identity_of(*instance)).map(|member| {
             let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
             SilentMember { name, addr: member.addr, instance: member.instance }
         });
         // A run that waits for the store has not taken its epoch yet.
         let epoch = Epoch { run: run.epoch.run.saturating_add(u32::from(run.start_wait().is_some())), ..run.epoch };
         let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch, silent: silent.collect() };
-        cx.stats.starts_without_answer += 1;
+        cx.count().starts_without_answer += 1;
         cx.event(self.table.scope(), event);
     }
 
     /// Whether these members have answered nothing for `confirm_timeout`, and neither claim the child nor are sending its state.
     fn are_excused(&self, cx: &Context, key: &ChildKey, mut members: impl Iterator<Item = InstanceId>) -> bool {
         members.all(|member| {
-            cx.is_silent(&cx.unanswered, member)
+            cx.is_silent(cx.unanswered(), member)
                 && !self.table.foreign_claims(key).any(|(claimer, _)| claimer == member)
                 && !self.states.awaits_state_from(cx, key, member)
         })
@@ -310,15 +308,15 @@ impl Runner<'_> {
         let key = &answer.key;
         if answer.verdict == Verdict::Busy {
             if let Some(round) = self.table.round_mut(key) {
-                let _ = self.state.downtimes.end(&mut round.downtime, cx.now);
-                self.state.downtimes.begin(&mut round.downtime, cx.now);
+                let _ = self.state.downtimes.end(&mut round.downtime, cx.now());
+                self.state.downtimes.begin(&mut round.downtime, cx.now());
             }
         } else if self.add_free(cx, from, answer) {
             self.void_claim(cx, key, from);
             let is_claimed = self.table.is_claimed_elsewhere(key);
             if let Some(round) = self.table.round_mut(key) {
                 if !is_claimed {
-                    self.state.downtimes.begin(&mut round.downtime, cx.now);
+                    self.state.downtimes.begin(&mut round.downtime, cx.now());
                 }
                 if !self.try_to_start(cx, key, false) {
                     self.ask_claimers_last(cx, key);
@@ -331,21 +329,18 @@ impl Runner<'_> {
 
     /// Adds a Free to its round. Returns `false` if the round is over or the answer has expired.
     fn add_free(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) -> bool {
-        let is_bound = !cx.rules.lacks(Rule::AnswersBoundToRound);
+        let is_bound = !cx.lacks(Rule::AnswersBoundToRound);
         let round = self.table.any_round_mut(&answer.key).filter(|round| !is_bound || round.number == answer.round);
         let Some(round) = round else { return false };
-        let Some(sent) = round.sent_at(answer.attempt).or((!is_bound).then_some(cx.now)) else { return false };
-        let expires = !cx.rules.lacks(Rule::FreeExpires);
-        let until = if expires { sent + cx.config.profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
-        let is_late = until <= cx.now;
-        if !is_late || !cx.rules.lacks(Rule::LateAnswersTeach) {
-            cx.round_trip.note(cx.now, sent);
-            if cx.sites.fires(Site::ForgetRtt) {
-                cx.round_trip = RoundTrip::default();
-            }
+        let Some(sent) = round.sent_at(answer.attempt).or((!is_bound).then_some(cx.now())) else { return false };
+        let expires = !cx.lacks(Rule::FreeExpires);
+        let until = if expires { sent + cx.config().profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
+        let is_late = until <= cx.now();
+        if !is_late || !cx.lacks(Rule::LateAnswersTeach) {
+            cx.note_round_trip(sent);
         }
         if is_late {
-            cx.stats.frees_expired += 1;
+            cx.count().frees_expired += 1;
         } else {
             round.add_free(from, until);
         }
@@ -356,13 +351,13 @@ impl Runner<'_> {
     /// expired, and in a larger cluster that would happen at every attempt.
     fn ask_claimers_last(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(round) = self.table.any_round_mut(key) else { return };
-        let missing = cx.membership.active().len().saturating_sub(round.frees_len());
+        let missing = cx.membership().active().len().saturating_sub(round.frees_len());
         if missing == 0 || missing > CLAIMERS_MAX || round.are_claimers_asked || round.is_requeued {
             return;
         }
         let claimers = self.claimers(cx, key);
         if missing == claimers.len() && self.may_ask_claimers(cx, key) {
-            cx.stats.claimers_asked_last += 1;
+            cx.count().claimers_asked_last += 1;
             self.send_asks(cx, key, &claimers);
             if let Some(round) = self.table.any_round_mut(key) {
                 round.are_claimers_asked = true;
@@ -373,7 +368,7 @@ impl Runner<'_> {
     /// Removes the claim of a member that has answered Free.
     fn void_claim(&mut self, cx: &mut Context, key: &ChildKey, member: InstanceId) {
         let live = self.table.claim(key, member).filter(|record| record.value.claim().is_some_and(|it| it.is_live()));
-        let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.rules.lacks(Rule::ClaimsAreHints)) else { return };
+        let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.lacks(Rule::ClaimsAreHints)) else { return };
         if let Some(round) = self.table.any_round_mut(key) {
             round.predecessor = Some(member);
         }

@@ -60,7 +60,7 @@ impl Runner<'_> {
             last_error: wait.or_else(|| run.last_error().map(ToString::to_string)).map(Arc::new),
         };
         let caller = (state == ClaimState::Running && run.spec.is_on_demand()).then_some(run.version.writer);
-        let waiting = run.predecessor.or(caller).and_then(|instance| cx.membership.identity_of(instance));
+        let waiting = run.predecessor.or(caller).and_then(|instance| cx.membership().identity_of(instance));
         let (scope, is_delayed) = (self.table.scope(), self.may_delay(cx, key, state));
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
@@ -181,7 +181,7 @@ impl Runner<'_> {
         }
         if !self.writer().claim_changed(cx, key, child, claim)
             && (self.waiters.is_awaited(child)
-                || self.waiters.is_watched(child) && !cx.rules.lacks(Rule::ClaimsWakeWatchers)
+                || self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers)
                 || self.delivery.is_sending(child)
                 || !self.table.is_idle(child)
                 || self.state.has_deferred(self.roster) && self.table.is_owner(child)
@@ -191,7 +191,7 @@ impl Runner<'_> {
             self.table.mark(child);
         }
         if claim.state == ClaimState::Running {
-            self.note_running_elsewhere(cx.now, child);
+            self.note_running_elsewhere(cx.now(), child);
         }
     }
 }

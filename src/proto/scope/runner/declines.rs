@@ -52,8 +52,8 @@ impl Runner<'_> {
             self.release_claim(cx, key);
         }
         self.write_claim(cx, key, ClaimState::Declined);
-        if let Some(mut run) = self.table.take_run(key, &mut cx.budget) {
-            let _ = self.state.downtimes.end(&mut run.downtime, cx.now);
+        if let Some(mut run) = self.table.take_run(key, cx.budget_mut()) {
+            let _ = self.state.downtimes.end(&mut run.downtime, cx.now());
             self.release_in_store(cx, key);
             self.release_room(cx, key, &run);
         }
@@ -84,7 +84,8 @@ impl Runner<'_> {
         self.place(key);
         self.placement.place_groups(self.table, self.roster);
         self.table.mark(key);
-        let next = self.table.owner(key).and_then(|owner| cx.membership.identity_of(owner)).filter(|_| !cx.is_small());
+        let next =
+            self.table.owner(key).and_then(|owner| cx.membership().identity_of(owner)).filter(|_| !cx.is_small());
         if let (Some(next), Some(claim), Some(record)) = (next, self.table.owned(&owned), self.table.record(key)) {
             cx.send_scoped(next, self.table.scope(), ScopeMessage::Put(key.clone(), record.clone()));
             cx.send_scoped(next, self.table.scope(), ScopeMessage::PutOwned(owned, claim.clone()));
@@ -99,7 +100,7 @@ impl Runner<'_> {
         // enough: a child in a group has none until a reserve has taken a place.
         let is_last =
             || self.table.record(key).is_none_or(|it| !self.owners().has_other_owner(key, &it.value.spec, it.dot));
-        if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && !cx.rules.lacks(Rule::LastTakesBack) {
+        if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && !cx.lacks(Rule::LastTakesBack) {
             self.state.declines.forget(key);
             self.withdraw_decline(cx, key);
         }

@@ -142,7 +142,7 @@ impl Runner<'_> {
         }
         let course = match (health.and_then(|health| health.broken.as_ref()), elsewhere) {
             (Some(Broken { cause: Cause::Starts { next_trial, .. }, .. }), None | Some(ClaimState::Backoff))
-                if spec.restart != Restart::Temporary && cx.now >= *next_trial =>
+                if spec.restart != Restart::Temporary && cx.now() >= *next_trial =>
             {
                 Course::Take
             }
@@ -150,7 +150,7 @@ impl Runner<'_> {
             (_, None) => Course::Take,
             (_, Some(_)) if doubts_store => return self.defer_for_store(cx),
             (None, Some(ClaimState::Backoff)) => self.take_faulty(key, &spec.kind),
-            (None, Some(_)) if cx.rules.lacks(Rule::FewAreTried) => Course::Take,
+            (None, Some(_)) if cx.lacks(Rule::FewAreTried) => Course::Take,
             (None, Some(ClaimState::Running)) => self.take_as_trial(key, &spec.kind),
             (_, Some(_)) => Course::Defer,
         };
@@ -161,9 +161,9 @@ impl Runner<'_> {
         if course == Course::Take
             && let Some(broken) = self.state.fitness.kinds.get_mut(&spec.kind).and_then(|it| it.broken.as_mut())
             && let Cause::Starts { next_trial, pause } = &mut broken.cause
-            && cx.now >= *next_trial
+            && cx.now() >= *next_trial
         {
-            (*next_trial, *pause) = (cx.now + *pause, (*pause * 2).min(TRIAL_PAUSE_MAX));
+            (*next_trial, *pause) = (cx.now() + *pause, (*pause * 2).min(TRIAL_PAUSE_MAX));
         }
         course
     }
@@ -282,9 +282,9 @@ impl Runner<'_> {
         let health = self.state.fitness.of(&spec.kind);
         if !health.faulty.contains(key) {
             health.failures = health.failures.saturating_add(1);
-            health.failing_since.get_or_insert(cx.now);
+            health.failing_since.get_or_insert(cx.now());
         }
-        if cx.rules.lacks(Rule::FailingIsDeclined) || spec.restart == Restart::Temporary {
+        if cx.lacks(Rule::FailingIsDeclined) || spec.restart == Restart::Temporary {
             return false;
         }
         self.decline_if_broken(cx, &spec.kind, Some(key));
@@ -294,7 +294,7 @@ impl Runner<'_> {
         let is_declined = failures >= FAILURES_MAX
             && !was_up
             && !self.has_failed_elsewhere(cx, key, version)
-            && (self.state.declines.len_of(&spec.kind) < PROBES_MAX || self.others_run(cx.now, &spec.kind))
+            && (self.state.declines.len_of(&spec.kind) < PROBES_MAX || self.others_run(cx.now(), &spec.kind))
             && self.owners().has_other_owner(key, &spec, version);
         if is_declined {
             self.decline_failing(cx, key, None);
@@ -305,7 +305,7 @@ impl Runner<'_> {
     /// Whether another member has declined a child after trying it. A decline without a try says more about that member.
     fn has_failed_elsewhere(&self, cx: &Context, key: &ChildKey, version: Dot) -> bool {
         let has_failed = |it: &Claim| it.state == ClaimState::Declined && it.version == version && it.restarts > 0;
-        !cx.rules.lacks(Rule::TroubleStays)
+        !cx.lacks(Rule::TroubleStays)
             && self.table.claims(key).any(|(instance, claim)| instance != self.table.me() && has_failed(claim))
     }
 
@@ -344,7 +344,7 @@ impl Runner<'_> {
 
     /// Declines the children that back off here only because no other member could take them before.
     pub(crate) fn recheck_broken_kinds(&mut self, cx: &mut Context) {
-        if std::mem::take(&mut self.state.fitness.needs_recheck) && !cx.rules.lacks(Rule::FailingIsDeclined) {
+        if std::mem::take(&mut self.state.fitness.needs_recheck) && !cx.lacks(Rule::FailingIsDeclined) {
             for kind in self.state.fitness.kinds_where(|health| health.broken.is_some()) {
                 self.decline_if_broken(cx, &kind, None);
             }
@@ -384,22 +384,22 @@ impl Runner<'_> {
     /// Declines a child that has failed here, with this error or else its own.
     fn decline_failing(&mut self, cx: &mut Context, key: &ChildKey, error: Option<Arc<str>>) {
         let Some(run) = self.table.run(key) else { return };
-        cx.stats.failing_declined += 1;
+        cx.count().failing_declined += 1;
         self.decline_for_now(cx, key, error.unwrap_or_else(|| start_error(run.last_error())));
     }
 
     /// Whether starts of a kind fail here, none of it runs here, and another member runs some.
     fn fails_only_here(&mut self, cx: &Context, kind: &Kind) -> bool {
         let health = self.state.fitness.of(kind);
-        let lasted = health.failing_since.map_or(Duration::ZERO, |since| cx.now.since(since));
+        let lasted = health.failing_since.map_or(Duration::ZERO, |since| cx.now().since(since));
         let is_proven = health.is_proven;
-        if health.failures < FAILURES_MAX || is_proven && lasted < PROVEN_GRACE || !self.others_run(cx.now, kind) {
+        if health.failures < FAILURES_MAX || is_proven && lasted < PROVEN_GRACE || !self.others_run(cx.now(), kind) {
             return false;
         }
         let runs_here = is_proven && self.runs_any(kind, true);
         if runs_here {
             // The next check would walk the whole table again.
-            self.state.fitness.of(kind).failing_since = Some(cx.now);
+            self.state.fitness.of(kind).failing_since = Some(cx.now());
         }
         !runs_here
     }
@@ -415,7 +415,7 @@ impl Runner<'_> {
                 "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
             )
         );
-        let cause = Cause::Starts { next_trial: cx.now + TRIAL_PAUSE_MIN, pause: TRIAL_PAUSE_MIN * 2 };
+        let cause = Cause::Starts { next_trial: cx.now() + TRIAL_PAUSE_MIN, pause: TRIAL_PAUSE_MIN * 2 };
         self.mark_broken(cx, kind, Broken { error, cause });
     }
 

@@ -20,8 +20,8 @@ const BACKOFFS_MAX: u32 = 5;
 impl Runner<'_> {
     /// Whether this node can be sure enough that no other one runs its children. A removal would stop that run, which may be in use.
     pub(super) fn is_up_to_date(&self, cx: &Context) -> bool {
-        let was_paused = cx.resumed.is_some_and(|at| cx.now.since(at) < cx.membership.suspicion_max());
-        !(was_paused || self.sync.is_resyncing()) || cx.rules.lacks(Rule::StaleRunsRemoveNothing)
+        let was_paused = cx.resumed().is_some_and(|at| cx.now().since(at) < cx.membership().suspicion_max());
+        !(was_paused || self.sync.is_resyncing()) || cx.lacks(Rule::StaleRunsRemoveNothing)
     }
 
     /// Whether a run may remove its child: it is of the current version, and is the only run.
@@ -29,7 +29,7 @@ impl Runner<'_> {
         let version = self.table.run(key).map(|run| run.version);
         self.table.live(key).is_some_and(|record| Some(record.dot) == version)
             && self.is_up_to_date(cx)
-            && (!self.table.is_claimed_elsewhere(key) || cx.rules.lacks(Rule::StaleRunsRemoveNothing))
+            && (!self.table.is_claimed_elsewhere(key) || cx.lacks(Rule::StaleRunsRemoveNothing))
     }
 
     /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
@@ -39,12 +39,7 @@ impl Runner<'_> {
             && !self.waits_for_turn(cx, key, Purpose::Idle(timeout))
         {
             self.reserve_window(cx, key);
-            cx.outputs.push_back(Output::CloseIfIdle {
-                scope: self.table.scope(),
-                id: key.id().clone(),
-                epoch,
-                timeout,
-            });
+            cx.output(Output::CloseIfIdle { scope: self.table.scope(), id: key.id().clone(), epoch, timeout });
         }
     }
 
@@ -54,7 +49,7 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key).filter(|run| run.epoch == epoch && is_up(run.phase())) else { return };
         run.is_stopped_as_idle = true;
         self.state.limits.note_stopping(run);
-        cx.stats.stops_idle += 1;
+        cx.count().stops_idle += 1;
         self.stop_to_save(cx, key, StopReason::Idle);
     }
 
@@ -73,13 +68,13 @@ impl Runner<'_> {
             backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec.is_on_demand()
         });
         let is_removed = keeps_failing && self.remove_unused(cx, key);
-        cx.stats.removed_failing += u64::from(is_removed);
+        cx.count().removed_failing += u64::from(is_removed);
         is_removed
     }
 
     /// Removes a child that has no run at the moment, unless that is unsafe or the store is failing. Returns whether it has.
     pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let is_removed = self.may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now));
+        let is_removed = self.may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now()));
         if is_removed {
             self.writer().remove(cx, key, Some(Notice::Idle));
             self.end_run(cx, key);

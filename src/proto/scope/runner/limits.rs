@@ -98,7 +98,7 @@ impl Limits {
 impl Runner<'_> {
     /// Whether the next run of a child has to wait for room. If so, [`resume`](Self::resume) follows.
     pub(super) fn waits_for_room(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
-        if self.state.limits.0.is_empty() || cx.rules.lacks(Rule::OnDemandIsLimited) {
+        if self.state.limits.0.is_empty() || cx.lacks(Rule::OnDemandIsLimited) {
             return false;
         }
         let is_new = self.table.record(key).is_some_and(|record| !has_run(record));
@@ -112,7 +112,7 @@ impl Runner<'_> {
         let (must_wait, may_search) =
             (is_new && limit.count >= limit.max, limit.retry <= 4 * RETRY_MIN || limit.timer.is_none());
         if must_wait {
-            (run.room, run.started) = (Room::Awaited, cx.now);
+            (run.room, run.started) = (Room::Awaited, cx.now());
             limit.waiting.insert((run.started, key.clone()));
             self.begin_wait(cx, key, reason);
             if self.waiters.demand().follows(key) {
@@ -144,7 +144,7 @@ impl Runner<'_> {
     /// Frees the room of a child that has begun to back off.
     pub(super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
         let run = self.table.run_mut(key).filter(|run| matches!(run.room, Room::Held(_)));
-        let Some(run) = run.filter(|_| !cx.rules.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
+        let Some(run) = run.filter(|_| !cx.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
         let kind = run.spec.kind.clone();
         run.room = Room::Unlimited;
         self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.count -= 1);
@@ -154,8 +154,8 @@ impl Runner<'_> {
     /// Lets a child that waits for room go ahead, if another child waits for it.
     pub(super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
         let run = self.table.run(key).filter(|run| run.room == Room::Awaited);
-        let Some(run) = run.filter(|_| !cx.rules.lacks(Rule::AwaitedStartsExceedLimit)) else { return };
-        let level = self.waiters.demand().wanted_level(cx.now, key).filter(|level| *level > 1);
+        let Some(run) = run.filter(|_| !cx.lacks(Rule::AwaitedStartsExceedLimit)) else { return };
+        let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 1);
         if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec.kind)) {
             limit.awaited.insert((Reverse(level), run.started, key.clone()));
             self.admit_waiting(cx, &run.spec.kind.clone());
@@ -181,8 +181,8 @@ impl Runner<'_> {
             return (limit.retry, limit.is_held) = (Duration::ZERO, false);
         }
         let (scope, delay, count) = (self.table.scope(), limit.retry.max(RETRY_MIN), limit.excess());
-        if limit.timer.is_none_or(|due| cx.now + delay < due) {
-            limit.timer = Some(cx.now + delay);
+        if limit.timer.is_none_or(|due| cx.now() + delay < due) {
+            limit.timer = Some(cx.now() + delay);
             cx.set_scope_timer(scope, delay, Wakeup::Call, ScopeTimer::Limit(kind.clone()));
         }
         limit.is_held = false;
@@ -191,7 +191,7 @@ impl Runner<'_> {
         }
         let may_stop = self.can_save(cx, Rule::IdleStopsAwaitStore);
         if may_stop && self.state.excess(kind) > 0 {
-            cx.outputs.push_back(Output::Evict { scope, kind: kind.clone() });
+            cx.output(Output::Evict { scope, kind: kind.clone() });
         }
         let is_held = !may_stop || self.state.excess(kind) < count;
         self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.is_held = is_held);
@@ -208,13 +208,13 @@ impl Runner<'_> {
     /// Handles the timer of a kind that was at its limit.
     pub(crate) fn check_limit(&mut self, cx: &mut Context, kind: &Kind) {
         let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
-        if limit.timer.take_if(|due| *due <= cx.now).is_none() {
+        if limit.timer.take_if(|due| *due <= cx.now()).is_none() {
             return;
         }
         limit.retry = (limit.retry * 2).clamp(RETRY_MIN, RETRY_MAX);
-        let slow = limit.waiting.iter().take_while(|(since, _)| cx.now.since(*since) >= PUBLISH_AFTER);
+        let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
         for (since, key) in slow.cloned().collect::<Vec<_>>() {
-            if cx.now.since(since) >= WAIT_MAX && self.remove_unused(cx, &key) {
+            if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key) {
                 self.report_full(cx, kind);
             } else {
                 self.note_wait(cx, &key, WaitingFor::Room);
@@ -224,10 +224,10 @@ impl Runner<'_> {
     }
 
     fn report_full(&mut self, cx: &mut Context, kind: &Kind) {
-        cx.stats.starts_without_room += 1;
-        let is_due = |limit: &&mut Limit| limit.warned.is_none_or(|at| cx.now.since(at) >= WARN_INTERVAL);
+        cx.count().starts_without_room += 1;
+        let is_due = |limit: &&mut Limit| limit.warned.is_none_or(|at| cx.now().since(at) >= WARN_INTERVAL);
         let Some(limit) = self.state.limits.0.get_mut(kind).filter(is_due) else { return };
-        limit.warned = Some(cx.now);
+        limit.warned = Some(cx.now());
         line!(
             SCOPE,
             [scope = self.table.scope_name(), kind, max = limit.max],

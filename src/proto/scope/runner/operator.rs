@@ -36,12 +36,12 @@ impl RunnerState {
         (table, roster): (&Table, &Roster),
         key: &ChildKey,
     ) -> Option<(Option<String>, Option<u64>)> {
-        let wall = |since: Time| cx.wall_ms().saturating_sub(cx.now.since(since).as_millis() as u64);
+        let wall = |since: Time| cx.wall_ms().saturating_sub(cx.now().since(since).as_millis() as u64);
         let Some(round) = table.round(key) else {
             return self.unplaced_since.0.get(key).map(|since| (None, Some(wall(*since))));
         };
-        let is_missing = |instance: &_| round.free_until(*instance).is_none_or(|until| until <= cx.now);
-        let missing: Vec<_> = cx.membership.active().values().map(|it| it.instance).filter(is_missing).collect();
+        let is_missing = |instance: &_| round.free_until(*instance).is_none_or(|until| until <= cx.now());
+        let missing: Vec<_> = cx.membership().active().values().map(|it| it.instance).filter(is_missing).collect();
         let detail = if round.slot == Slot::Awaited || round.is_queued() || missing.is_empty() {
             "which starts other children first".into()
         } else {
@@ -65,7 +65,7 @@ impl Runner<'_> {
             return Err("it is temporary, so it would not run again: terminate it, and start it anew");
         } else if run.start_wait().is_some() {
             return Err("it has no run to restart, because it waits for its lock or for room");
-        } else if self.table.owner(key).is_none() && !cx.rules.lacks(Rule::RestartNeedsOwner) {
+        } else if self.table.owner(key).is_none() && !cx.lacks(Rule::RestartNeedsOwner) {
             return Err("no member may own it now, so it would not start again");
         }
         self.stop_run(cx, key, StopReason::Restart);

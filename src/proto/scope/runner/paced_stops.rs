@@ -101,10 +101,10 @@ impl Runner<'_> {
     /// Whether a save would be committed now, as far as this node can know. If it does not know, it probes, and
     /// [`continue_stops`](Self::continue_stops) follows.
     pub(super) fn can_save(&mut self, cx: &Context, rule: Rule) -> bool {
-        let Some(store) = self.store.as_mut().filter(|_| !cx.rules.lacks(rule)) else { return true };
-        let can_save = store.saves.health.can_save(cx.now);
+        let Some(store) = self.store.as_mut().filter(|_| !cx.lacks(rule)) else { return true };
+        let can_save = store.saves.health.can_save(cx.now());
         if !can_save {
-            store.saves.health.probe_at(cx.now);
+            store.saves.health.probe_at(cx.now());
         }
         can_save
     }
@@ -123,7 +123,7 @@ impl Runner<'_> {
         let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
         let Some(run) = run.filter(|_| self.store.is_some() && !self.state.paced_stops.is_forced) else { return false };
         // An idle child also needs the store to start again.
-        let is_exempt = self.state_bytes(run).is_none() || cx.draining && run.spec.shutdown == Shutdown::Brutal;
+        let is_exempt = self.state_bytes(run).is_none() || cx.is_draining() && run.spec.shutdown == Shutdown::Brutal;
         if is_exempt && !matches!(purpose, Purpose::Idle(_)) {
             return false;
         }
@@ -145,15 +145,14 @@ impl Runner<'_> {
 
     fn is_turn(&mut self, cx: &Context, purpose: Purpose) -> bool {
         let rule = if let Purpose::Idle(_) = purpose { Rule::IdleStopsAwaitStore } else { Rule::MovesAwaitStore };
-        (!self.state.paced_stops.window.is_full() || cx.rules.lacks(Rule::SavingStopsArePaced))
-            && self.can_save(cx, rule)
+        (!self.state.paced_stops.window.is_full() || cx.lacks(Rule::SavingStopsArePaced)) && self.can_save(cx, rule)
     }
 
     /// Counts a run that is about to be stopped, or has been.
     pub(super) fn reserve_window(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some((run, bytes)) = self.table.run(key).and_then(|run| Some((run, self.state_bytes(run)?))) {
             self.state.paced_stops.sizes.entry(run.spec.kind.clone()).or_insert(bytes);
-            self.state.paced_stops.window.insert(run.id, bytes, Some(cx.now + RESERVED_FOR));
+            self.state.paced_stops.window.insert(run.id, bytes, Some(cx.now() + RESERVED_FOR));
             self.set_stops_timer(cx);
         }
     }
@@ -171,7 +170,7 @@ impl Runner<'_> {
             let Some((purpose, key)) = queued.zip(self.state.runs.get(run).cloned()) else { continue };
             match purpose {
                 Purpose::Idle(timeout) => self.handle_idle(cx, &key, timeout),
-                Purpose::Move(asked) if cx.now.since(asked) < cx.config.profile.ask_ttl() => {
+                Purpose::Move(asked) if cx.now().since(asked) < cx.config().profile.ask_ttl() => {
                     self.yield_to_asker(cx, &key)
                 }
                 // The owner asks again if it still wants the child.
@@ -210,7 +209,7 @@ impl Runner<'_> {
     /// Handles the timer: ends old reservations, and reports long waits and losses.
     pub(crate) fn check_stops(&mut self, cx: &mut Context) {
         self.state.paced_stops.has_timer = false;
-        self.state.paced_stops.window.expire(cx.now);
+        self.state.paced_stops.window.expire(cx.now());
         let has_unpublished = self.publish_save_waits(cx);
         self.log_unsaved();
         if has_unpublished || self.state.paced_stops.window.runs.values().any(|(_, until)| until.is_some()) {

@@ -77,12 +77,12 @@ impl Runner<'_> {
                 return false;
             }
             Some((_, stage)) => return !matches!(stage, Stage::Ready(_)),
-            None if !spec.inits_first() || cx.rules.lacks(Rule::InitFirst) => return false,
+            None if !spec.inits_first() || cx.lacks(Rule::InitFirst) => return false,
             None => {}
         }
         // A child that will wait for its node is only stopped there.
         let from = self.table.up_elsewhere(key);
-        let is_needed = from.is_some() && self.owners().awaited_after(cx.now, key, from).is_none();
+        let is_needed = from.is_some() && self.owners().awaited_after(cx.now(), key, from).is_none();
         if is_needed {
             self.state.preparations.set(key, version, Stage::Queued);
             self.state.preparations.queue.push_back(key.clone());
@@ -93,7 +93,7 @@ impl Runner<'_> {
 
     /// Prepares as many children at once as may start at once.
     fn prepare_more(&mut self, cx: &mut Context) {
-        while self.state.preparations.in_init < cx.budget.max()
+        while self.state.preparations.in_init < cx.budget().max()
             && let Some(key) = self.state.preparations.queue.pop_front()
         {
             let Some((version, Stage::Queued)) = self.state.preparations.get(&key) else { continue };
@@ -106,7 +106,7 @@ impl Runner<'_> {
             let run = cx.next_run();
             self.state.runs.insert(run, key.clone());
             self.state.preparations.set(&key, version, Stage::Init(run));
-            cx.outputs.push_back(Output::PrepareChild(StartChild {
+            cx.output(Output::PrepareChild(StartChild {
                 token: None,
                 waited_for: None,
                 scope: self.table.scope(),
@@ -192,7 +192,7 @@ impl Runner<'_> {
         let Some(run) = self.state.preparations.remove(key).and_then(Stage::run) else { return };
         self.state.runs.remove(run);
         let reason = StopReason::Superseded { by: None };
-        cx.outputs.push_back(Output::StopChild { run, shutdown: Shutdown::Brutal, reason });
+        cx.output(Output::StopChild { run, shutdown: Shutdown::Brutal, reason });
         self.prepare_more(cx);
     }
 

@@ -35,10 +35,10 @@ impl Runner<'_> {
         let count = |one, other| (self.table.count(one) + self.table.count(other)) as u64;
         let left = count(Activity::Waiting, Activity::Starting);
         // In a large cluster each round is queued briefly to be batched. With a steady flow of starts some always are.
-        let is_limited = self.state.held_len() > 0 || left > cx.budget.max() as u64;
+        let is_limited = self.state.held_len() > 0 || left > cx.budget().max() as u64;
         let continues = self.has_queued_starts() && is_limited;
         if std::mem::replace(&mut self.state.progress.is_reported, continues) || continues {
-            let waited = self.state.longest_downtime_since().map_or(Duration::ZERO, |since| cx.now.since(since));
+            let waited = self.state.longest_downtime_since().map_or(Duration::ZERO, |since| cx.now().since(since));
             let running = count(Activity::Running, Activity::Challenging);
             cx.event(self.table.scope(), Event::StartsUnderWay { left, running, waited });
         }

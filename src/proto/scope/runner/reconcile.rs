@@ -63,14 +63,14 @@ impl Runner<'_> {
         };
         let (spec, is_owner) = (&record.value.spec, child.owner() == Some(self.table.me()));
         match (run, child.local()) {
-            (Some(run), _) if !spec.is_same(&run.spec) && !cx.rules.lacks(Rule::UpdateEndsRun) => {
+            (Some(run), _) if !spec.is_same(&run.spec) && !cx.lacks(Rule::UpdateEndsRun) => {
                 Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
             }
             (Some(run), _) if run.phase() == Phase::Stopping && self.is_save_outdated(key, run) => {
                 Action::Stop(StopReason::Superseded { by: None })
             }
             (Some(run), _) if run.phase() == Phase::Stopping => Action::Wait,
-            (Some(_), _) if !is_owner && cx.rules.lacks(Rule::StopOnlyWhenAsked) => {
+            (Some(_), _) if !is_owner && cx.lacks(Rule::StopOnlyWhenAsked) => {
                 Action::Stop(StopReason::Superseded { by: None })
             }
             (Some(run), _) if run.version != record.dot => Action::Adopt(record.dot),
@@ -100,7 +100,7 @@ impl Runner<'_> {
             self.withdraw_stale_decline(cx, key, Some(version));
             self.drop_prepared_unless_for(cx, key, version);
         }
-        self.state.unplaced_since.set(cx.now, key, matches!(action, Action::Yield(Yield::Unplaced)));
+        self.state.unplaced_since.set(cx.now(), key, matches!(action, Action::Yield(Yield::Unplaced)));
         match action {
             Action::Wait => {}
             Action::Forget if is_idle => {
@@ -150,7 +150,7 @@ impl Runner<'_> {
             Course::Take => self.take_over(cx, key, version, &spec),
             Course::Defer => {}
             Course::Decline(error) => {
-                cx.stats.failing_declined += 1;
+                cx.count().failing_declined += 1;
                 self.decline_for_now(cx, key, error);
             }
         }
@@ -168,9 +168,9 @@ impl Runner<'_> {
         let is_owner = self.table.is_owner(key);
         let Some(run) = self.table.run_mut(key) else { return };
         if run.duplicate_since().is_none() {
-            cx.stats.claim_conflicts += u64::from(is_owner);
+            cx.count().claim_conflicts += u64::from(is_owner);
             let ago = Duration::from_millis(cx.wall_ms().saturating_sub(since_ms));
-            run.history().duplicate_since = Some((cx.now - ago).max(run.started));
+            run.history().duplicate_since = Some((cx.now() - ago).max(run.started));
         }
         // A temporary child is not challenged, so its lock stays with the node that runs it.
         let waits_in_vain = run.spec.restart == Restart::Temporary && run.start_wait().is_some();
@@ -178,14 +178,14 @@ impl Runner<'_> {
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
         let later = running().find(is_later).map(|(instance, _)| instance);
-        if let Some(later) = later.filter(|_| phase != Phase::Backoff && !cx.rules.lacks(Rule::YieldToLaterRun)) {
+        if let Some(later) = later.filter(|_| phase != Phase::Backoff && !cx.lacks(Rule::YieldToLaterRun)) {
             // The epoch of this run may be fenced off already, so the later run stays until the owner starts a still later one. Even a
             // temporary child yields to a run that exists, or both would stay.
-            cx.stats.yields += 1;
+            cx.count().yields += 1;
             self.stop_run(cx, key, StopReason::Superseded { by: Some(self.roster.display_name(later)) });
         } else if running().next().is_some() && (self.would_fail_again(key) || waits_in_vain) {
             self.end_run(cx, key);
-        } else if is_owner && restart != Restart::Temporary && !cx.rules.lacks(Rule::Challenge) {
+        } else if is_owner && restart != Restart::Temporary && !cx.lacks(Rule::Challenge) {
             self.challenge(cx, key);
         }
     }
@@ -205,10 +205,10 @@ impl Runner<'_> {
             }
         }
         self.state.audited = if checked < count { 0 } else { self.state.audited + count };
-        cx.stats.audited += checked as u64;
+        cx.count().audited += checked as u64;
         wrong.extend(self.placement.audit_group(self.table, self.roster));
         for key in &wrong {
-            cx.stats.audit_repairs += 1;
+            cx.count().audit_repairs += 1;
             line!(
                 SCOPE,
                 [id = key.id().clone()],

@@ -23,28 +23,28 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key) else { return };
         let (window, max_restarts, started) = (run.spec.max_restart_window, run.spec.max_restarts, run.started);
         let history = run.history();
-        while history.recent.front().is_some_and(|restart| cx.now.since(*restart) > window) {
+        while history.recent.front().is_some_and(|restart| cx.now().since(*restart) > window) {
             history.recent.pop_front();
         }
-        if cx.now.since(started) > window {
+        if cx.now().since(started) > window {
             history.backoffs = 0;
         }
         // After a backoff, a child gets one try per backoff until a run has outlasted the window.
         let is_too_often = history.backoffs > 0 || history.recent.len() >= max_restarts as usize;
-        if self.sync.is_resyncing() || (is_too_often && !cx.rules.lacks(Rule::IntensityIsLimited)) {
+        if self.sync.is_resyncing() || (is_too_often && !cx.lacks(Rule::IntensityIsLimited)) {
             return self.back_off(cx, key);
         }
-        history.recent.push_back(cx.now);
+        history.recent.push_back(cx.now());
         run.attempt = Attempt::First;
         self.launch_again(cx, key);
     }
 
     /// Handles a failed start: the child backs off, or goes to another member.
     pub(super) fn retry_start(&mut self, cx: &mut Context, key: &ChildKey, has_dropped_state: bool) {
-        cx.stats.start_failures += 1;
+        cx.count().start_failures += 1;
         // A failure because of unreadable state says nothing about this node or the next start.
         if has_dropped_state && !self.sync.is_resyncing() {
-            self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+            self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
             self.launch_again(cx, key);
         } else if !self.decline_if_failing(cx, key) {
             self.back_off(cx, key);
@@ -55,15 +55,15 @@ impl Runner<'_> {
     fn launch_again(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run_mut(key) else { return };
         let has_slot = match run.attempt {
-            Attempt::First => cx.budget.may_take(),
-            Attempt::Retry => cx.budget.may_retry(!self.state.ask_queue.is_empty()),
+            Attempt::First => cx.budget().may_take(),
+            Attempt::Retry => cx.budget().may_retry(!self.state.ask_queue.is_empty()),
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
             if run.start_wait().is_some() {
                 return self.reason_after_wait(key).into_iter().for_each(|reason| self.launch(cx, key, reason));
             }
             run.restarts += 1;
-            cx.stats.restarts += 1;
+            cx.count().restarts += 1;
             let last_exit = run.history.as_ref().and_then(|history| history.last_exit.clone());
             return self.launch(
                 cx,
@@ -72,7 +72,7 @@ impl Runner<'_> {
             );
         }
         if run.phase() != Phase::Backoff {
-            self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+            self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
             self.write_claim(cx, key, ClaimState::Backoff);
         }
         self.wait_for_slot(cx, key);
@@ -82,14 +82,14 @@ impl Runner<'_> {
         let fraction = cx.fraction();
         let Some(run) = self.table.run_mut(key) else { return };
         let backoffs = &mut run.history().backoffs;
-        let doubled = cx.config.backoff_min.saturating_mul(1 << (*backoffs).min(20)).min(cx.config.backoff_max);
+        let doubled = cx.config().backoff_min.saturating_mul(1 << (*backoffs).min(20)).min(cx.config().backoff_max);
         // A jitter of 25 % keeps children that failed together from restarting together.
         let delay = doubled.mul_f64(0.75 + fraction / 2.0);
         *backoffs = backoffs.saturating_add(1);
-        run.attempt = if cx.rules.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry };
+        run.attempt = if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry };
         let timer = ScopeTimer::Backoff(key.clone(), run.id);
-        cx.stats.backoffs += 1;
-        self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+        cx.count().backoffs += 1;
+        self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
         cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
         self.write_claim(cx, key, ClaimState::Backoff);

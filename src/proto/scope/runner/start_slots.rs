@@ -34,7 +34,7 @@ impl Runner<'_> {
         if self.table.round(key).is_none_or(|round| round.slot.was_granted()) {
             return true;
         }
-        let has_slot = cx.budget.may_take();
+        let has_slot = cx.budget().may_take();
         if has_slot {
             self.take_slot(cx, key);
         } else {
@@ -46,7 +46,7 @@ impl Runner<'_> {
     fn take_slot(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some(round) = self.table.round_mut(key).filter(|round| !matches!(round.slot, Slot::Taken { .. })) {
             round.slot = Slot::Taken { since: round.attempt };
-            cx.budget.take();
+            cx.budget_mut().take();
         }
     }
 
@@ -54,7 +54,7 @@ impl Runner<'_> {
     pub(super) fn return_slot(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some(round) = self.table.round_mut(key).filter(|round| matches!(round.slot, Slot::Taken { .. })) {
             round.slot = Slot::GivenBack;
-            cx.budget.give_back();
+            cx.budget_mut().give_back();
         }
     }
 
@@ -68,9 +68,9 @@ impl Runner<'_> {
             return;
         };
         if !was_queued {
-            self.state.slot_queues.0[attempt as usize].push_back((cx.now, key.clone()));
-            cx.budget.queue(attempt);
-            cx.stats.starts_held += 1;
+            self.state.slot_queues.0[attempt as usize].push_back((cx.now(), key.clone()));
+            cx.budget_mut().queue(attempt);
+            cx.count().starts_held += 1;
             if self.waiters.demand().follows(key) {
                 self.table.mark(key);
             }
@@ -86,7 +86,7 @@ impl Runner<'_> {
         let queue = &mut self.state.slot_queues.0[attempt as usize];
         let Some((_, key)) = queue.pop_front() else { return };
         shrink(queue);
-        cx.budget.grant(attempt);
+        cx.budget_mut().grant(attempt);
         // The child may have been removed and added since, and then waits further back in the queue or not at all.
         if let Some(round) = self.table.round_mut(&key).filter(|round| round.slot == Slot::Awaited) {
             round.slot = Slot::Unneeded;
@@ -98,7 +98,7 @@ impl Runner<'_> {
         } else if self.table.run(&key).is_some_and(|run| run.is_held) {
             self.restart_held(cx, &key);
         }
-        cx.budget.granted();
+        cx.budget_mut().granted();
     }
 
     /// Gives a slot of the reserve to the next child that a call is waiting for.

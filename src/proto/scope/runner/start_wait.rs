@@ -14,7 +14,7 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
         run.history().start_wait =
             Some(Box::new(StartWait { reason: reason.clone(), previous: None, published: None }));
-        self.table.set_phase(key, Phase::Backoff, &mut cx.budget);
+        self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
         if self.table.claim(key, self.table.me()).is_some() {
             self.write_claim(cx, key, ClaimState::Backoff);
         }

@@ -22,10 +22,10 @@ impl Runner<'_> {
     pub(super) fn waits_for_store(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
         let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
         let (spec, version) = (&record.value.spec, record.dot);
-        let needs_record = spec.restart == Restart::Temporary && !cx.rules.lacks(Rule::TemporaryRunsAreRecorded);
+        let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
         // The lock comes first, because a temporary child that is recorded can start nowhere else.
         let may_start = (!spec.is_exclusive()
-            || store.locks.acquire(cx.now, key, version) && store.lease.is_valid(cx.now))
+            || store.locks.acquire(cx.now(), key, version) && store.lease.is_valid(cx.now()))
             && (!needs_record || store.journal.record_runner(key, version));
         if may_start {
             store.journal.forget_runner(key);
@@ -38,7 +38,7 @@ impl Runner<'_> {
     /// Removes a temporary child whose only run the store has recorded for another node.
     pub(crate) fn end_temporary(&mut self, cx: &mut Context, key: &ChildKey) {
         if self.table.run(key).is_some_and(|run| run.start_wait().is_some()) {
-            cx.stats.temporaries_ended += 1;
+            cx.count().temporaries_ended += 1;
             self.writer().remove(cx, key, None);
             self.end_run(cx, key);
         }
@@ -47,13 +47,13 @@ impl Runner<'_> {
     /// Whether a temporary child must start here, because the store is about to record that.
     pub(super) fn is_being_recorded(&self, cx: &Context, key: &ChildKey) -> bool {
         let journal = self.store.as_ref().map(|store| &store.journal);
-        journal.is_some_and(|journal| journal.may_be_runner(key) && journal.channel.failing(cx.now).is_none())
+        journal.is_some_and(|journal| journal.may_be_runner(key) && journal.channel.failing(cx.now()).is_none())
     }
 
     /// Gives up what a child that has become idle holds in the store.
     pub(super) fn release_in_store(&mut self, cx: &Context, key: &ChildKey) {
         if let Some(store) = &mut self.store {
-            store.locks.release(cx.now, key);
+            store.locks.release(cx.now(), key);
             store.journal.forget_runner(key);
         }
     }
@@ -73,7 +73,7 @@ impl Runner<'_> {
     fn supersede(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run_mut(key).filter(|run| run.phase() != Phase::Stopping) else { return };
         run.history().is_superseded = true;
-        cx.stats.runs_superseded += 1;
+        cx.count().runs_superseded += 1;
         let by = self.table.up_elsewhere(key).map(|instance| self.roster.display_name(instance));
         self.stop_run(cx, key, StopReason::Superseded { by });
     }
@@ -85,7 +85,7 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key) else { return false };
         let Some(history) = run.history.as_mut().filter(|history| history.is_superseded) else { return false };
         (history.is_superseded, history.last_exit) = (false, Some(Outcome::Stopped));
-        if cx.now.since(run.started) > run.spec.max_restart_window {
+        if cx.now().since(run.started) > run.spec.max_restart_window {
             history.backoffs = 0;
         }
         run.asker.is_none() && spec.is_some_and(|spec| spec.is_same(&run.spec) && spec.restart != Restart::Temporary)
@@ -97,13 +97,13 @@ impl Runner<'_> {
         let active = active.filter(|run| !run.spec.inits_first() || run.phase() != Phase::Starting);
         let Some((store, Run { spec, .. })) = self.store.as_mut().zip(active) else {
             let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
-            return cx.outputs.push_back(Output::Loaded { run, result: Err(error) });
+            return cx.output(Output::Loaded { run, result: Err(error) });
         };
         if !store.loading_kinds.contains(&spec.kind) {
             store.loading_kinds.insert(spec.kind.clone());
         }
         let is_checked =
-            spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.rules.lacks(Rule::KindsDoNotMix);
+            spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
         let other_kinds = self.roster.kinds().others().get(&spec.kind).filter(|_| is_checked).cloned();
         store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Load(other_kinds.unwrap_or_default()));
         if self.state.is_unfit_for_store() {
@@ -114,7 +114,7 @@ impl Runner<'_> {
     /// Passes a save of a run to the store.
     pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, state: Option<Bytes>) {
         let Some(store) = &mut self.store else {
-            return cx.outputs.push_back(Output::Saved { run, result: Err(SaveError::NoStore) });
+            return cx.output(Output::Saved { run, result: Err(SaveError::NoStore) });
         };
         let bytes = state.as_ref().map_or(0, Bytes::len);
         if store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Save(state)) {

@@ -29,17 +29,17 @@ impl Runner<'_> {
         let Some(record) = self.table.record(key) else { return };
         let epoch = Epoch { birth: record.birth, run: record.value.run };
         if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
-            cx.stats.temporaries_ended += 1;
+            cx.count().temporaries_ended += 1;
             self.stop_waiting(cx, key);
             return self.writer().remove(cx, key, None);
         }
-        let mut run = Run::new(record.value.spec.clone(), record.dot, epoch, cx.now);
+        let mut run = Run::new(record.value.spec.clone(), record.dot, epoch, cx.now());
         self.end_round(cx, key);
         let reason = self.start_reason(key);
         if let Some(round) = self.table.round_mut(key) {
             (run.predecessor, run.downtime) = (round.predecessor, std::mem::take(&mut round.downtime));
         }
-        self.state.downtimes.begin(&mut run.downtime, cx.now);
+        self.state.downtimes.begin(&mut run.downtime, cx.now());
         // A leaving node waits to hear of the run that has its state.
         run.predecessor = run.predecessor.or_else(|| self.states.source(key));
         run.may_lack_state = is_unconfirmed;
@@ -73,7 +73,7 @@ impl Runner<'_> {
         let (version, birth, last) = (record.dot, record.birth, record.value.run);
         let prepared = self.take_prepared(cx, key, version);
         let Some(run) = self.table.run_mut(key) else { return };
-        (run.id, run.version, run.started) = (prepared.unwrap_or_else(|| cx.next_run()), version, cx.now);
+        (run.id, run.version, run.started) = (prepared.unwrap_or_else(|| cx.next_run()), version, cx.now());
         let waited_for = run.start_wait().and_then(|wait| match &wait.published {
             Some(WaitingFor::Lock(holder)) => Some(holder.clone()),
             _ => None,
@@ -81,22 +81,23 @@ impl Runner<'_> {
         run.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let last = if run.epoch.birth == birth { last.max(run.epoch.run) } else { last };
-        let rises = !cx.rules.lacks(Rule::RestartRaisesEpoch) || run.restarts == 0;
+        let rises = !cx.lacks(Rule::RestartRaisesEpoch) || run.restarts == 0;
         run.epoch = Epoch { birth, run: last.saturating_add(u32::from(rises)) };
         let (id, spec, epoch, run) = (key.id().clone(), run.spec.clone(), run.epoch, run.id);
         let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
         self.table.raise_run(key, epoch.run);
         self.state.runs.insert(run, key.clone());
-        self.table.set_phase(key, Phase::Starting, &mut cx.budget);
+        self.table.set_phase(key, Phase::Starting, cx.budget_mut());
         if self.waiters.demand().is_admitted(key) {
             // It holds a slot of the reserve instead.
-            cx.budget.started(cx.now, run);
+            let now = cx.now();
+            cx.budget_mut().started(now, run);
         }
-        cx.stats.starts += 1;
-        let token = self.store.as_mut().and_then(|store| store.locks.assign(cx.now, key, run));
+        cx.count().starts += 1;
+        let token = self.store.as_mut().and_then(|store| store.locks.assign(cx.now(), key, run));
         let scope = self.table.scope();
         let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
-        cx.outputs.push_back(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
+        cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.write_claim(cx, key, ClaimState::Starting);
     }
 
@@ -119,15 +120,11 @@ impl Runner<'_> {
             Phase::Stopping => self.end_save_wait(cx, run.id),
             Phase::Backoff => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
-                cx.outputs.push_back(Output::StopChild {
-                    run: run.id,
-                    shutdown: shutdown.unwrap_or(run.spec.shutdown),
-                    reason,
-                });
-                if cx.rules.lacks(Rule::ReleaseAwaitsExit) {
+                cx.output(Output::StopChild { run: run.id, shutdown: shutdown.unwrap_or(run.spec.shutdown), reason });
+                if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.release_in_store(cx, key);
                 }
-                self.table.set_phase(key, Phase::Stopping, &mut cx.budget);
+                self.table.set_phase(key, Phase::Stopping, cx.budget_mut());
                 self.write_claim(cx, key, ClaimState::Stopping);
             }
         }
@@ -136,15 +133,15 @@ impl Runner<'_> {
     /// Makes a child idle: releases its claim, and permits the start to the member that asked last.
     pub(super) fn end_run(&mut self, cx: &mut Context, key: &ChildKey) {
         let was_stopped = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
-        let Some(mut run) = self.table.take_run(key, &mut cx.budget) else { return };
+        let Some(mut run) = self.table.take_run(key, cx.budget_mut()) else { return };
         self.release_claim(cx, key);
         self.release_in_store(cx, key);
         if was_stopped {
             self.table.set_previous_run(key, run.version, PreviousRun { node: self.table.me(), end: RunEnd::Stopped });
         }
-        if let Some(lasted) = run.duplicate_since().map(|since| cx.now.since(since)) {
-            cx.stats.duplicates_resolved += 1;
-            cx.stats.duplicate_nanos += nanos(lasted);
+        if let Some(lasted) = run.duplicate_since().map(|since| cx.now().since(since)) {
+            cx.count().duplicates_resolved += 1;
+            cx.count().duplicate_nanos += nanos(lasted);
             cx.event(self.table.scope(), Event::DuplicateResolved { id: key.id().clone(), lasted });
         }
         self.end_downtime(cx, key, &mut run.downtime);
@@ -160,9 +157,9 @@ impl Runner<'_> {
 
     /// Ends the downtime of a child that will not start here. It is counted unless the child was terminated.
     pub(super) fn end_downtime(&mut self, cx: &mut Context, key: &ChildKey, downtime: &mut Downtime) {
-        let lasted = self.state.downtimes.end(downtime, cx.now);
+        let lasted = self.state.downtimes.end(downtime, cx.now());
         if self.table.live(key).is_some() {
-            cx.stats.orphan_nanos += nanos(lasted);
+            cx.count().orphan_nanos += nanos(lasted);
         }
     }
 
@@ -210,10 +207,10 @@ impl Runner<'_> {
         if run.phase() != Phase::Starting {
             return;
         }
-        cx.stats.orphan_nanos += nanos(self.state.downtimes.end(&mut run.downtime, cx.now));
+        cx.count().orphan_nanos += nanos(self.state.downtimes.end(&mut run.downtime, cx.now()));
         let (epoch, spec) = (run.epoch, run.spec.clone());
         run.history.iter_mut().for_each(|history| history.failed_starts = 0);
-        self.table.set_phase(key, Phase::Running, &mut cx.budget);
+        self.table.set_phase(key, Phase::Running, cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
         self.write_claim(cx, key, ClaimState::Running);
         self.kind_works(cx, &spec.kind);
@@ -241,13 +238,13 @@ impl Runner<'_> {
         }
         let has_dropped_state = run.history.as_mut().is_some_and(|it| std::mem::take(&mut it.has_dropped_state));
         let is_done = match restart {
-            _ if cx.rules.lacks(Rule::CompletedIsDone) => false,
+            _ if cx.lacks(Rule::CompletedIsDone) => false,
             Restart::Permanent => false,
             Restart::Transient => outcome == Outcome::Success,
             Restart::Temporary => true,
         };
         if phase != Phase::Stopping {
-            self.state.downtimes.begin(&mut run.downtime, cx.now);
+            self.state.downtimes.begin(&mut run.downtime, cx.now());
             if !is_done {
                 run.history().last_exit = Some(outcome.clone());
             }
@@ -267,7 +264,7 @@ impl Runner<'_> {
         }
         // A run that returns after its stop signal reports `Stopped`.
         let has_finished = is_done && outcome == Outcome::Success;
-        let may_restart = !has_finished || cx.rules.lacks(Rule::SupersededJobsComplete);
+        let may_restart = !has_finished || cx.lacks(Rule::SupersededJobsComplete);
         match phase {
             Phase::Stopping if run.is_stopped_as_idle => self.end_idle(cx, key),
             Phase::Stopping if may_restart && self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
@@ -303,7 +300,7 @@ impl Runner<'_> {
                 let since = since.max(run.started);
                 run.history().duplicate_since.get_or_insert(since);
             }
-            cx.stats.stops_after_pause += 1;
+            cx.count().stops_after_pause += 1;
             self.stop_run(cx, &key, StopReason::Superseded { by: None });
         }
     }

@@ -29,8 +29,8 @@ impl Transfers<'_> {
     /// suspected: then it may soon be replaced by another successor.
     fn stage_to(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> Option<Stage> {
         let route = self.states.routes.get(member)?;
-        let identity = cx.membership.identity_of(member)?;
-        let is_suspected = cx.membership.incarnation_of(identity).is_some_and(|(_, is_suspected)| is_suspected);
+        let identity = cx.membership().identity_of(member)?;
+        let is_suspected = cx.membership().incarnation_of(identity).is_some_and(|(_, is_suspected)| is_suspected);
         let stage = route.outgoing.stage(key)?;
         Some(if stage == Stage::Sending && route.is_stalled(cx) && !is_suspected { Stage::Abandoned } else { stage })
     }
@@ -45,7 +45,7 @@ impl Transfers<'_> {
 
     /// Sends the held states to the owners of their children. Returns whether there is one to wait for.
     pub(crate) fn pass_states_on(&mut self, cx: &mut Context) -> bool {
-        if cx.rules.lacks(Rule::LeaveWaitsForStates) {
+        if cx.lacks(Rule::LeaveWaitsForStates) {
             return false;
         }
         self.drop_outdated_states(cx);
@@ -61,7 +61,8 @@ impl Transfers<'_> {
                 self.offer_state(cx, &key, owner);
             }
             // A child that waits for this node to come back has no next run yet.
-            let will_start = is_state && self.placement.owners(self.table, self.roster).awaited(cx.now, &key).is_none();
+            let will_start =
+                is_state && self.placement.owners(self.table, self.roster).awaited(cx.now(), &key).is_none();
             waits |= match self.stage_to(cx, &key, owner) {
                 Some(Stage::Sending) => true,
                 Some(Stage::Abandoned) => false,
@@ -75,7 +76,7 @@ impl Transfers<'_> {
     /// something to wait for. While it `is_patient`, that includes members that have declined a child: they may take that back now that
     /// it runs nowhere.
     pub(crate) fn finish_transfers(&mut self, cx: &mut Context, is_patient: bool) -> bool {
-        if cx.rules.lacks(Rule::LeaveWaitsForStates) {
+        if cx.lacks(Rule::LeaveWaitsForStates) {
             return false;
         }
         // Every node picks the same one, which counts each loss once.
@@ -113,7 +114,7 @@ impl Transfers<'_> {
         self.drop_outdated_states(cx);
         let (mut lost, mut interrupted) = (Vec::new(), Vec::new());
         for (key, held) in self.states.held.iter().filter(|(key, _)| !self.is_safe_elsewhere(key)) {
-            cx.stats.states_lost += u64::from(held.counts_here());
+            cx.count().states_lost += u64::from(held.counts_here());
             if matches!(held.content, Content::State(_)) {
                 lost.push(key.id().clone());
                 let is_sending = |owner| self.stage_to(cx, key, owner) == Some(Stage::Sending);

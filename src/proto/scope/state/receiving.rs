@@ -28,8 +28,8 @@ impl States {
     /// Whether a start has to wait for a silent member, because a state was on its way from there within `state_timeout`.
     pub(crate) fn awaits_state_from(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> bool {
         let partial = self.partials.get(key).and_then(|partials| partials.get(&member));
-        partial.is_some_and(|partial| cx.now.since(partial.heard) < cx.membership.stretched(cx.state_timeout))
-            && !cx.rules.lacks(Rule::StateSenderIsAwaited)
+        partial.is_some_and(|partial| cx.now().since(partial.heard) < cx.membership().stretched(cx.state_timeout()))
+            && !cx.lacks(Rule::StateSenderIsAwaited)
     }
 }
 
@@ -43,14 +43,14 @@ impl Transfers<'_> {
         chunk: Chunk,
     ) {
         if !chunk.is_valid() {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_limit += 1;
             return;
         }
         // Otherwise one of the two has to catch up first, and the sender tries again.
         let is_same_version = |dot: Dot, birth: u64| dot == version || birth == epoch.birth;
         let is_wanted = self.table.live(&key).is_some_and(|record| is_same_version(record.dot, record.birth));
         if is_wanted && self.is_last_run(cx, &key, epoch) {
-            self.states.senders.note_chunk(cx.now, from.instance);
+            self.states.senders.note_chunk(cx.now(), from.instance);
             let receipt = self.add_chunk(cx, from.instance, &key, epoch, chunk);
             cx.send_scoped(from, self.table.scope(), ScopeMessage::StateReceipt(key, epoch, receipt));
         }
@@ -63,12 +63,12 @@ impl Transfers<'_> {
         self.count_run(key, epoch);
         // A state from before a pause of this node is replaced by that of a later run, which has not had it.
         self.drop_outdated_state(cx, key);
-        let new = || Partial { epoch, incoming: Incoming::default(), heard: cx.now };
+        let new = || Partial { epoch, incoming: Incoming::default(), heard: cx.now() };
         let partial = self.states.partials.entry(key.clone()).or_default().entry(from).or_insert_with(new);
         if partial.epoch != epoch {
             *partial = new();
         }
-        partial.heard = cx.now;
+        partial.heard = cx.now();
         let Some(mut content) = partial.incoming.add(chunk) else { return partial.incoming.receipt() };
         // No run will start that could count it.
         if content == Content::Missing(Missing::Lost) && self.table.owner(key).is_none() {

@@ -51,25 +51,25 @@ impl Route {
 
     /// `state_timeout`, and more while the nodes are overloaded: then acknowledgements are late although they come.
     fn timeout(&self, cx: &Context) -> Duration {
-        cx.membership.stretched(cx.state_timeout) + 4 * self.outgoing.round_trip()
+        cx.membership().stretched(cx.state_timeout()) + 4 * self.outgoing.round_trip()
     }
 
     /// Whether the member has acknowledged nothing for `state_timeout`.
     pub(super) fn is_stalled(&self, cx: &Context) -> bool {
-        cx.state_timeout.is_zero() || self.outgoing.stalled_for() >= self.timeout(cx)
+        cx.state_timeout().is_zero() || self.outgoing.stalled_for() >= self.timeout(cx)
     }
 
     /// Notes an ask for a child. Returns whether its transfer has timed out.
     fn note_ask(&mut self, cx: &Context, key: &ChildKey, asker: &Asker) -> bool {
         let timeout = self.timeout(cx);
-        let first = || Waiting { asker: asker.clone(), asked: cx.now, waited: Duration::ZERO };
+        let first = || Waiting { asker: asker.clone(), asked: cx.now(), waited: Duration::ZERO };
         let waiting = self.waiting.entry(key.clone()).or_insert_with(first);
         let progress = self.outgoing.last_progress();
-        if progress > waiting.asked && !cx.rules.lacks(Rule::ProgressResetsStateTimeout) {
+        if progress > waiting.asked && !cx.lacks(Rule::ProgressResetsStateTimeout) {
             (waiting.asked, waiting.waited) = (progress, Duration::ZERO);
         }
-        let gap = cx.now.since(std::mem::replace(&mut waiting.asked, cx.now));
-        waiting.waited += if cx.rules.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(GAP_MAX) };
+        let gap = cx.now().since(std::mem::replace(&mut waiting.asked, cx.now()));
+        waiting.waited += if cx.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(GAP_MAX) };
         waiting.asker = asker.clone();
         waiting.waited >= timeout
     }
@@ -94,13 +94,13 @@ impl Routes {
 
     pub(super) fn to(&mut self, cx: &Context, member: InstanceId) -> &mut Route {
         let route = self.routes.entry(member).or_insert_with(|| {
-            let window = match cx.rules.lacks(Rule::StateHasWindow) {
+            let window = match cx.lacks(Rule::StateHasWindow) {
                 true => Window::unlimited(),
-                false => Window::new(cx.config.profile, cx.config.limits.stream_backlog_bytes_max),
+                false => Window::new(cx.config().profile, cx.config().limits.stream_backlog_bytes_max),
             };
-            Route { outgoing: Outgoing::new(window), waiting: BTreeMap::new(), stops: Stops::default(), used: cx.now }
+            Route { outgoing: Outgoing::new(window), waiting: BTreeMap::new(), stops: Stops::default(), used: cx.now() }
         });
-        route.used = cx.now;
+        route.used = cx.now();
         route
     }
 
@@ -170,7 +170,7 @@ impl Transfers<'_> {
         }
         let route = self.states.routes.to(cx, asker.instance);
         if !route.note_ask(cx, key, asker) {
-            return !cx.rules.lacks(Rule::StateGoesFirst);
+            return !cx.lacks(Rule::StateGoesFirst);
         }
         route.outgoing.abandon(key);
         line!(
@@ -188,17 +188,15 @@ impl Transfers<'_> {
         let content = &self.states.held.get(key)?.content;
         let outgoing = &mut self.states.routes.to(cx, to).outgoing;
         if outgoing.stage(key).is_none() {
-            outgoing.add(cx.now, key, content.clone(), format == Format::Whole);
-            if cx.state_timeout.is_zero() {
+            outgoing.add(cx.now(), key, content.clone(), format == Format::Whole);
+            if cx.state_timeout().is_zero() {
                 outgoing.abandon(key);
             }
             self.send_chunks(cx, to);
         }
         let outgoing = &mut self.states.routes.to(cx, to).outgoing;
         let stage = outgoing.stage(key);
-        if let Some(announcement) =
-            outgoing.announcement(cx.now, key).filter(|_| !cx.rules.lacks(Rule::StateIsAnnounced))
-        {
+        if let Some(announcement) = outgoing.announcement(cx.now(), key).filter(|_| !cx.lacks(Rule::StateIsAnnounced)) {
             self.send_chunk(cx, to, key, announcement);
         }
         stage
@@ -206,14 +204,14 @@ impl Transfers<'_> {
 
     /// Fills the window to a member.
     pub(crate) fn send_chunks(&mut self, cx: &mut Context, to: InstanceId) {
-        for (key, chunk) in self.states.routes.to(cx, to).outgoing.poll_chunks(cx.now) {
+        for (key, chunk) in self.states.routes.to(cx, to).outgoing.poll_chunks(cx.now()) {
             self.send_chunk(cx, to, &key, chunk);
         }
         self.set_transfer_timer(cx);
     }
 
     fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
-        let (format, to) = (self.format_of(to)?, cx.membership.identity_of(to)?);
+        let (format, to) = (self.format_of(to)?, cx.membership().identity_of(to)?);
         let (epoch, version) = (self.epoch_in_transit(key, format)?, self.table.live(key)?.dot);
         let (key, needs_order) = (key.clone(), chunk.needs_order());
         let message = match (format, chunk) {
@@ -242,17 +240,17 @@ impl Transfers<'_> {
         let held = self.states.held.get_mut(key).filter(|_| is_sent && sent_as == Some(epoch))?;
         held.is_known_elsewhere = true;
         let route = self.states.routes.to(cx, from);
-        if !route.outgoing.acknowledge(cx.now, key, receipt) {
+        if !route.outgoing.acknowledge(cx.now(), key, receipt) {
             return Some(None);
         }
-        cx.stats.states_handed_over += u64::from(matches!(held.content, Content::State(_)));
+        cx.count().states_handed_over += u64::from(matches!(held.content, Content::State(_)));
         Some(route.waiting.remove(key).filter(|_| self.table.is_idle(key)).map(|waiting| waiting.asker))
     }
 
     pub(super) fn set_transfer_timer(&mut self, cx: &mut Context) {
         let routes = &mut self.states.routes;
         if routes.ticking_since.is_none() && routes.routes.values().any(Route::is_busy) {
-            routes.ticking_since = Some(cx.now);
+            routes.ticking_since = Some(cx.now());
             cx.set_scope_timer(self.table.scope(), TICK, Wakeup::Stream, ScopeTimer::Transfers);
         }
     }
@@ -267,8 +265,8 @@ impl Transfers<'_> {
     /// Expires the overdue chunks and reservations of a route.
     pub(crate) fn tick(&mut self, cx: &Context, member: InstanceId, elapsed: Duration) {
         let route = self.states.routes.to(cx, member);
-        route.outgoing.handle_tick(cx.now, elapsed, route.timeout(cx));
-        route.stops.expire(cx.now);
+        route.outgoing.handle_tick(cx.now(), elapsed, route.timeout(cx));
+        route.stops.expire(cx.now());
     }
 }
 

@@ -91,16 +91,16 @@ impl Channel {
         operation: Operation,
     ) {
         let ticket = cx.next_store_ticket();
-        self.in_flight = Some(InFlight { ticket, sent: cx.now, progressed: cx.now, timeout });
-        cx.outputs.push_back(Output::Store(Box::new(StoreRequest { scope, ticket, timeout: lifetime, operation })));
+        self.in_flight = Some(InFlight { ticket, sent: cx.now(), progressed: cx.now(), timeout });
+        cx.output(Output::Store(Box::new(StoreRequest { scope, ticket, timeout: lifetime, operation })));
     }
 
     /// Restarts the timeout of the request in flight, if it has this ticket.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         if let Some(request) = self.in_flight.as_mut().filter(|request| request.ticket == ticket)
-            && !cx.rules.lacks(Rule::ProgressIsNoTimeout)
+            && !cx.lacks(Rule::ProgressIsNoTimeout)
         {
-            request.progressed = cx.now;
+            request.progressed = cx.now();
         }
     }
 
@@ -117,12 +117,12 @@ impl Channel {
         let InFlight { sent, progressed, .. } = self.in_flight.take()?;
         match result {
             Ok(answer) => {
-                *self = Channel { succeeded: cx.now, latency: cx.now.since(progressed), ..Channel::default() };
+                *self = Channel { succeeded: cx.now(), latency: cx.now().since(progressed), ..Channel::default() };
                 Some((sent, answer))
             }
             Err(error) => {
-                cx.stats.store_failures += 1;
-                self.ready_at = cx.now + (RETRY_MIN * (1 << self.failures.min(8))).min(RETRY_MAX);
+                cx.count().store_failures += 1;
+                self.ready_at = cx.now() + (RETRY_MIN * (1 << self.failures.min(8))).min(RETRY_MAX);
                 self.failures = self.failures.saturating_add(1);
                 self.timeouts = self.timeouts.saturating_add(u32::from(error == StoreError::Timeout));
                 self.failing = Some((self.failing.take().map_or(sent, |(since, _)| since), error));

@@ -117,7 +117,7 @@ impl Journal {
 
     /// Writes the oldest entries, unless a write is in flight.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table) {
-        if self.order.is_empty() || !self.channel.is_ready(cx.now) {
+        if self.order.is_empty() || !self.channel.is_ready(cx.now()) {
             return;
         }
         self.first_sent = self.order.keys().next().copied();

@@ -110,8 +110,8 @@ impl Lease {
 
     /// Remembers the renewal in flight, which is about to time out.
     pub(crate) fn keep_late(&mut self, cx: &Context) {
-        self.late.retain(|(request, _)| cx.now.since(request.sent) < self.length);
-        if !cx.rules.lacks(Rule::LateRenewalsCount) {
+        self.late.retain(|(request, _)| cx.now().since(request.sent) < self.length);
+        if !cx.lacks(Rule::LateRenewalsCount) {
             self.late.extend(self.channel.in_flight().zip(self.own.map(|own| own.sent)));
         }
     }
@@ -246,11 +246,11 @@ impl Lease {
     pub(crate) fn extend(&mut self, cx: &Context, (sent, number): (Time, u64), sessions: Vec<Session>) -> bool {
         self.own.iter_mut().for_each(|own| own.acknowledged = number);
         self.late.retain(|(_, late)| *late > number);
-        let from = if cx.rules.lacks(Rule::LeaseCountsFromSending) { cx.now } else { sent };
+        let from = if cx.lacks(Rule::LeaseCountsFromSending) { cx.now() } else { sent };
         // The margin allows for clocks that are 5 % slow here and 5 % fast on the observer.
-        let usable = if cx.rules.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };
+        let usable = if cx.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };
         (self.until, self.renewed) = (from + usable, sent);
-        if cx.now < self.stop_at() {
+        if cx.now() < self.stop_at() {
             self.phase = Phase::Valid;
         }
         let has_ended = self.observe(cx, sent, sessions);
@@ -260,17 +260,17 @@ impl Lease {
 
     fn observe(&mut self, cx: &Context, sent: Time, sessions: Vec<Session>) -> bool {
         let mut before = std::mem::take(&mut self.peers);
-        let seen = if cx.rules.lacks(Rule::ExpiryCountsFromArrival) { sent } else { cx.now };
+        let seen = if cx.lacks(Rule::ExpiryCountsFromArrival) { sent } else { cx.now() };
         for session in sessions {
             self.note_token(session.id);
             if Some(session.id) == self.id() {
                 continue;
             }
-            let expires = seen + if cx.rules.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
+            let expires = seen + if cx.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
             let peer = match before.remove(&session.id) {
-                None => Peer { session, first_seen: cx.now, expires, is_renewed: false },
+                None => Peer { session, first_seen: cx.now(), expires, is_renewed: false },
                 Some(old) if old.session.number != session.number => Peer { session, expires, is_renewed: true, ..old },
-                Some(old) if old.expires <= sent => Peer { expires: cx.now + EXPIRY_RETRY, ..old },
+                Some(old) if old.expires <= sent => Peer { expires: cx.now() + EXPIRY_RETRY, ..old },
                 Some(old) => old,
             };
             self.peers.insert(peer.session.id, peer);
@@ -284,7 +284,7 @@ impl Lease {
 
     /// Returns the sessions of the nodes that are not members here.
     fn strangers<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a Peer> {
-        let is_known = |instance| instance == cx.me().instance || cx.membership.identity_of(instance).is_some();
+        let is_known = |instance| instance == cx.me().instance || cx.membership().identity_of(instance).is_some();
         self.peers.values().filter(move |peer| !is_known(peer.session.instance))
     }
 

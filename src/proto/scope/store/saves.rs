@@ -149,12 +149,13 @@ impl Saves {
         }
         user.is_saving = matches!(action, Action::Save(_)) && user.is_loaded;
         if matches!(action, Action::Save(_)) && !user.is_loaded {
-            cx.outputs.push_back(Output::Saved { run, result: Err(SaveError::NotLoaded) });
+            cx.output(Output::Saved { run, result: Err(SaveError::NotLoaded) });
             return false;
         }
         user.number += 1;
         let (key, token, number) = (key.clone(), user.token, user.number);
-        let pending = Pending { run, key, action, token, number, asked: cx.now, stuck_since: None, is_in_doubt: false };
+        let pending =
+            Pending { run, key, action, token, number, asked: cx.now(), stuck_since: None, is_in_doubt: false };
         self.queue_of(&pending).push_back(pending);
         true
     }
@@ -229,7 +230,7 @@ impl Saves {
         }
         self.loads.retain(|Pending { run, .. }| {
             let result = || Err(LoadError::Store(error.clone()));
-            is_given_up(*run).then(|| cx.outputs.push_back(Output::Loaded { run: *run, result: result() })).is_none()
+            is_given_up(*run).then(|| cx.output(Output::Loaded { run: *run, result: result() })).is_none()
         });
     }
 
@@ -245,20 +246,20 @@ impl Saves {
 
     /// Sends a batch on each free lane.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64) {
-        while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now)
+        while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now())
             && let Some((_, pending)) = self.delayed.pop_front()
         {
             self.queue_of(&pending).push_front(pending);
         }
-        while (self.has_queued() || self.is_probe_due(cx.now))
-            && let Some(lane) = self.lanes.iter().position(|lane| lane.channel.is_ready(cx.now))
+        while (self.has_queued() || self.is_probe_due(cx.now()))
+            && let Some(lane) = self.lanes.iter().position(|lane| lane.channel.is_ready(cx.now()))
         {
             self.turn += 1;
             let (class, operation) = match self.turn % 4 {
                 0 => (Some(Class::Load), self.next_loads(lane, table, floor)),
                 1 => (Some(Class::Save), self.next_saves(lane, table)),
                 2 => (None, self.next_unused(lane)),
-                _ => (Some(Class::Probe), self.is_probe_due(cx.now).then_some(Operation::Probe)),
+                _ => (Some(Class::Probe), self.is_probe_due(cx.now()).then_some(Operation::Probe)),
             };
             let (Some(operation), lane) = (operation, &mut self.lanes[lane]) else { continue };
             let bytes: usize = lane.batch.iter().filter_map(Pending::state).map(Bytes::len).sum();

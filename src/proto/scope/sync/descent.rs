@@ -44,5 +44,5 @@ pub(super) fn descend<K: Key, V: Value + Clone>(
 
 /// Returns how many bytes one step may spend on seen dots.
 pub(super) fn seen_bytes_max(cx: &mut Context) -> usize {
-    if cx.sites.fires(Site::SmallChunk) { 1 } else { FRAME_BYTES_TARGET }
+    if cx.fires(Site::SmallChunk) { 1 } else { FRAME_BYTES_TARGET }
 }

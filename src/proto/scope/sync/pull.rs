@@ -86,23 +86,23 @@ impl Syncer<'_> {
     pub(crate) fn next_pull(&mut self, cx: &mut Context) {
         while self.state.pull.is_none() {
             let Some(from) = self.state.queue.pop_front() else { return };
-            let Some(identity) = cx.membership.identity_of(from) else { continue };
+            let Some(identity) = cx.membership().identity_of(from) else { continue };
             self.state.sessions = self.state.sessions.wrapping_add(1);
             let session = self.state.sessions;
             let Replicas { desired, owned, storage } = self.table.replicas();
             let (desired, owned) = (Box::new(begin(desired, storage)), Box::new(begin(owned, storage)));
-            self.state.last_pull = Some(cx.now);
+            self.state.last_pull = Some(cx.now());
             self.state.differing.remove(&from);
             self.state.pull = Some(Pull {
                 from,
                 session,
-                progress: cx.now,
+                progress: cx.now(),
                 first_sums: Some((desired.records, owned.records)),
                 depths: (0, 0),
                 is_compared: false,
                 is_settled: false,
             });
-            let members = cx.membership.hash();
+            let members = cx.membership().hash();
             cx.send_exchange(identity, self.table.scope(), Exchange::Pull { session, members, desired, owned });
             self.check_within(cx, PULL_TIMEOUT);
         }
@@ -119,10 +119,10 @@ impl Syncer<'_> {
         let Some(pull) = &mut self.state.pull else { return true };
         let Some(mut first) = pull.first_sums.take() else { return false };
         let replicas = self.table.replicas();
-        if cx.rules.lacks(Rule::CompareAgain) {
+        if cx.lacks(Rule::CompareAgain) {
             first.0 = replicas.desired.sums_below(replicas.storage, 0, 0);
         }
-        (pull.progress, pull.is_settled) = (cx.now, is_settled);
+        (pull.progress, pull.is_settled) = (cx.now(), is_settled);
         pull.depths = (listing_depth(desired.depth), listing_depth(owned.depth));
         let desired =
             take_snapshot((replicas.desired, replicas.storage), first.0, pull.depths.0, desired, seen_bytes_max(cx));
@@ -133,7 +133,7 @@ impl Syncer<'_> {
 
     pub(super) fn pull_deeper(&mut self, cx: &mut Context, from: Identity, desired: Turn, owned: Turn) -> bool {
         let Some(pull) = self.state.pull.as_mut().filter(|pull| pull.has_snapshot()) else { return false };
-        pull.progress = cx.now;
+        pull.progress = cx.now();
         let replicas = self.table.replicas();
         let desired = take_turn((replicas.desired, replicas.storage), pull.depths.0, desired, seen_bytes_max(cx));
         let owned = take_turn((replicas.owned, replicas.storage), pull.depths.1, owned, seen_bytes_max(cx));
@@ -143,7 +143,7 @@ impl Syncer<'_> {
     /// Returns `false` if there are no turns because the peer's step was invalid.
     fn send_turns(&mut self, cx: &mut Context, to: Identity, turns: Option<(Turn, Turn)>) -> bool {
         let Some((mut desired, mut owned)) = turns else { return false };
-        if cx.sites.fires(Site::FullExchange) {
+        if cx.fires(Site::FullExchange) {
             (desired.records, owned.records) = (Step::everything(), Step::everything());
         }
         self.filter_comparison(cx);
@@ -176,7 +176,7 @@ impl Syncer<'_> {
             return;
         }
         pull.is_compared = true;
-        let is_inactive = |writer: &InstanceId| *writer != me && cx.membership.identity_of(*writer).is_none();
+        let is_inactive = |writer: &InstanceId| *writer != me && cx.membership().identity_of(*writer).is_none();
         owned.theirs().writers().into_iter().filter(is_inactive).for_each(|writer| owned.forget(writer));
         // R7: a peer that has seen more of this instance's writes than it has made must not make the next ones look deleted.
         let mut forged = Vec::new();
@@ -192,7 +192,7 @@ impl Syncer<'_> {
     /// Asks for the next chunk after one has been merged.
     pub(crate) fn continue_pull(&mut self, cx: &mut Context, from: Identity) {
         if let Some(pull) = &mut self.state.pull {
-            pull.progress = cx.now;
+            pull.progress = cx.now();
             cx.send_exchange(from, self.table.scope(), Exchange::More { session: pull.session });
         }
     }
@@ -203,7 +203,7 @@ impl Syncer<'_> {
         let replicas = self.table.replicas();
         replicas.desired.finish_pull();
         replicas.owned.finish_pull();
-        cx.stats.pulls_completed += 1;
+        cx.count().pulls_completed += 1;
         self.state.synced = self.state.synced.max(self.state.last_pull.unwrap_or_default());
         self.state.resync.remove(&pull.from);
         pull.is_settled

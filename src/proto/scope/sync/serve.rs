@@ -137,14 +137,14 @@ impl Syncer<'_> {
         theirs: (&Opening, &Opening),
     ) -> bool {
         let scope = self.table.scope();
-        if members != cx.membership.hash() && !cx.rules.lacks(Rule::ExchangeTable) {
-            let table = cx.membership.table();
+        if members != cx.membership().hash() && !cx.lacks(Rule::ExchangeTable) {
+            let table = cx.membership().table();
             cx.send(from, &Message::Table(table));
         }
         // A peer has only one pull open, so it has abandoned any earlier one.
         self.state.served.retain(|(puller, _), _| *puller != from.instance);
-        if self.state.served.len() >= SERVED_MAX || cx.sites.fires(Site::BusyExchange) {
-            cx.stats.pulls_refused += 1;
+        if self.state.served.len() >= SERVED_MAX || cx.fires(Site::BusyExchange) {
+            cx.count().pulls_refused += 1;
             cx.send_exchange(from, scope, Exchange::Busy { session });
             return true;
         }
@@ -153,8 +153,8 @@ impl Syncer<'_> {
         let desired = Listing::begin((desired, storage), theirs.0, seen_bytes_max(cx));
         let owned = Listing::begin((owned, storage), theirs.1, seen_bytes_max(cx));
         let Some((desired, owned)) = desired.zip(owned) else { return false };
-        cx.stats.pulls_full += u64::from(everything > 0 && desired.0.spans.len() == everything);
-        let serve = Serve { used: cx.now, desired: desired.0, owned: owned.0, down: BTreeSet::new() };
+        cx.count().pulls_full += u64::from(everything > 0 && desired.0.spans.len() == everything);
+        let serve = Serve { used: cx.now(), desired: desired.0, owned: owned.0, down: BTreeSet::new() };
         self.state.served.insert((from.instance, session), serve);
         let (settled, desired, owned) = (self.state.is_settled(), Box::new(desired.1), Box::new(owned.1));
         cx.send_exchange(from, scope, Exchange::Snap { session, settled, desired, owned });
@@ -170,7 +170,7 @@ impl Syncer<'_> {
         owned: Turn,
     ) -> bool {
         let Some(serve) = self.state.served.get_mut(&(from.instance, session)) else { return true };
-        serve.used = cx.now;
+        serve.used = cx.now();
         let replicas = self.table.replicas();
         let desired = serve.desired.take_turn((replicas.desired, replicas.storage), desired, seen_bytes_max(cx));
         let owned = serve.owned.take_turn((replicas.owned, replicas.storage), owned, seen_bytes_max(cx));
@@ -195,15 +195,15 @@ impl Syncer<'_> {
         if !serve.is_compared() {
             return false;
         }
-        serve.used = cx.now;
+        serve.used = cx.now();
         let gone = std::mem::take(&mut serve.down).into_iter().collect();
-        let mut room = if cx.sites.fires(Site::SmallChunk) { 1 } else { 4 * FRAME_BYTES_TARGET };
+        let mut room = if cx.fires(Site::SmallChunk) { 1 } else { 4 * FRAME_BYTES_TARGET };
         let replicas = self.table.replicas();
         let desired = serve.desired.next_spans((replicas.desired, replicas.storage), &mut room, desired_bytes);
         let owned = serve.owned.next_spans((replicas.owned, replicas.storage), &mut room, owned_bytes);
         let last = serve.desired.spans.is_empty() && serve.owned.spans.is_empty();
         if last {
-            cx.stats.pulls_served += 1;
+            cx.count().pulls_served += 1;
             self.state.served.remove(&(to.instance, session));
             self.placement.owners(self.table, self.roster).send_absences(cx, to);
         }

@@ -68,16 +68,16 @@ impl Settling {
 
     /// Whether this node has waited long enough, has been admitted, and has an answer from every member.
     fn has_waited(&self, cx: &Context) -> bool {
-        let active = cx.membership.active();
+        let active = cx.membership().active();
         // A name lookup that took long restarts the wait.
         let since =
-            cx.admission.found_since().filter(|found| *found > self.since + CHECK_INTERVAL).unwrap_or(self.since);
-        let has_waited = cx.admission.is_unknown() && active.is_empty()
-            || cx.config.settle_timeout.is_some_and(|timeout| cx.now >= since + timeout);
-        let may_hear = cx.now < since + cx.config.settle_timeout.unwrap_or_default() + JOIN_GRACE;
+            cx.admission().found_since().filter(|found| *found > self.since + CHECK_INTERVAL).unwrap_or(self.since);
+        let has_waited = cx.admission().is_unknown() && active.is_empty()
+            || cx.config().settle_timeout.is_some_and(|timeout| cx.now() >= since + timeout);
+        let may_hear = cx.now() < since + cx.config().settle_timeout.unwrap_or_default() + JOIN_GRACE;
         let is_admitted =
-            cx.admission.standing(cx.now, !active.is_empty()).is_let_in() || cx.rules.lacks(Rule::ShutOutWaits);
-        is_admitted && has_waited && self.answers.len() == active.len() && !(may_hear && cx.links.is_joining())
+            cx.admission().standing(cx.now(), !active.is_empty()).is_let_in() || cx.lacks(Rule::ShutOutWaits);
+        is_admitted && has_waited && self.answers.len() == active.len() && !(may_hear && cx.links().is_joining())
     }
 }
 
@@ -95,7 +95,7 @@ impl SyncState {
 impl Syncer<'_> {
     pub(crate) fn begin_settling(&self, cx: &mut Context) {
         // A node without seeds and members need not wait for the first check.
-        let is_alone = cx.admission.is_unknown() && cx.membership.active().is_empty();
+        let is_alone = cx.admission().is_unknown() && cx.membership().active().is_empty();
         self.ask_for_status(cx, if is_alone { Duration::ZERO } else { CHECK_INTERVAL });
     }
 
@@ -109,17 +109,18 @@ impl Syncer<'_> {
     /// Asks members whether they have settled, and sets the timer for the next check.
     fn ask_for_status(&self, cx: &mut Context, check_after: Duration) {
         let Some(settling) = &self.state.settling else { return };
-        let asked_max = 2 * cx.fanout.max();
-        let mut asked = cx.membership.sample(if cx.is_small() { asked_max } else { ASKED_AGAIN_MAX });
+        let asked_max = 2 * cx.fanout().max();
+        let count = if cx.is_small() { asked_max } else { ASKED_AGAIN_MAX };
+        let mut asked = cx.membership_mut().sample(count);
         // Members that have not answered come first, because no node can settle alone without all answers.
         let has_answered = |member: &Identity| settling.has_answered(member.instance);
         let unanswered: Vec<Identity> =
-            cx.membership.active().values().filter(|it| !has_answered(it)).copied().collect();
+            cx.membership().active().values().filter(|it| !has_answered(it)).copied().collect();
         let asked_max = asked_max * if settling.confirming.is_some() { CONFIRMATION_FACTOR } else { 1 };
         let first = (cx.fraction() * unanswered.len() as f64) as usize;
         asked.retain(has_answered);
         asked.extend(unanswered.iter().cycle().skip(first).take(asked_max.min(unanswered.len())));
-        cx.outbox.push_to_all(asked.into_iter(), self.table.scope(), ScopeMessage::StatusRequest);
+        cx.outbox().push_to_all(asked.into_iter(), self.table.scope(), ScopeMessage::StatusRequest);
         cx.set_scope_timer(self.table.scope(), check_after, Wakeup::Settle, ScopeTimer::Settle);
     }
 
@@ -136,7 +137,7 @@ impl Syncer<'_> {
     /// Handles a member record that says that its member has settled.
     pub(crate) fn member_settled(&mut self, cx: &mut Context, instance: InstanceId) {
         let Some(settling) = &mut self.state.settling else { return };
-        if !cx.is_small() && settling.note(cx.now, instance, Status::Settled) {
+        if !cx.is_small() && settling.note(cx.now(), instance, Status::Settled) {
             self.pull_soon(cx, instance);
         }
     }
@@ -144,20 +145,20 @@ impl Syncer<'_> {
     /// Records a member's status, and pulls from it if it has settled. Returns whether this node settles now.
     pub(crate) fn handle_status(&mut self, cx: &mut Context, from: InstanceId, status: Status) -> bool {
         // The same packet may have declared it down.
-        let settling = self.state.settling.as_mut().filter(|_| cx.membership.identity_of(from).is_some());
+        let settling = self.state.settling.as_mut().filter(|_| cx.membership().identity_of(from).is_some());
         let Some(settling) = settling else { return false };
-        settling.note(cx.now, from, status);
+        settling.note(cx.now(), from, status);
         if status == Status::Settled {
             self.pull_soon(cx, from);
         }
-        status == Status::Settled && cx.rules.lacks(Rule::SettleByExchange)
+        status == Status::Settled && cx.lacks(Rule::SettleByExchange)
     }
 
     /// Answers a request for this node's status. Only unsettled nodes ask, so the request is also an answer.
     pub(crate) fn handle_status_request(&mut self, cx: &mut Context, from: Identity) {
         cx.send_scoped(from, self.table.scope(), self.state.status());
         if let Some(settling) = &mut self.state.settling {
-            settling.note(cx.now, from.instance, Status::Unsettled);
+            settling.note(cx.now(), from.instance, Status::Unsettled);
         }
     }
 
@@ -167,16 +168,16 @@ impl Syncer<'_> {
         if let Some((&settled, _)) = settling.answers.iter().find(|(_, answer)| answer.0 == Status::Settled) {
             self.pull_soon(cx, settled);
         } else if settling.has_waited(cx) {
-            let missing = if cx.rules.lacks(Rule::MembersAreAwaited) { 0 } else { settling.members_missing() };
+            let missing = if cx.lacks(Rule::MembersAreAwaited) { 0 } else { settling.members_missing() };
             if missing == 0 {
                 // A member that answered a while ago may have settled since. In a small cluster each was asked at the last check.
-                let asked = if cx.is_small() { cx.now - CHECK_INTERVAL } else { cx.now };
+                let asked = if cx.is_small() { cx.now() - CHECK_INTERVAL } else { cx.now() };
                 settling.confirming.get_or_insert(asked.max(settling.since));
-                if cx.membership.active().keys().all(|&instance| settling.has_answered(instance)) {
+                if cx.membership().active().keys().all(|&instance| settling.has_answered(instance)) {
                     return true;
                 }
-            } else if settling.reported.is_none_or(|reported| cx.now.since(reported) >= REPORT_INTERVAL) {
-                settling.reported = Some(cx.now);
+            } else if settling.reported.is_none_or(|reported| cx.now().since(reported) >= REPORT_INTERVAL) {
+                settling.reported = Some(cx.now());
                 cx.event(self.table.scope(), Event::MembersMissing { missing });
             }
         }
@@ -187,8 +188,8 @@ impl Syncer<'_> {
     /// Checks again soon, because this node could settle but its store does not allow that yet.
     pub(crate) fn postpone_settling(&mut self, cx: &mut Context) {
         // A node that has no member to ask checks often, so that its start is not delayed.
-        let is_alone = cx.membership.active().is_empty()
-            && self.state.settling_since().is_some_and(|it| cx.now.since(it) < CHECK_INTERVAL);
+        let is_alone = cx.membership().active().is_empty()
+            && self.state.settling_since().is_some_and(|it| cx.now().since(it) < CHECK_INTERVAL);
         // The members are asked again, because one of them may settle meanwhile.
         self.state.settling.iter_mut().for_each(|settling| settling.confirming = None);
         self.ask_for_status(cx, if is_alone { CHECK_INTERVAL / 50 } else { CHECK_INTERVAL });

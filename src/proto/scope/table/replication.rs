@@ -37,7 +37,7 @@ fn is_well_formed(key: &OwnedKey, record: &Record<Owned>) -> bool {
 
 /// Whether the records of another member are accepted. Those of an inactive member are not, because nothing would remove them later.
 fn is_active(cx: &Context, member: InstanceId) -> bool {
-    cx.membership.identity_of(member).is_some() || cx.rules.lacks(Rule::ClaimsOfActiveOnly)
+    cx.membership().identity_of(member).is_some() || cx.lacks(Rule::ClaimsOfActiveOnly)
 }
 
 impl Table {
@@ -188,12 +188,12 @@ impl Table {
                 self.refuse_forged(cx, record.dot);
             }
         } else if !is_well_formed(key, &record) || !is_active(cx, key.instance()) {
-            cx.stats.refused_not_member += 1;
-        } else if self.owned_len() >= cx.config.limits.children_max.saturating_mul(2) && self.owned(key).is_none() {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_not_member += 1;
+        } else if self.owned_len() >= cx.config().limits.children_max.saturating_mul(2) && self.owned(key).is_none() {
+            cx.count().refused_limit += 1;
         } else {
             match self.owned.put(&mut self.storage, key.clone(), record) {
-                Merge::Ignored => cx.stats.puts_ignored_in_pull += 1,
+                Merge::Ignored => cx.count().puts_ignored_in_pull += 1,
                 Merge::Known | Merge::Lost => {}
                 Merge::Won(displaced) => return Some(displaced),
             }
@@ -204,7 +204,7 @@ impl Table {
     /// Merges the removal of another member's claim, and of all its earlier ones on that child. Returns the removed record.
     pub(crate) fn merge_owned_removal(&mut self, cx: &Context, key: &OwnedKey, dot: Dot) -> Option<Record<Owned>> {
         let is_valid =
-            dot.writer == key.instance() && dot.writer != self.me && cx.membership.identity_of(dot.writer).is_some();
+            dot.writer == key.instance() && dot.writer != self.me && cx.membership().identity_of(dot.writer).is_some();
         if is_valid { self.owned.delete_until(&mut self.storage, key, dot) } else { None }
     }
 
@@ -238,10 +238,10 @@ impl Table {
         cx: &Context,
         down: &BTreeSet<InstanceId>,
     ) -> Vec<(OwnedKey, Record<Owned>)> {
-        if cx.rules.lacks(Rule::NeverPrune) {
+        if cx.lacks(Rule::NeverPrune) {
             self.desired.prune(&down.iter().copied().collect::<Vec<_>>());
         }
-        let is_void = |writer| down.contains(&writer) && !cx.rules.lacks(Rule::DownVoidsClaims);
+        let is_void = |writer| down.contains(&writer) && !cx.lacks(Rule::DownVoidsClaims);
         self.owned.forget_writers(&mut self.storage, is_void)
     }
 
@@ -253,16 +253,16 @@ impl Table {
         let with_records = self.iter().filter_map(|(_, entry)| Some(entry.record()?.dot.writer));
         let kept: BTreeSet<InstanceId> = with_records.chain(kept).chain([self.me]).collect();
         let mut dead = self.desired.seen().writers();
-        dead.retain(|writer| !kept.contains(writer) && cx.membership.identity_of(*writer).is_none());
+        dead.retain(|writer| !kept.contains(writer) && cx.membership().identity_of(*writer).is_none());
         dead.sort_unstable_by_key(|writer| self.desired.seen().arrival(*writer));
         let excess = dead.len().saturating_sub(DEAD_WRITERS_MAX);
-        cx.stats.seen_pruned += excess as u64;
+        cx.count().seen_pruned += excess as u64;
         self.desired.prune(&dead[..excess]);
     }
 
     /// R7: counts and reports a write under this node's instance id that this node has not made.
     pub(crate) fn refuse_forged(&mut self, cx: &mut Context, dot: Dot) {
-        cx.stats.refused_serial += 1;
+        cx.count().refused_serial += 1;
         self.forged += 1;
         if self.forged.is_power_of_two() {
             line!(

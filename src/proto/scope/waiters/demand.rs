@@ -118,19 +118,19 @@ impl Demand {
     /// Gives that child a slot of the reserve and returns it, if it still needs one.
     pub(crate) fn admit_next(&mut self, cx: &mut Context, table: &Table) -> Option<ChildKey> {
         let (_, _, key) = self.blocked.pop_first()?;
-        let (level, _) = self.needs_reserve(cx.now, table, &key)?;
-        cx.budget.take_reserve();
-        cx.stats.starts_from_reserve += 1;
+        let (level, _) = self.needs_reserve(cx.now(), table, &key)?;
+        cx.budget_mut().take_reserve();
+        cx.count().starts_from_reserve += 1;
         cx.set_scope_timer(table.scope(), SLOW_START, Wakeup::Ask, ScopeTimer::Reserve(key.clone()));
-        self.admitted.insert(key.clone(), Level { level, until: cx.now + SLOW_START });
+        self.admitted.insert(key.clone(), Level { level, until: cx.now() + SLOW_START });
         Some(key)
     }
 
     /// Takes the slot of the reserve from a slow start, as happens with any other slot.
     pub(crate) fn expire_reserve(&mut self, cx: &mut Context, key: &ChildKey) {
-        if self.admitted.get(key).is_some_and(|admitted| admitted.until <= cx.now) {
+        if self.admitted.get(key).is_some_and(|admitted| admitted.until <= cx.now()) {
             self.admitted.remove(key);
-            cx.budget.give_reserve_back();
+            cx.budget_mut().give_reserve_back();
         }
     }
 }
@@ -145,13 +145,13 @@ impl Waiters {
         key: &ChildKey,
         (level, in_init): (u8, bool),
     ) {
-        let known = self.demand.dependencies.get(key).filter(|(known, _)| known.until > cx.now);
+        let known = self.demand.dependencies.get(key).filter(|(known, _)| known.until > cx.now());
         let (known, in_init) = (known.map(|(known, _)| known.level), in_init || known.is_some_and(|known| known.1));
         if known.is_none() && self.demand.dependencies.len() >= DEPENDENCIES_MAX {
-            cx.stats.refused_limit += 1;
+            cx.count().refused_limit += 1;
             return;
         }
-        let dependency = Level { level: level.max(known.unwrap_or(0)), until: cx.now + cx.config.start_timeout };
+        let dependency = Level { level: level.max(known.unwrap_or(0)), until: cx.now() + cx.config().start_timeout };
         self.demand.dependencies.insert(key.clone(), (dependency, in_init));
         if known.is_none_or(|known| known < level) {
             self.begin_reminders(cx, table, key);
@@ -163,28 +163,28 @@ impl Waiters {
     fn level_of(&self, cx: &Context, key: &ChildKey) -> Option<u8> {
         let waiters = self.for_run.get(key)?;
         let is_called = || waiters.iter().any(|request| self.lookups.contains_key(request));
-        match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now) {
-            Some((dependency, _)) if !cx.rules.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
+        match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now()) {
+            Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
             _ => is_called().then_some(1),
         }
     }
 
     /// Schedules the first reminder, if a call on this node waits for a child.
     pub(crate) fn begin_reminders(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
-        let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now + REMINDER_PAUSE_MIN);
-        if !is_soon && self.level_of(cx, key).is_some() && !cx.rules.lacks(Rule::CalledChildrenStart) {
+        let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now() + REMINDER_PAUSE_MIN);
+        if !is_soon && self.level_of(cx, key).is_some() && !cx.lacks(Rule::CalledChildrenStart) {
             self.remind_after(cx, table, key, REMINDER_PAUSE_MIN);
         }
     }
 
     fn remind_after(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, pause: Duration) {
-        self.demand.reminders.insert(key.clone(), Reminder { due: cx.now + pause, pause, owner: table.owner(key) });
+        self.demand.reminders.insert(key.clone(), Reminder { due: cx.now() + pause, pause, owner: table.owner(key) });
         cx.set_scope_timer(table.scope(), pause, Wakeup::Call, ScopeTimer::Reminder(key.clone()));
     }
 
     /// Tells the owner of a child, and any node that holds it between two runs, that a call still waits.
     pub(crate) fn remind(&mut self, cx: &mut Context, table: &mut Table, roster: &Roster, key: &ChildKey) {
-        let Some(reminder) = self.demand.reminders.get(key).copied().filter(|it| it.due <= cx.now) else { return };
+        let Some(reminder) = self.demand.reminders.get(key).copied().filter(|it| it.due <= cx.now()) else { return };
         self.demand.reminders.remove(key);
         let Some(level) = self.level_of(cx, key) else {
             if self.demand.dependencies.get(key).is_some_and(|(_, in_init)| !in_init) {
@@ -197,12 +197,12 @@ impl Waiters {
         for host in hosts.iter() {
             let has_reserve = roster.get(host).is_some_and(|it| it.capabilities.has(Capability::StartReserve));
             if host == table.me() {
-                self.demand.add_wanted(cx.now, table, key, level);
-            } else if let Some(to) = cx.membership.identity_of(host).filter(|_| has_reserve) {
+                self.demand.add_wanted(cx.now(), table, key, level);
+            } else if let Some(to) = cx.membership().identity_of(host).filter(|_| has_reserve) {
                 cx.send_scoped(to, table.scope(), ScopeMessage::Wanted(key.clone(), level));
             }
         }
-        if reminder.pause >= DOUBT_PAUSE && !cx.rules.lacks(Rule::CallersCheckTheirVersion) {
+        if reminder.pause >= DOUBT_PAUSE && !cx.lacks(Rule::CallersCheckTheirVersion) {
             send_version(cx, table, key);
         }
         self.remind_after(cx, table, key, (reminder.pause * 4).min(REMINDER_PAUSE_MAX));
@@ -219,9 +219,9 @@ impl Waiters {
         let is_asking = table.round(key).is_some_and(|round| round.slot == Slot::Reserved);
         let is_starting = table.run(key).is_some_and(|run| run.phase() == Phase::Starting);
         if !is_asking && !is_starting && self.demand.admitted.remove(key).is_some() {
-            cx.budget.give_reserve_back();
+            cx.budget_mut().give_reserve_back();
         }
-        if let Some((level, since)) = self.demand.needs_reserve(cx.now, table, key) {
+        if let Some((level, since)) = self.demand.needs_reserve(cx.now(), table, key) {
             self.demand.blocked.insert((Reverse(level), since, key.clone()));
         }
     }
@@ -231,7 +231,7 @@ impl Waiters {
 /// and starts it, or has removed it and says so.
 fn send_version(cx: &mut Context, table: &Table, key: &ChildKey) {
     let record = table.live(key).filter(|record| record.value.spec.is_on_demand());
-    let owner = table.owner(key).filter(|owner| *owner != table.me()).and_then(|it| cx.membership.identity_of(it));
+    let owner = table.owner(key).filter(|owner| *owner != table.me()).and_then(|it| cx.membership().identity_of(it));
     let is_starting = table.claims(key).any(|(_, claim)| claim.state == ClaimState::Starting);
     if let Some((record, owner)) = record.zip(owner).filter(|_| !is_starting) {
         cx.send_scoped(owner, table.scope(), ScopeMessage::PutDirect(key.clone(), record.clone()));

@@ -3,6 +3,7 @@ use std::net::SocketAddr;
 use super::*;
 use crate::config::key::Key;
 use crate::proto::transport::packet::{Refused, Sender};
+use crate::proto::{Identity, Stats};
 
 const CONN: ConnId = ConnId(1);
 const ACCEPTED: ConnId = ConnId::accepted(1);
@@ -24,6 +25,10 @@ impl Side {
         let sender = Sender { instance: InstanceId::new(instance), salt: [0; 8] };
         let codec = Codec::keyed("reef", &[Key::new([1; 32])], sender);
         Side { links: Links::new(8, 1 << 20), codec, out: VecDeque::new(), stats: Stats::default() }
+    }
+
+    fn connections(&mut self) -> Connections<'_> {
+        Connections::new(&mut self.links, Time::ZERO, &mut self.codec, &mut self.out, &mut self.stats)
     }
 
     fn frame(&self) -> Vec<u8> {
@@ -60,24 +65,24 @@ fn after_handshake(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -
     let [mut a, mut b] = [Side::new(1), Side::new(2)];
     for _ in 0..queued {
         let frame = a.frame();
-        a.links.send(Time::ZERO, identity(2), frame, &mut a.codec, &mut a.out, &mut a.stats);
+        a.connections().send(identity(2), frame);
     }
     assert!(a.sent().is_empty(), "nothing is sent before it is dialled");
     let hello = a.frame();
-    a.links.connected(Time::ZERO, CONN, dialler, |_| hello, &mut a.codec, &mut a.out);
+    a.connections().connected(CONN, dialler, |_, _| hello);
     let hello = a.sent();
     assert_eq!(hello.len(), 1, "what is queued waits for the other's nonce");
 
-    b.links.accepted(Time::ZERO, ACCEPTED, identity(1).addr, &mut b.out, &mut b.stats);
+    b.connections().accepted(ACCEPTED, identity(1).addr);
     b.greet(ACCEPTED, &hello[0]);
     b.links.awaits_proof(ACCEPTED, Purpose::Messages, dialler, acceptor);
     let welcome = b.frame();
-    put(ACCEPTED, welcome, Binding::Welcome(dialler), &mut b.codec, &mut b.out);
+    b.connections().answer(ACCEPTED, welcome, dialler);
     let welcome = b.sent();
     a.greet(CONN, &welcome[0]);
-    a.links.greeted(CONN, InstanceId::new(2), &mut a.stats);
+    a.connections().greeted(CONN, InstanceId::new(2));
     let proof = a.frame();
-    a.links.prove(CONN, acceptor, proof, &mut a.codec, &mut a.out);
+    a.connections().prove(CONN, acceptor, proof);
     let frames = a.sent();
     ([a, b], frames)
 }
@@ -111,11 +116,11 @@ fn encrypted_frames_are_bound_to_their_connection_and_direction() {
 fn an_accepted_connection_is_used_only_after_the_proof() {
     let ([_, mut b], frames) = after_handshake(1, [1; 16], [2; 16]);
     let frame = b.frame();
-    b.links.send(Time::ZERO, identity(1), frame.clone(), &mut b.codec, &mut b.out, &mut b.stats);
+    b.connections().send(identity(1), frame.clone());
     assert!(matches!(b.out.pop_front(), Some(Output::Connect { .. })) && b.sent().is_empty());
     let mut b = after_handshake(1, [1; 16], [2; 16]).0.into_iter().nth(1).expect("the acceptor");
     assert_eq!(b.take(ACCEPTED, &frames[0]), Ok(true));
-    b.links.greeted(ACCEPTED, InstanceId::new(1), &mut b.stats);
-    b.links.send(Time::ZERO, identity(1), frame, &mut b.codec, &mut b.out, &mut b.stats);
+    b.connections().greeted(ACCEPTED, InstanceId::new(1));
+    b.connections().send(identity(1), frame);
     assert_eq!(b.sent().len(), 1, "on the stream that is there");
 }

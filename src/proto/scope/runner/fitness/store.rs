@@ -65,16 +65,16 @@ impl Runner<'_> {
 
     /// Whether a child of this kind might not be able to load here now.
     pub(super) fn doubts_store_for(&self, cx: &Context, kind: &Kind) -> bool {
-        self.health().is_some_and(|health| !health.is_confirmed(cx.now) || self.state.is_unfit_for_store())
+        self.health().is_some_and(|health| !health.is_confirmed(cx.now()) || self.state.is_unfit_for_store())
             && self.roster.kinds().uses_store(kind)
-            && !cx.rules.lacks(Rule::MovesAwaitStore)
+            && !cx.lacks(Rule::MovesAwaitStore)
     }
 
     /// Leaves a child where it is until a request to the store has succeeded.
     pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
         self.state.fitness.store.has_deferred = true;
         if !self.state.is_unfit_for_store() {
-            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now));
+            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now()));
         }
         Course::Defer
     }
@@ -88,7 +88,7 @@ impl Runner<'_> {
 
     /// Acts on a change of this node's requests, or of what the members say about theirs.
     pub(crate) fn review_store(&mut self, cx: &mut Context) {
-        if !cx.rules.lacks(Rule::StoreFailuresAreDeclined) {
+        if !cx.lacks(Rule::StoreFailuresAreDeclined) {
             self.update_standing(cx);
         }
         if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
@@ -97,8 +97,8 @@ impl Runner<'_> {
             if is_failing {
                 self.give_up_loads(cx, &error);
             }
-            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now + PROBE_INTERVAL));
-        } else if self.state.fitness.store.has_deferred && self.health().is_some_and(|it| it.is_confirmed(cx.now)) {
+            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now() + PROBE_INTERVAL));
+        } else if self.state.fitness.store.has_deferred && self.health().is_some_and(|it| it.is_confirmed(cx.now())) {
             self.state.fitness.store.has_deferred = false;
             let roster = self.roster;
             self.mark_deferred(|kind| roster.kinds().uses_store(kind));
@@ -108,7 +108,7 @@ impl Runner<'_> {
     fn update_standing(&mut self, cx: &mut Context) {
         let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
         let other_works = || self.roster.others().any(|(_, it)| it.is_candidate() && it.is_store_working());
-        let (now, fitness) = (cx.now, &mut self.state.fitness.store);
+        let (now, fitness) = (cx.now(), &mut self.state.fitness.store);
         match (&mut fitness.standing, health.failing()) {
             (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
             (Standing::Unfit { healthy_since, period, .. }, _) => {

@@ -42,10 +42,10 @@ impl SaveWait {
     /// Lets the timeout run again after a save, or during one that is no longer waited for.
     fn resume(&mut self, cx: &mut Context, run: RunId) {
         if let Some((timeout, left)) = &mut self.timeout {
-            *left = left.saturating_sub(cx.now.since(self.since).min(*timeout / SAVES_MIN));
-            cx.outputs.push_back(Output::SetShutdownTimeout { run, timeout: Some(*left) });
+            *left = left.saturating_sub(cx.now().since(self.since).min(*timeout / SAVES_MIN));
+            cx.output(Output::SetShutdownTimeout { run, timeout: Some(*left) });
         }
-        self.since = cx.now;
+        self.since = cx.now();
     }
 }
 
@@ -61,9 +61,9 @@ impl Runner<'_> {
         let (run, shutdown, is_up) = (run.id, run.spec.shutdown, run.phase() != Phase::Backoff);
         self.stop_run(cx, key, reason);
         let Some(store) = self.store.as_mut().filter(|_| is_up && shutdown != Shutdown::Brutal) else { return };
-        let is_patient = !self.state.paced_stops.is_forced && !cx.rules.lacks(Rule::StopsAwaitSaves);
+        let is_patient = !self.state.paced_stops.is_forced && !cx.lacks(Rule::StopsAwaitSaves);
         let timeout = if let Shutdown::Timeout(timeout) = shutdown { Some((timeout, timeout)) } else { None };
-        let (since, is_saving, is_unsaved, is_published) = (cx.now, false, false, false);
+        let (since, is_saving, is_unsaved, is_published) = (cx.now(), false, false, false);
         let wait = SaveWait { is_patient, timeout, since, is_saving, is_unsaved, saved_bytes: 0, is_published };
         store.saves.set_patient(run, is_patient);
         let earlier_save = store.saves.state_bytes(run).filter(|_| store.saves.is_saving(run));
@@ -85,10 +85,10 @@ impl Runner<'_> {
     fn suspend_timeout(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
         let Some(wait) = self.state.paced_stops.waits.get_mut(&run) else { return };
         if let Some((_, left)) = wait.timeout.as_mut().filter(|_| wait.is_patient) {
-            *left = left.saturating_sub(cx.now.since(wait.since));
-            cx.outputs.push_back(Output::SetShutdownTimeout { run, timeout: None });
+            *left = left.saturating_sub(cx.now().since(wait.since));
+            cx.output(Output::SetShutdownTimeout { run, timeout: None });
         }
-        (wait.is_saving, wait.since) = (true, cx.now);
+        (wait.is_saving, wait.since) = (true, cx.now());
         self.state.paced_stops.window.insert(run, bytes, None);
         self.set_stops_timer(cx);
     }
@@ -130,7 +130,7 @@ impl Runner<'_> {
         for run in Vec::from_iter(self.state.paced_stops.window.runs.keys().copied()) {
             let wait = self.state.paced_stops.waits.get_mut(&run);
             let Some(wait) = wait.filter(|wait| wait.is_suspended() && !wait.is_published) else { continue };
-            wait.is_published = cx.now.since(wait.since) >= PUBLISH_AFTER;
+            wait.is_published = cx.now().since(wait.since) >= PUBLISH_AFTER;
             match self.state.runs.get(run).filter(|_| wait.is_published).cloned() {
                 Some(key) => self.reassert_claim(cx, &key),
                 None => has_others = true,
@@ -154,9 +154,9 @@ impl Runner<'_> {
             *size = wait.saved_bytes.max((7 * *size + wait.saved_bytes) / 8);
         }
         if wait.is_unsaved || wait.is_saving && outcome == Some(&Outcome::Aborted) {
-            cx.stats.stops_unsaved += 1;
+            cx.count().stops_unsaved += 1;
             stops.unlogged.push(key.id().clone());
-            stops.lost_in_leave.extend(cx.draining.then(|| key.id().clone()));
+            stops.lost_in_leave.extend(cx.is_draining().then(|| key.id().clone()));
             self.set_stops_timer(cx);
         }
     }

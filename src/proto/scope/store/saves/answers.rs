@@ -29,10 +29,11 @@ impl Saves {
         let Some(lane) = self.lanes.iter_mut().find(|lane| lane.channel.awaits(ticket)) else { return findings };
         let (batch, forgetting) = (std::mem::take(&mut lane.batch), std::mem::take(&mut lane.forgetting));
         // The time of a transfer does not count as a failure, even if the request then fails.
-        let (class, sent) = (lane.class.take(), lane.channel.in_flight().map_or(cx.now, |request| request.progressed));
+        let (class, sent) =
+            (lane.class.take(), lane.channel.in_flight().map_or(cx.now(), |request| request.progressed));
         let result = result.and_then(|answer| fits(&batch, &answer).then_some(answer).ok_or_else(unexpected));
         let Some((_, answer)) = lane.channel.finish(cx, result) else {
-            let error = lane.channel.error(cx.now);
+            let error = lane.channel.error(cx.now());
             forgetting.into_iter().for_each(|(key, token)| _ = self.unused.entry(key).or_insert(token));
             for pending in batch.into_iter().rev() {
                 let stuck_since = pending.stuck_since.or(Some(sent));
@@ -40,17 +41,17 @@ impl Saves {
             }
             // A damaged row would fail on every node.
             if let Some(class) = class.filter(|_| !matches!(error, StoreError::Corrupt(_))) {
-                self.health.note_failure(cx.now, class, sent, &error);
+                self.health.note_failure(cx.now(), class, sent, &error);
             }
             return self.expire(cx, &error);
         };
-        class.into_iter().for_each(|class| self.health.note_answer(cx.now, class, self.tried()));
+        class.into_iter().for_each(|class| self.health.note_answer(cx.now(), class, self.tried()));
         match answer {
             Answer::Loaded(all) => self.handle_loaded(cx, table, (batch, sent), all, &mut findings),
             Answer::Saved(all) => {
                 batch.into_iter().zip(all).for_each(|(it, saved)| self.saved(cx, (it, sent), saved, &mut findings));
             }
-            _ if class == Some(Class::Probe) => self.health.note_saved(cx.now),
+            _ if class == Some(Class::Probe) => self.health.note_saved(cx.now()),
             _ => {}
         }
         findings
@@ -58,13 +59,13 @@ impl Saves {
 
     /// Notes that a request has failed without which none of these can be sent.
     pub(crate) fn note_blocked(&mut self, cx: &mut Context, sent: Time, error: &StoreError) -> Findings {
-        self.health.note_failure(cx.now, Class::Probe, sent, error);
+        self.health.note_failure(cx.now(), Class::Probe, sent, error);
         self.expire(cx, error)
     }
 
     /// Fails the queued loads and saves that the store has failed for too long.
     fn expire(&mut self, cx: &mut Context, error: &StoreError) -> Findings {
-        let now = cx.now;
+        let now = cx.now();
         self.fail_where(cx, |saves, pending| {
             let blocked = saves.health.blocked_since(pending.class());
             let since = blocked.map(|(since, _)| since.max(pending.asked)).into_iter().chain(pending.stuck_since).min();
@@ -97,7 +98,7 @@ impl Saves {
     fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
         let (run, may_be_saved) = (pending.run, pending.is_in_doubt);
         match pending.action {
-            Action::Load(_) => cx.outputs.push_back(Output::Loaded { run, result: Err(error.into()) }),
+            Action::Load(_) => cx.output(Output::Loaded { run, result: Err(error.into()) }),
             Action::Save(_) => self.end_save(cx, pending, Err(SaveError::Store { error, may_be_saved }), findings),
         }
     }
@@ -107,15 +108,15 @@ impl Saves {
             user.is_saving = false;
             findings.saves_ended.push((it.run, result.is_ok()));
         }
-        cx.outputs.push_back(Output::Saved { run: it.run, result });
+        cx.output(Output::Saved { run: it.run, result });
     }
 
     /// Repeats a load or save that the store could not carry out yet.
     fn delay(&mut self, cx: &mut Context, (mut pending, sent): (Pending, Time), findings: &mut Findings) {
         let stuck_since = *pending.stuck_since.get_or_insert(sent);
-        match self.is_overdue(cx.now, &pending, Some(stuck_since)) {
+        match self.is_overdue(cx.now(), &pending, Some(stuck_since)) {
             true => self.fail(cx, &pending, StoreError::Timeout, findings),
-            false => self.delayed.push_back((cx.now + BUSY_RETRY, pending)),
+            false => self.delayed.push_back((cx.now() + BUSY_RETRY, pending)),
         }
     }
 
@@ -161,8 +162,8 @@ impl Saves {
                 (user.token, user.is_loaded, user.has_state) = (Some(token), true, state.is_some());
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
                 findings.highest_token = findings.highest_token.max(token);
-                cx.stats.states_loaded += 1;
-                return cx.outputs.push_back(Output::Loaded { run, result: Ok((token, state)) });
+                cx.count().states_loaded += 1;
+                return cx.output(Output::Loaded { run, result: Ok((token, state)) });
             }
             Loaded::Superseded => findings.superseded.push(key),
             Loaded::OtherKind => findings.other_kind.push(key),
@@ -174,12 +175,12 @@ impl Saves {
             }
             Loaded::Locked | Loaded::Busy => return self.delay(cx, (pending, sent), findings),
         }
-        cx.outputs.push_back(Output::Loaded { run, result: Err(LoadError::Superseded) });
+        cx.output(Output::Loaded { run, result: Err(LoadError::Superseded) });
     }
 
     fn saved(&mut self, cx: &mut Context, (pending, sent): (Pending, Time), saved: Saved, findings: &mut Findings) {
         if saved == Saved::Done {
-            self.health.note_saved(cx.now);
+            self.health.note_saved(cx.now());
         }
         let Some(user) = self.users.get_mut(&pending.run) else {
             // The request that was to delete the slot may have overtaken the one that has deleted its state.
@@ -191,7 +192,7 @@ impl Saves {
         match saved {
             Saved::Done => {
                 (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
-                cx.stats.states_saved += 1;
+                cx.count().states_saved += 1;
                 self.end_save(cx, &pending, Ok(()), findings);
             }
             Saved::Superseded => {
