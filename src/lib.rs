@@ -87,7 +87,7 @@
 //! | `Updated` | It restarts with its new spec. |
 //! | `Moved` | It starts on the named node. |
 //! | `Leaving` | It starts on the named node. If no node is named, it starts as soon as some node can run it. |
-//! | `Superseded` | It is already running on another node. Leave all writes to that run. |
+//! | `Superseded` | Another run may be active, so write nothing more. If there is none, the child restarts or is removed. |
 //! | `StartTimeout` | It is restarted after a delay. |
 //! | `LeaseEnding` | The exclusive child starts again when a node is granted its lock. |
 //! | `Restart` | It starts again, because an operator has asked for that. |

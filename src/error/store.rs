@@ -95,7 +95,9 @@ pub enum LoadError {
     /// The child has the option `init_first`, so its `init` may run while the previous run still saves. Load in `run` instead.
     #[error("a child with init_first cannot load in init, because its previous run may still save: load in run")]
     InInit,
-    /// A newer run has loaded the state, or this run's child was terminated or updated. Return from the run.
+    /// This run may not use the state. Either it is outdated: a newer run has taken a token, the child was terminated or updated, or this
+    /// run has already ended. Or the child is on demand and the state under its id belongs to another kind, so the child is removed.
+    /// Return from the run.
     #[error("this run is outdated and may not load the child's state: return from it")]
     Superseded,
     /// The saved state does not deserialize as the requested type. Deploy a version that can read it, or delete it.
@@ -135,10 +137,12 @@ pub enum SaveError {
         /// The limit in bytes, 16 MiB.
         max: usize,
     },
-    /// A newer run has loaded the state, and this run has received the stop signal.
+    /// This run may not save any more. Either its token is outdated, because a newer run has taken one or the child was deleted, and it has
+    /// received the stop signal. Or it has already ended, and the save comes from a task that outlived it. In that case no newer run need
+    /// exist.
     #[error("{}, because a newer run has loaded the state: return from this run", outcome(*may_be_saved))]
     Superseded {
-        /// Whether an earlier attempt of this save went unanswered, and so may have been saved before the newer run loaded.
+        /// Whether the state may have been saved anyway: an earlier attempt went unanswered, or the run ended while the save was under way.
         may_be_saved: bool,
     },
     /// The store has failed for as long as the lease lasts. Save again, or return the error so that the next run loads what was saved.

@@ -104,12 +104,17 @@ pub enum StopReason {
         /// or it [waits](crate::ChildSpec::wait_for_node) for this node to return.
         to: Option<Arc<str>>,
     },
-    /// This run is obsolete: the child is also running on another node, for example after a network partition. Do not overwrite anything
-    /// that the other run may have written since.
+    /// This run is obsolete. Do not overwrite anything that another run may have written since. There are two cases:
+    ///
+    /// - The child is running on another node too, or may be. For example, a partition has healed, this node was declared down, or another
+    ///   run has loaded the child's saved state.
+    /// - No other run need exist. A caller has had a reply from a run with a higher epoch, as after a restart of the whole cluster, so the
+    ///   child restarts with a higher one still. Or the child is removed, because its saved state belongs to another kind or a member may
+    ///   have ended it as idle.
+    ///
+    /// So do not rely on another run to continue the work.
     Superseded {
-        /// The name of the other node. `None` if the other members declared this node down, so that any of them may have taken over the
-        /// child, if an unknown run has loaded the child's saved state, if that state belongs to another kind, or if a member may have
-        /// ended the child as idle.
+        /// The name of the node with the other run. `None` if that node is not known, or if there is no other run.
         by: Option<Arc<str>>,
     },
     /// The child's `init` took longer than `start_timeout`. The start is retried later.
