@@ -50,7 +50,17 @@
 //! | *epoch* | The number of a run. It is higher than that of every known earlier run of the child. |
 //! | *settled* | A node has settled in a scope once it has synchronised the scope's state and may own children. |
 //!
-#![doc = include_str!("../docs/guarantees.md")]
+//! [idle]: Inbox::idle_timeout
+//! [with-store]: Store
+//! [failing-store]: StoreStatus
+//! [standing]: Standing
+//! [lost-state]: StateStatus
+//! [last-save]: ChildContext::save
+//! [exclusive]: ChildSpec::exclusive
+//! [discovery]: ScopeBuilder::store
+//! [fencing]: ChildContext::token
+//!
+#![cfg_attr(feature = "runtime", doc = include_str!("../docs/guarantees.md"))]
 //!
 //! # Children
 //!

@@ -60,7 +60,7 @@ fn prose(page: &str) -> Vec<(usize, String)> {
         let is_fence = line.starts_with("```");
         is_fenced ^= is_fence;
         let is_text = !is_fenced && !is_fence && !line.is_empty();
-        let stands_alone = line.starts_with(['|', '#']);
+        let stands_alone = line.starts_with(['|', '#']) || definition(line).is_some();
         match prose.last_mut() {
             Some((_, before)) if is_text && goes_on && !stands_alone => {
                 before.push(' ');
@@ -228,11 +228,20 @@ fn anchors(page: &str) -> BTreeSet<String> {
     anchors
 }
 
+/// Returns the label and the target of a line such as `[label]: target`.
+fn definition(line: &str) -> Option<(&str, &str)> {
+    line.strip_prefix('[')?.split_once("]: ").filter(|(label, _)| !label.contains(']'))
+}
+
+fn without_code(line: &str) -> String {
+    line.split('`').step_by(2).collect::<Vec<_>>().join("`")
+}
+
 /// Returns the link targets of a line, except those in code spans.
 fn links(line: &str) -> Vec<String> {
-    let text: String = line.split('`').step_by(2).collect::<Vec<_>>().join("`");
+    let text = without_code(line);
     let inline = text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target.to_owned());
-    let defined = text.strip_prefix('[').and_then(|rest| rest.split_once("]: ")).map(|(_, target)| target.to_owned());
+    let defined = definition(&text).map(|(_, target)| target.to_owned());
     inline.chain(defined).collect()
 }
 
@@ -272,6 +281,66 @@ fn no_link_is_broken() {
     }
     assert_none(&wrong);
     assert!(count > 10, "only {count} links were recognised");
+}
+
+/// Describes the links of a page that would fail in rustdoc or in the repository. `comment` is the doc comment before the page.
+///
+/// rustdoc can't follow a link to a file. Such a link is written `[text][label]`. The page defines the label as the file, and the comment
+/// defines it as an item. In rustdoc the comment's definition wins, because it comes first.
+fn unportable_links(page: &str, comment: &[&str]) -> Vec<String> {
+    let is_file = |link: &String| !link.starts_with('#') && !link.contains("://");
+    let has = |lines: &[&str], label: &str| lines.iter().filter_map(|line| definition(line)).any(|it| it.0 == label);
+    let (lines, mut wrong): (Vec<&str>, _) = (page.lines().collect(), Vec::new());
+    for (number, line) in prose(page) {
+        for link in links(&line).into_iter().filter(is_file) {
+            match definition(&line) {
+                Some((label, _)) if has(comment, label) => {}
+                Some((label, _)) => wrong.push(format!("{number}: define [{label}] before the `include_str!` too")),
+                None => wrong.push(format!("{number}: write the link to {link} as [text][label]")),
+            }
+        }
+        let text = without_code(&line);
+        let labels = text.split("][").skip(1).filter_map(|rest| rest.split_once(']'));
+        let undefined = labels.filter(|(label, _)| !has(&lines, label));
+        wrong.extend(undefined.map(|(label, _)| format!("{number}: the page does not define [{label}]")));
+    }
+    wrong
+}
+
+/// Goal: the links of a page that rustdoc shows work there and in the repository. Method: each link to a file needs a second target in the
+/// doc comment that includes the page. rustdoc checks that target, and [`no_link_is_broken`] the file.
+#[test]
+fn links_of_included_pages_work_in_rustdoc_too() {
+    let (mut wrong, mut count) = (Vec::new(), 0);
+    for source in all_files("rs").into_iter().filter(|path| !path.starts_with("tests")) {
+        let code = fs::read_to_string(root().join(&source)).expect("it is readable");
+        let lines: Vec<&str> = code.lines().map(str::trim).collect();
+        for (at, line) in lines.iter().enumerate() {
+            let Some((_, rest)) = line.split_once("doc = include_str!(\"") else { continue };
+            let above = lines[..at].iter().rev().take_while(|line| line.starts_with(['#', '/']));
+            // Such a page is included only to test its examples.
+            if above.clone().any(|line| line.starts_with("#[cfg(") && line.contains("doctest")) {
+                continue;
+            }
+            count += 1;
+            let comment: Vec<&str> = above.filter_map(|line| line.strip_prefix("//")?.get(2..)).collect();
+            let page = source.with_file_name(rest.split('"').next().unwrap_or(rest));
+            let text = fs::read_to_string(root().join(&page)).expect("a page is readable");
+            wrong.extend(unportable_links(&text, &comment).iter().map(|fault| format!("{}:{fault}", page.display())));
+        }
+    }
+    assert_none(&wrong);
+    assert!(count >= 5, "only {count} included pages were recognised");
+}
+
+/// Goal: each way to break a link of an included page is found. Method: one correct page, and one page for each mistake.
+#[test]
+fn unportable_links_are_recognised() {
+    let page = "See [a][x], [b](#c) and [d](https://e).\n\n[x]: x.md\n[y]: y.md";
+    assert_eq!(unportable_links(page, &["[x]: X", "[y]: Y"]), [""; 0]);
+    assert_eq!(unportable_links(page, &["[x]: X"]), ["4: define [y] before the `include_str!` too"]);
+    assert_eq!(unportable_links("[a](x.md)", &[]), ["1: write the link to x.md as [text][label]"]);
+    assert_eq!(unportable_links("[a][x]", &["[x]: X"]), ["1: the page does not define [x]"]);
 }
 
 /// Goal: the notation is read as this file says. Method: one line of each kind.

@@ -63,6 +63,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// }
 /// ```
 ///
+/// [old-encodings]: crate#further-reading
+///
 #[doc = include_str!("../../../docs/arguments.md")]
 pub trait Child: Serialize + DeserializeOwned + Send + 'static {
     /// The name under which nodes register this type: 1 to 255 bytes, the same on every node and in every version of the service. To rename
