@@ -4,6 +4,23 @@
 //! themselves: long-running async tasks, each of which runs on exactly one live node, within the limits described below. Any node can start
 //! or terminate a child. When a node joins, leaves or dies, only the affected children move.
 //!
+#![cfg_attr(
+    feature = "runtime",
+    doc = "
+# Where to start
+
+| to | use |
+|---|---|
+| start a node | [`Config`], [`Node`], [`NodeBuilder`] |
+| join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
+| write a child | [`Child`], [`ChildContext`], [`BoxError`] |
+| call a child, and answer calls | [`Request`], [`ChildRef`], [`Inbox`] |
+
+The other types and their errors are grouped by subject: [`nodes`], [`children`], [`commands`], [`calls`], [`clients`], [`store`] and
+[`monitoring`]. They can also be imported from the root, so `haulout::Restart` is `haulout::children::Restart`.
+"
+)]
+//!
 //! # Example
 #![cfg_attr(feature = "runtime", doc = "```no_run")]
 #![cfg_attr(not(feature = "runtime"), doc = "```ignore")]
@@ -205,31 +222,95 @@ pub mod proto;
 #[cfg(feature = "runtime")]
 mod runtime;
 
-pub use config::host_port::{HostPort, HostPortError};
-pub use config::key::{Key, KeyError};
-pub use config::{Config, ConfigError, Limits, Profile, Security};
-pub use error::{
-    AdminError, ApplyError, CallError, ClientError, ConnectError, DurabilityError, InDoubt, JoinScopeError, LeaveError,
-    LoadError, SaveError, SendItemError, SetKeyringError, SpecError, StartError, StartNodeError, StateError,
-    StoreError, StreamError, TerminateError, Unavailable, Undelivered, UpdateError, WaitError, WatchError,
-    WhereisError,
-};
-pub use proto::{Epoch, Figure, FigureKind, InstanceId, ScopeStats, Stats};
+// What every service needs. Any other name belongs in the module of its subject.
+pub use config::Config;
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]
 pub use runtime::{
-    Apply, BoxError, CallChild, CallEach, Child, ChildContext, ChildRef, ChildWatch, Client, DeleteStateError,
-    Imported, Inbox, Node, NodeBuilder, Received, Replies, ReplyTo, Request, SavedState, SavedStates, ScopeBuilder,
-    SendToChild, StartChild, StartOrUpdate, Started, StartedOrUpdated, Store, StoreBuilder, StoredChild, StreamSender,
-    Subscribe, Subscription, Supervisor, TerminateChild, UpdateChild,
+    BoxError, Child, ChildContext, ChildRef, Inbox, Node, NodeBuilder, Request, ScopeBuilder, Supervisor,
 };
-pub use spec::{
-    ARGS_BYTES_MAX, Applied, ChildId, ChildSpec, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX,
-    NODE_WAIT_MAX, NodeSelector, Restart, Shutdown, Spec,
-};
-pub use status::reasons::{StartReason, StateStatus, StopReason};
-pub use status::{
-    Blocked, ChildInfo, ChildState, ChildStatus, Event, Location, MemberInfo, NotRunning, Outcome, RefusalReason,
-    SilentMember, Standing, StoreStatus, Unplaced, Which,
-};
+pub use spec::ChildSpec;
+
+// Released programs import these names from the root. A module for a new feature is not added to this list.
+#[doc(no_inline)]
+pub use self::{calls::*, children::*, clients::*, commands::*, monitoring::*, nodes::*, store::*};
+
+/// Calls to children: their builders, replies, streams, watches and errors.
+///
+/// A caller starts with `Supervisor::child`, and a child with `ChildContext::inbox`. See `docs/calls.md` and `docs/streams.md`.
+pub mod calls {
+    pub use crate::error::{CallError, InDoubt, SendItemError, StreamError, Undelivered, WatchError};
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::{
+        CallChild, CallEach, ChildWatch, Received, Replies, ReplyTo, SendToChild, StreamSender, Subscribe, Subscription,
+    };
+}
+
+/// The parts and limits of a spec, restart and shutdown policies, and why a run starts and stops.
+///
+/// [`ChildSpec`] sets the policies, and `ChildContext` reports the reasons.
+pub mod children {
+    pub use crate::error::{SpecError, StateError};
+    pub use crate::proto::Epoch;
+    pub use crate::spec::{
+        ARGS_BYTES_MAX, ChildId, GROUP_CHILDREN_MAX, Kind, NAME_BYTES_MAX, NODE_SELECTOR_MAX, NODE_WAIT_MAX,
+        NodeSelector, Restart, Shutdown, Spec,
+    };
+    pub use crate::status::Outcome;
+    pub use crate::status::reasons::{StartReason, StateStatus, StopReason};
+}
+
+/// Using a scope from outside the cluster.
+///
+/// See `docs/clients.md`.
+pub mod clients {
+    pub use crate::error::{ClientError, ConnectError};
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::Client;
+}
+
+/// Starting, updating and terminating children, and applying sets: builders, results and errors.
+///
+/// The commands are methods of `Supervisor`.
+pub mod commands {
+    pub use crate::error::{AdminError, ApplyError, StartError, TerminateError, Unavailable, UpdateError, WaitError};
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::{
+        Apply, StartChild, StartOrUpdate, Started, StartedOrUpdated, TerminateChild, UpdateChild,
+    };
+    pub use crate::spec::Applied;
+}
+
+/// Listings of children, events and metrics.
+///
+/// [`operations`] explains the metrics, and [`admin`] has the answers for operators.
+pub mod monitoring {
+    pub use crate::error::WhereisError;
+    pub use crate::proto::{Figure, FigureKind, ScopeStats, Stats};
+    pub use crate::status::{
+        ChildInfo, ChildState, ChildStatus, Event, Location, NotRunning, SilentMember, Unplaced, Which,
+    };
+}
+
+/// The parts of a configuration, keys, members, and joining and leaving a cluster.
+///
+/// Start with [`Config`]. See `docs/configuration.md`.
+pub mod nodes {
+    pub use crate::config::host_port::{HostPort, HostPortError};
+    pub use crate::config::key::{Key, KeyError};
+    pub use crate::config::{ConfigError, Limits, Profile, Security};
+    pub use crate::error::{JoinScopeError, LeaveError, SetKeyringError, StartNodeError};
+    pub use crate::proto::InstanceId;
+    pub use crate::status::{Blocked, MemberInfo, RefusalReason, Standing};
+}
+
+/// The optional database of a scope: durable children and saved state, in PostgreSQL or SQLite.
+///
+/// Pass a `Store` to `ScopeBuilder::store`. See `docs/store.md`.
+pub mod store {
+    pub use crate::error::{DurabilityError, LoadError, SaveError, StoreError};
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoreBuilder, StoredChild};
+    pub use crate::status::StoreStatus;
+}
