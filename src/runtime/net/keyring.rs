@@ -9,7 +9,6 @@ use zeroize::Zeroizing;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, Key, bare, encoding_error};
 use crate::config::{Security, words};
 use crate::error::StartNodeError;
-use crate::logging::line;
 
 /// Appends the keys from the file and the variable to those in the configuration.
 pub(crate) fn load(security: &mut Security) -> Result<(), StartNodeError> {
@@ -65,6 +64,8 @@ fn decode(bytes: &[u8]) -> Result<&str, &'static str> {
 #[cfg(unix)]
 fn warn_of_readers(path: &Path, file: &File) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt;
+
+    use crate::logging::line;
 
     let metadata = file.metadata()?;
     if metadata.is_file() && metadata.permissions().mode() & 0o004 != 0 {

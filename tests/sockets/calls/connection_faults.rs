@@ -1,9 +1,8 @@
 //! Connections for calls whose other end disappears.
 
-use haulout::{Client, Config, Limits};
+use haulout::Config;
 
 use crate::support::accounts::{Account, Place, account};
-use crate::support::cluster::SCOPE;
 use crate::support::relay::Relay;
 use crate::support::{Member, config, free_addr, until};
 
@@ -13,6 +12,10 @@ use crate::support::{Member, config, free_addr, until};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn vanished_clients_free_their_slots() {
+    use haulout::{Client, Limits};
+
+    use crate::support::cluster::SCOPE;
+
     const SLOTS: usize = 4;
     let limits = Limits { streams_max: 2 * SLOTS, ..Limits::default() };
     let host = Member::start(Config { limits, ..config() }, |scope| scope.kind::<Account>()).await;

@@ -13,7 +13,7 @@ use crate::cluster::processes::Processes;
 use crate::support::cluster::{SCOPE, ids, nanos};
 use crate::support::journal::now;
 use crate::support::process::Process;
-use crate::support::{Act, Cluster, Member, config, free_addr, require, soon, until};
+use crate::support::{Act, Cluster, Member, config, free_addr, soon};
 
 /// Several times as long as failure detection takes with the `local` profile.
 const HELD: Duration = Duration::from_secs(10);
@@ -183,6 +183,8 @@ fn threads_of(node: &haulout::Node) -> Vec<String> {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_left_has_no_threads() {
+    use crate::support::{require, until};
+
     let mut cluster = Cluster::of(2).await;
     let Member { node, supervisor } = cluster.take("n1");
     assert_eq!(threads_of(&node).len(), 3);
