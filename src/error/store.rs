@@ -140,7 +140,7 @@ pub enum SaveError {
     /// This run may not save any more. Either its token is outdated, because a newer run has taken one or the child was deleted, and it has
     /// received the stop signal. Or it has already ended, and the save comes from a task that outlived it. In that case no newer run need
     /// exist.
-    #[error("{}, because a newer run has loaded the state: return from this run", outcome(*may_be_saved))]
+    #[error("{}, because this run is outdated or has ended: return from it", outcome(*may_be_saved))]
     Superseded {
         /// Whether the state may have been saved anyway: an earlier attempt went unanswered, or the run ended while the save was under way.
         may_be_saved: bool,
