@@ -43,7 +43,7 @@ impl Runner<'_> {
         let is_postponed = run.phase() == Phase::Stopping
             || is_owner && self.waits_for_stage(cx, key)
             || self.is_being_recorded(cx, key);
-        if !is_postponed && is_owner && run.phase() == Phase::Backoff {
+        if !is_postponed && is_owner && run.phase().is_waiting() {
             self.end_run(cx, key);
             return Verdict::Free;
         }

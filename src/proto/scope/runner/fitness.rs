@@ -13,7 +13,7 @@ use super::supervision::start_error;
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
-use crate::proto::scope::table::{Entry, Local, Phase};
+use crate::proto::scope::table::{Entry, Local};
 use crate::proto::{Dot, Rule, Time};
 use crate::spec::{Kind, Restart, Spec};
 
@@ -440,9 +440,9 @@ impl Runner<'_> {
             || self.state.fitness.store.has_deferred
     }
 
-    /// Whether a child is backing off here, and none of its kind has been up here.
+    /// Whether a child waits for its next start here, and none of its kind has been up here.
     pub(super) fn would_fail_again(&self, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.phase() == Phase::Backoff);
+        let run = self.table.run(key).filter(|run| run.phase().is_waiting());
         run.is_some_and(|run| !self.state.fitness.is_proven(&run.spec.kind))
     }
 }

@@ -21,7 +21,7 @@ impl Runner<'_> {
 
     /// Whether this node is leaving and keeps a child running until its stage begins. Not if another member runs it too.
     pub(super) fn waits_for_stage(&self, cx: &Context, key: &ChildKey) -> bool {
-        let is_later = |run: &Run| run.phase() != Phase::Backoff && run.spec.leave_stage() > cx.leave_stage();
+        let is_later = |run: &Run| !run.phase().is_waiting() && run.spec.leave_stage() > cx.leave_stage();
         cx.is_draining() && self.table.run(key).is_some_and(is_later) && !self.table.is_claimed_elsewhere(key)
     }
 

@@ -15,7 +15,7 @@ use super::Runner;
 use crate::logging::line;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::table::{Room, Run, WaitingFor, has_run};
+use crate::proto::scope::table::{Run, Wait, WaitingFor, has_run};
 use crate::proto::{Output, Rule, Time, Wakeup};
 use crate::spec::Kind;
 use crate::status::reasons::StartReason;
@@ -89,7 +89,7 @@ impl Limits {
 
     /// Records that a run is being stopped as idle.
     pub(super) fn note_stopping(&mut self, run: &Run) {
-        if let Some(limit) = self.0.get_mut(&run.spec.kind).filter(|_| matches!(run.room, Room::Held(_))) {
+        if let Some(limit) = self.0.get_mut(&run.spec.kind).filter(|_| run.room.is_some()) {
             (limit.stopping, limit.retry) = (limit.stopping + 1, Duration::ZERO);
         }
     }
@@ -105,21 +105,19 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key).filter(|run| run.spec.is_on_demand()) else { return false };
         let is_new = is_new || run.history.as_ref().is_some_and(|history| history.backoffs > 0);
         let kind = run.spec.kind.clone();
-        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room == Room::Unlimited) else {
-            return run.room == Room::Awaited;
-        };
+        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room.is_none()) else { return false };
         // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
         let (must_wait, may_search) =
             (is_new && limit.count >= limit.max, limit.retry <= 4 * RETRY_MIN || limit.timer.is_none());
         if must_wait {
-            (run.room, run.started) = (Room::Awaited, cx.now());
+            run.started = cx.now();
             limit.waiting.insert((run.started, key.clone()));
-            self.begin_wait(cx, key, reason);
+            self.begin_wait(cx, key, reason, Wait::Room);
             if self.waiters.demand().follows(key) {
                 self.table.mark(key);
             }
         } else {
-            (run.room, limit.count) = (Room::Held(1), limit.count + 1);
+            (run.room, limit.count) = (Some(1), limit.count + 1);
         }
         if may_search {
             self.evict(cx, &kind);
@@ -129,11 +127,11 @@ impl Runner<'_> {
 
     /// Frees the room of a run that has ended, and starts the child that has waited longest.
     pub(super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
-        let limit = self.state.limits.0.get_mut(&run.spec.kind).filter(|_| run.room != Room::Unlimited);
-        let Some(limit) = limit else { return };
-        if run.room == Room::Awaited {
-            limit.waiting.remove(&(run.started, key.clone()));
-            limit.awaited.retain(|(_, _, awaited)| awaited != key);
+        let Some(limit) = self.state.limits.0.get_mut(&run.spec.kind) else { return };
+        if run.room.is_none() {
+            if limit.waiting.remove(&(run.started, key.clone())) {
+                limit.awaited.retain(|(_, _, awaited)| awaited != key);
+            }
             return;
         }
         limit.count -= 1;
@@ -143,17 +141,17 @@ impl Runner<'_> {
 
     /// Frees the room of a child that has begun to back off.
     pub(super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
-        let run = self.table.run_mut(key).filter(|run| matches!(run.room, Room::Held(_)));
+        let run = self.table.run_mut(key).filter(|run| run.room.is_some());
         let Some(run) = run.filter(|_| !cx.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
         let kind = run.spec.kind.clone();
-        run.room = Room::Unlimited;
+        run.room = None;
         self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.count -= 1);
         self.admit_waiting(cx, &kind);
     }
 
     /// Lets a child that waits for room go ahead, if another child waits for it.
     pub(super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
-        let run = self.table.run(key).filter(|run| run.room == Room::Awaited);
+        let run = self.table.run(key).filter(|run| run.lacks_room());
         let Some(run) = run.filter(|_| !cx.lacks(Rule::AwaitedStartsExceedLimit)) else { return };
         let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 1);
         if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec.kind)) {
@@ -168,7 +166,7 @@ impl Runner<'_> {
             && let Some((next, level)) = limit.admit_next()
             && let Some(run) = self.table.run_mut(&next)
         {
-            (run.room, limit.count) = (Room::Held(level), limit.count + 1);
+            (run.room, limit.count) = (Some(level), limit.count + 1);
             self.resume(cx, &next);
         }
     }

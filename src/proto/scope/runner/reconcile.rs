@@ -178,7 +178,7 @@ impl Runner<'_> {
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
         let later = running().find(is_later).map(|(instance, _)| instance);
-        if let Some(later) = later.filter(|_| phase != Phase::Backoff && !cx.lacks(Rule::YieldToLaterRun)) {
+        if let Some(later) = later.filter(|_| !phase.is_waiting() && !cx.lacks(Rule::YieldToLaterRun)) {
             // The epoch of this run may be fenced off already, so the later run stays until the owner starts a still later one. Even a
             // temporary child yields to a run that exists, or both would stay.
             cx.count().yields += 1;

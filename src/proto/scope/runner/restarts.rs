@@ -6,7 +6,7 @@ use super::Runner;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::Phase;
+use crate::proto::scope::table::{Phase, Wait};
 use crate::proto::{Rule, RunId, Wakeup};
 use crate::status::Event;
 use crate::status::reasons::StartReason;
@@ -44,7 +44,7 @@ impl Runner<'_> {
         cx.count().start_failures += 1;
         // A failure because of unreadable state says nothing about this node or the next start.
         if has_dropped_state && !self.sync.is_resyncing() {
-            self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
+            self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
             self.launch_again(cx, key);
         } else if !self.decline_if_failing(cx, key) {
             self.back_off(cx, key);
@@ -71,8 +71,8 @@ impl Runner<'_> {
                 last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after }),
             );
         }
-        if run.phase() != Phase::Backoff {
-            self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
+        if !run.phase().is_waiting() {
+            self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
             self.write_claim(cx, key, ClaimState::Backoff);
         }
         self.wait_for_slot(cx, key);
@@ -89,19 +89,21 @@ impl Runner<'_> {
         run.attempt = if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry };
         let timer = ScopeTimer::Backoff(key.clone(), run.id);
         cx.count().backoffs += 1;
-        self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
+        self.table.set_phase(key, Phase::Waiting(Wait::Backoff), cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
         cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
         self.write_claim(cx, key, ClaimState::Backoff);
         self.vacate_room(cx, key);
     }
 
-    /// Restarts a child that is still backing off after the run `of`.
+    /// Continues with the start that follows the run `of`, unless it has happened or is queued for room or for a slot.
     pub(crate) fn end_backoff(&mut self, cx: &mut Context, key: &ChildKey, of: RunId) {
-        if !self.table.run(key).is_some_and(|run| run.phase() == Phase::Backoff && run.id == of) {
+        let run = self.table.run(key).filter(|run| run.id == of && run.phase().is_waiting());
+        if run.is_none_or(|run| run.lacks_room() || run.phase() == Phase::Waiting(Wait::Slot)) {
             return;
         }
         if self.sync.is_resyncing() {
+            self.table.set_phase(key, Phase::Waiting(Wait::Resync), cx.budget_mut());
             cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));
         } else if !self.decline_if_unfit(cx, key) && !self.remove_if_failing(cx, key) {
             self.launch_again(cx, key);

@@ -8,7 +8,7 @@ use crate::proto::Time;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::table::Slot;
+use crate::proto::scope::table::{Phase, Slot, Wait};
 
 /// One queue for each kind of [`Attempt`], with the time since which each child has waited.
 #[derive(Debug, Default)]
@@ -62,8 +62,10 @@ impl Runner<'_> {
     pub(super) fn wait_for_slot(&mut self, cx: &mut Context, key: &ChildKey) {
         let (was_queued, attempt) = if let Some(round) = self.table.round_mut(key) {
             (std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited, Attempt::First)
-        } else if let Some(run) = self.table.run_mut(key) {
-            (std::mem::replace(&mut run.is_held, true), run.attempt)
+        } else if let Some(run) = self.table.run(key) {
+            let before = (run.phase() == Phase::Waiting(Wait::Slot), run.attempt);
+            self.table.set_phase(key, Phase::Waiting(Wait::Slot), cx.budget_mut());
+            before
         } else {
             return;
         };
@@ -95,7 +97,7 @@ impl Runner<'_> {
                 self.take_slot(cx, &key);
                 self.ask(cx, &key, number);
             }
-        } else if self.table.run(&key).is_some_and(|run| run.is_held) {
+        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot)) {
             self.restart_held(cx, &key);
         }
         cx.budget_mut().granted();
@@ -115,9 +117,8 @@ impl Runner<'_> {
     }
 
     fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run_mut(key) else { return };
-        run.is_held = false;
-        let id = run.id;
+        let Some(id) = self.table.run(key).map(|run| run.id) else { return };
+        self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
         self.end_backoff(cx, key, id);
     }
 }

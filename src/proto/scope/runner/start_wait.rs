@@ -1,20 +1,19 @@
 //! A start that has the permission of all members, and still waits for room or for the store.
-//!
-//! Its run is in the phase `Backoff`, so it holds no start slot, and ends at once if it is stopped.
 
 use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Phase, StartWait, WaitingFor};
+use crate::proto::scope::table::{Phase, StartWait, Wait, WaitingFor};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
-    /// Makes a start wait, unless it does already.
-    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) {
+    /// Makes a start wait. One that has waited before keeps its start reason.
+    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: Wait) {
+        self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
         let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
         run.history().start_wait =
             Some(Box::new(StartWait { reason: reason.clone(), previous: None, published: None }));
-        self.table.set_phase(key, Phase::Backoff, cx.budget_mut());
+
         if self.table.claim(key, self.table.me()).is_some() {
             self.write_claim(cx, key, ClaimState::Backoff);
         }
@@ -38,7 +37,11 @@ impl Runner<'_> {
 
     /// Continues a start that has waited.
     pub(crate) fn resume(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run(key).filter(|run| run.start_wait().is_some() && !run.is_held) else { return };
+        let Some(run) =
+            self.table.run(key).filter(|run| run.start_wait().is_some() && run.phase() != Phase::Waiting(Wait::Slot))
+        else {
+            return;
+        };
         let may_be_runner = self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key));
         let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(&run.spec));
         if is_wanted && (self.table.is_owner(key) || may_be_runner) {

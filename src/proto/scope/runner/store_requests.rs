@@ -11,7 +11,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store::{Action, Findings};
-use crate::proto::scope::table::{Phase, Run};
+use crate::proto::scope::table::{Phase, Run, Wait};
 use crate::proto::{Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};
 use crate::status::Outcome;
@@ -30,7 +30,7 @@ impl Runner<'_> {
         if may_start {
             store.journal.forget_runner(key);
         } else {
-            self.begin_wait(cx, key, reason);
+            self.begin_wait(cx, key, reason, Wait::Store);
         }
         !may_start
     }

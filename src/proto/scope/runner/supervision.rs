@@ -118,7 +118,7 @@ impl Runner<'_> {
         let Some(run) = self.table.run(key) else { return };
         match run.phase() {
             Phase::Stopping => self.end_save_wait(cx, run.id),
-            Phase::Backoff => self.end_run(cx, key),
+            Phase::Waiting(_) => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
                 cx.output(Output::StopChild { run: run.id, shutdown: shutdown.unwrap_or(run.spec.shutdown), reason });
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
@@ -272,7 +272,7 @@ impl Runner<'_> {
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
             Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key),
-            Phase::Backoff => debug_assert!(false, "a child in backoff has no run"),
+            Phase::Waiting(_) => debug_assert!(false, "a child that waits has no run"),
         }
     }
 

@@ -58,7 +58,7 @@ impl Child {
                 Phase::Running if run.is_challenging() => Activity::Challenging,
                 Phase::Running => Activity::Running,
                 Phase::Stopping => Activity::Stopping,
-                Phase::Backoff => Activity::BackingOff,
+                Phase::Waiting(_) => Activity::BackingOff,
             },
         }
     }

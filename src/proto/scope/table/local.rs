@@ -50,17 +50,39 @@ pub(crate) enum Phase {
     Starting,
     Running,
     Stopping,
+    /// The child's code is not running. The run holds no start slot, and ends at once if it is stopped.
+    Waiting(Wait),
+}
+
+/// What the next start of a run waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// Nothing: it is launched, or begins another wait, within this input.
+    Launch,
+    /// The end of the delay after a failure.
     Backoff,
+    /// A slot of the start budget.
+    Slot,
+    /// The end of the resynchronisation after this node was declared down.
+    Resync,
+    /// Room under the limit of on-demand children.
+    Room,
+    /// The lock of an exclusive child, or the record of a temporary child's run.
+    Store,
 }
 
 impl Phase {
+    pub(crate) fn is_waiting(self) -> bool {
+        matches!(self, Phase::Waiting(_))
+    }
+
     /// The state that this node claims during the phase.
     pub(crate) fn claim_state(self) -> ClaimState {
         match self {
             Phase::Starting => ClaimState::Starting,
             Phase::Running => ClaimState::Running,
             Phase::Stopping => ClaimState::Stopping,
-            Phase::Backoff => ClaimState::Backoff,
+            Phase::Waiting(_) => ClaimState::Backoff,
         }
     }
 }
@@ -96,29 +118,20 @@ pub(crate) struct Run {
     pub(crate) predecessor: Option<InstanceId>,
     /// Lasts until this run is up.
     pub(crate) downtime: Downtime,
-    /// Whether it waits for a start slot.
-    pub(crate) is_held: bool,
+
     /// How the budget counts its current or next start.
     pub(crate) attempt: Attempt,
     /// Whether the child was terminated or updated, so that no later run may get this one's state.
     pub(crate) discards_state: bool,
     /// Whether a node that could not be asked may have had a state for it. Cleared when a run is up.
     pub(crate) may_lack_state: bool,
-    pub(crate) room: Room,
+    /// The level of the call for which it has taken room under the limit of on-demand children.
+    pub(crate) room: Option<u8>,
     /// Whether the child can end as idle: it is on demand, or has an idle timeout.
     pub(crate) may_idle: bool,
     pub(crate) is_stopped_as_idle: bool,
     /// Whether the child was removed in a way that does not tell a terminate from the idle end of another run.
     pub(crate) may_have_ended_elsewhere: bool,
-}
-
-/// How a run counts towards the limit of on-demand children.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Room {
-    Unlimited,
-    Awaited,
-    /// It has started for a call at this level.
-    Held(u8),
 }
 
 /// What a start waits for.
@@ -169,11 +182,11 @@ pub(crate) struct History {
 }
 
 impl Run {
-    /// Returns a run that has not been launched. Until then its phase is `Backoff`.
+    /// Returns a run that has not been launched.
     pub(crate) fn new(spec: Arc<Spec>, version: Dot, epoch: Epoch, now: Time) -> Self {
         Run {
             id: RunId(0),
-            phase: Phase::Backoff,
+            phase: Phase::Waiting(Wait::Launch),
             may_idle: spec.is_on_demand(),
             spec,
             version,
@@ -184,11 +197,11 @@ impl Run {
             asker: None,
             predecessor: None,
             downtime: Downtime::default(),
-            is_held: false,
+
             attempt: Attempt::First,
             discards_state: false,
             may_lack_state: false,
-            room: Room::Unlimited,
+            room: None,
             is_stopped_as_idle: false,
             may_have_ended_elsewhere: false,
         }
@@ -235,13 +248,18 @@ impl Run {
         self.history.as_ref()?.start_wait.as_deref()
     }
 
+    /// Whether it waits for room, and has not been given any.
+    pub(crate) fn lacks_room(&self) -> bool {
+        self.phase == Phase::Waiting(Wait::Room) && self.room.is_none()
+    }
+
     pub(crate) fn last_error(&self) -> Option<&Arc<str>> {
         self.history.as_ref()?.last_error.as_ref()
     }
 
     /// Whether its last start failed and it waits for the next one.
     pub(crate) fn is_failing(&self) -> bool {
-        self.phase == Phase::Backoff && self.history.as_ref().is_some_and(|history| history.failed_starts > 0)
+        self.phase.is_waiting() && self.history.as_ref().is_some_and(|history| history.failed_starts > 0)
     }
 
     pub(crate) fn duplicate_since(&self) -> Option<Time> {

@@ -16,7 +16,7 @@ use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, ClaimState};
 use crate::proto::scope::roster::Roster;
-use crate::proto::scope::table::{Phase, Room, Slot, Table};
+use crate::proto::scope::table::{Phase, Slot, Table, Wait};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
@@ -81,7 +81,7 @@ impl Demand {
 
     /// Returns the level of the children that this one calls.
     pub(crate) fn level_below(&self, table: &Table, key: &ChildKey) -> u8 {
-        let for_room = table.run(key).map_or(1, |run| if let Room::Held(level) = run.room { level } else { 1 });
+        let for_room = table.run(key).and_then(|run| run.room).unwrap_or(1);
         (self.admitted.get(key).map_or(1, |admitted| admitted.level).max(for_room) + 1).min(LEVELS)
     }
 
@@ -106,7 +106,7 @@ impl Demand {
     fn needs_reserve(&self, now: Time, table: &Table, key: &ChildKey) -> Option<(u8, Time)> {
         let (wanted, since) = self.wanted.get(key).filter(|(wanted, _)| wanted.until > now)?;
         let is_queued = table.round(key).is_some_and(|round| round.is_queued() || round.slot == Slot::Awaited);
-        let is_held = table.run(key).is_some_and(|run| run.is_held && run.phase() == Phase::Backoff);
+        let is_held = table.run(key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot));
         ((is_queued || is_held) && !self.is_admitted(key)).then_some((wanted.level, *since))
     }
 

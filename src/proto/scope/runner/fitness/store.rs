@@ -10,7 +10,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Runner, RunnerState};
 use crate::proto::scope::store::Health;
-use crate::proto::scope::table::Phase;
+
 use crate::proto::{Rule, Time};
 use crate::spec::{Kind, Restart};
 use crate::status::reasons::StopReason;
@@ -151,7 +151,7 @@ impl Runner<'_> {
         new.into_iter()
             .for_each(|kind| self.mark_broken(cx, kind, Broken { error: error.clone(), cause: Cause::Store }));
         for key in self.table.unstable() {
-            if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Backoff) {
+            if self.table.run(&key).is_some_and(|run| run.phase().is_waiting()) {
                 self.decline_if_unfit(cx, &key);
             }
         }

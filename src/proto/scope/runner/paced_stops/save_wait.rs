@@ -58,7 +58,7 @@ impl Runner<'_> {
         reason: StopReason,
     ) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Stopping) else { return };
-        let (run, shutdown, is_up) = (run.id, run.spec.shutdown, run.phase() != Phase::Backoff);
+        let (run, shutdown, is_up) = (run.id, run.spec.shutdown, !run.phase().is_waiting());
         self.stop_run(cx, key, reason);
         let Some(store) = self.store.as_mut().filter(|_| is_up && shutdown != Shutdown::Brutal) else { return };
         let is_patient = !self.state.paced_stops.is_forced && !cx.lacks(Rule::StopsAwaitSaves);
