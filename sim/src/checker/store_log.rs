@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use haulout::proto::crdt::{ChildKey, Desired, Record};
-use haulout::proto::store::{Operation, StoreSetup};
+use haulout::proto::crdt::{Desired, Record};
+use haulout::proto::store::StoreSetup;
 use haulout::proto::{Dot, InstanceId, ScopeId, Time};
-use haulout::{ChildId, ChildInfo, Restart};
+use haulout::{ChildId, ChildInfo};
 
-use super::journal::Run;
 use crate::NodeIdx;
 
 /// Later than any event.
@@ -102,16 +101,6 @@ pub(crate) struct Issue {
     pub(crate) grant: Option<(Dot, u64)>,
 }
 
-/// A request that a start waits for.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct StartRequest {
-    pub(crate) sent: Time,
-    /// The same or, if it had to wait for the end of a renewal, when that one was sent.
-    pub(crate) since: Time,
-    /// The version that is to start; `None` if the node gives the lock up.
-    pub(crate) version: Option<Dot>,
-}
-
 /// A change of a child's row.
 #[derive(Clone, Debug)]
 pub(crate) struct RowChange {
@@ -193,10 +182,7 @@ pub struct StoreLog {
     pub(crate) sessions: BTreeMap<u64, SessionLog>,
     /// When each instance sent a request other than for saved state.
     pub(crate) requests: BTreeMap<(ScopeId, InstanceId), Vec<Time>>,
-    /// When each instance asked for what a run needs before it starts: a lock, or the record of a temporary run.
-    pub(crate) start_requests: BTreeMap<(ScopeId, InstanceId, ChildId), Vec<StartRequest>>,
-    /// When each instance's last renewal was sent, and when it succeeded.
-    pub(crate) last_renewals: BTreeMap<(ScopeId, InstanceId), (Time, Time)>,
+
     pub(crate) foundings: Vec<Founding>,
     pub(crate) faults: Vec<StoreFault>,
     pub(crate) restores: Vec<Restore>,
@@ -208,44 +194,6 @@ impl StoreLog {
     /// Whether a restore may have undone something that happened from `from` to `to`.
     pub(crate) fn may_be_lost(&self, from: Time, to: Time) -> bool {
         self.restores.iter().any(|restore| restore.backup <= to && from <= restore.at)
-    }
-
-    /// Records the requests of an operation that starts wait for.
-    pub(crate) fn note_start_requests(&mut self, by: (ScopeId, InstanceId), sent: Time, operation: &Operation) {
-        let is_renewal = matches!(operation, Operation::Renew(_));
-        let previous = is_renewal.then(|| self.last_renewals.insert(by, (sent, NEVER))).flatten();
-        let since = previous.filter(|(_, succeeded)| *succeeded >= sent).map_or(sent, |(sent, _)| sent);
-        let mut note = |key: &ChildKey, version| {
-            let requests = self.start_requests.entry((by.0, by.1, key.id().clone())).or_default();
-            if requests.last().is_none_or(|last| last.version != version) {
-                requests.push(StartRequest { sent, since, version });
-            }
-        };
-        match operation {
-            Operation::Renew(renewal) => {
-                renewal.release.iter().for_each(|key| note(key, None));
-                renewal.acquire.iter().for_each(|(key, version)| note(key, Some(*version)));
-            }
-            Operation::Write { changes, .. } => {
-                let starts = changes.iter().filter(|change| change.runs_here);
-                starts.for_each(|change| note(&change.key, change.record.as_ref().map(|record| record.dot)));
-            }
-            _ => {}
-        }
-    }
-
-    /// Records that the successful answer to the request that was sent at `sent` has arrived.
-    pub(crate) fn note_renewed(&mut self, by: (ScopeId, InstanceId), sent: Time, now: Time) {
-        if let Some((_, succeeded)) = self.last_renewals.get_mut(&by).filter(|(last, _)| *last == sent) {
-            *succeeded = now.min(*succeeded);
-        }
-    }
-
-    /// Returns since when a run had waited for the store, if it is of a kind that does.
-    pub(crate) fn waited_since(&self, run: &Run) -> Option<Time> {
-        let waits = run.spec.is_exclusive() || run.spec.restart == Restart::Temporary;
-        let requests = self.start_requests.get(&(run.scope, run.instance, run.id.clone())).filter(|_| waits)?;
-        requests.iter().rfind(|it| it.sent < run.began).filter(|it| it.version.is_some()).map(|it| it.since)
     }
 
     /// Returns the faults that affected a node at any time from `from` to `to`.

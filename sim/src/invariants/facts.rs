@@ -96,11 +96,6 @@ impl<'a> Facts<'a> {
         log.time_in_saves(*entry, run.ended.unwrap_or(self.now)) + timeout.mul_f64(slowness / (1.0 - slowness))
     }
 
-    /// Returns since when a run had waited for the store. Its start permission is that old.
-    pub(super) fn waited_since(&self, run: &Run) -> Option<Time> {
-        self.cluster?.store_log().waited_since(run)
-    }
-
     pub(super) fn has_store(&self) -> bool {
         self.cluster.is_some_and(Cluster::has_store)
     }

@@ -25,7 +25,7 @@ mod tests;
 use children::Counts;
 pub(crate) use children::{Activity, Child};
 pub(crate) use downtime::{Downtime, Downtimes};
-pub(crate) use local::{Asker, Local, Phase, PreviousRun, Run, RunEnd, StartWait, Wait, WaitingFor};
+pub(crate) use local::{Asker, Local, Permission, Phase, PreviousRun, Run, RunEnd, StartWait, Wait, WaitingFor};
 pub(crate) use replication::Replicas;
 pub(crate) use round::{Round, Slot};
 pub(crate) use storage::Entry;

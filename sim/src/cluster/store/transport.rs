@@ -188,7 +188,6 @@ impl Cluster {
         if !matches!(request.operation, Operation::Load { .. } | Operation::Save(_) | Operation::Forget(_)) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
         }
-        self.stores.log.note_start_requests((request.scope, instance), self.now, &request.operation);
         self.dispatch(Message { node, boot, sender: (instance, self.now), request: Rc::new(request), result: None });
     }
 
@@ -257,9 +256,6 @@ impl Cluster {
         let Message { node, boot, sender, request, result } = message;
         match result {
             Some(result) => {
-                if result.is_ok() && matches!(request.operation, Operation::Renew(_)) {
-                    self.stores.log.note_renewed((request.scope, sender.0), sender.1, self.now);
-                }
                 self.store_event(StoreEvent::Input(
                     node,
                     boot,

@@ -1,7 +1,6 @@
 //! Overlaps: a child never runs on two nodes that can communicate. The check uses the start and end of runs, the members that each node
 //! reported, and the injected faults. It never uses the internal state of a node.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use haulout::proto::{InstanceId, Time};
@@ -65,11 +64,7 @@ pub(in crate::invariants) fn overlaps_end(evidence: &Evidence<'_>) -> Checked {
 
 fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
     let chains = chains(facts.journal.runs());
-    // The start permission of an exclusive run may be as old as its wait for the lock. `one-authorised-run` checks two such runs.
-    let is_wrong = |overlap: &&Overlap| {
-        let is_exclusive = |run: usize| facts.journal.runs()[run].spec.is_exclusive();
-        !(is_exclusive(overlap.runs.0) && is_exclusive(overlap.runs.1)) && excuse_of(facts, &chains, overlap).is_none()
-    };
+    let is_wrong = |overlap: &&Overlap| excuse_of(facts, &chains, overlap).is_none();
     if let Some(overlap) = facts.journal.overlaps().iter().find(is_wrong) {
         let detail = format!("{}; no recorded cause excuses it", describe(overlap, facts));
         return Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id));
@@ -116,18 +111,15 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
     /// For a child that keeps failing, the latest runs suffice.
     const LINKS_MAX: usize = 50;
     let runs = facts.journal.runs();
-    let chain = |place| -> Vec<Cow<'_, Run>> {
+    let chain = |place| -> Vec<&Run> {
         let places = std::iter::successors(Some(place), |&place: &usize| chains[place]);
-        // A run that has waited for the store was permitted when the wait began.
-        let as_permitted = |run: &Run| facts.waited_since(run).map(|began| Cow::Owned(Run { began, ..run.clone() }));
-        let runs = places.take(LINKS_MAX).map(|place| &runs[place]);
-        runs.flat_map(|run| [Some(Cow::Borrowed(run)), as_permitted(run)]).flatten().collect()
+        places.take(LINKS_MAX).map(|place| &runs[place]).collect()
     };
     let (ones, others) = (chain(places.0), chain(places.1));
     if ones[0].instance == others[0].instance {
         return None;
     }
-    let pairs = ones.iter().flat_map(|one| others.iter().map(move |other| (&**one, &**other)));
+    let pairs = ones.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
     let mut causes = pairs.filter_map(|(one, other)| Some((cause(facts, one, other)?, one.began.max(other.began))));
     let nodes = [ones[0].node, others[0].node];
     causes.find_map(|(cause, later)| {

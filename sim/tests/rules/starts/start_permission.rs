@@ -547,3 +547,35 @@ fn a_slow_stop_is_announced_after_a_delay() {
     cluster.run_for(millis(8));
     assert!(is_reported.get());
 }
+
+/// Returns how many Asks b sends after it has begun to wait for room, which a child makes that takes this long to stop.
+fn asks_after_wait_for_room(rules: Rules, wait: Duration) -> u64 {
+    let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+    cluster.let_children_reply();
+    cluster.set_idle_timeout(Some(secs(600)));
+    cluster.set_on_demand_max(Some(1));
+    cluster.children().plan(stopping_in(wait));
+    for name in ["a", "b"] {
+        cluster.add_node(name);
+    }
+    cluster.converge(RECOVERY);
+    let ids = ids_owned(&["a", "b"], "b", 2);
+    for id in &ids {
+        cluster.ask_on_demand(A, spec(id, ""), secs(10));
+        cluster.run_for(millis(100));
+    }
+    assert!(runs(&cluster, &ids[1]).is_empty());
+    let before = cluster.stats(B).asks_sent;
+    cluster.expect(secs(5), "it has room", |cluster| runs_on(cluster, &ids[1], B));
+    cluster.stats(B).asks_sent - before
+}
+
+/// Goal: a permission expires during a long wait, and a short wait costs no Asks. Method: waits for room of 3 s and of 300 ms.
+#[test]
+fn only_a_long_wait_asks_for_permission_again() {
+    assert_eq!(asks_after_wait_for_room(Rules::default(), millis(300)), 0);
+    needs(Rule::FreeExpires, |rules| match asks_after_wait_for_room(rules, secs(3)) {
+        0 => Err("it has started with an old permission".into()),
+        _ => Ok(()),
+    });
+}

@@ -12,9 +12,9 @@ use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
-use crate::proto::scope::table::{Round, Slot};
+use crate::proto::scope::table::{Round, Run, Slot};
 use crate::proto::wire::{Answer, Ask, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
-use crate::proto::{Epoch, Identity, InstanceId, Rule, Site, Time};
+use crate::proto::{Identity, InstanceId, Rule, Site, Time};
 use crate::status::{Event, SilentMember};
 
 /// With more missing answers than this, the claimers are not looked up after each answer. There is nearly always none.
@@ -25,16 +25,26 @@ const COUNTED_ATTEMPTS_MAX: u32 = 6;
 impl Runner<'_> {
     /// Begins a new round for a child. The permissions of an earlier round are void.
     pub(super) fn begin_round(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.begin_round_for(cx, key, None);
+    }
+
+    /// Like [`begin_round`](Self::begin_round), for a run that has waited and continues after the round.
+    pub(super) fn begin_round_for(&mut self, cx: &mut Context, key: &ChildKey, suspended: Option<Box<Run>>) {
         let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
         self.state.rounds = self.state.rounds.wrapping_add(1);
         let number = self.state.rounds;
         let mut round = Round::new(number, version);
+        round.suspended = suspended;
+        if let Some(run) = &mut round.suspended {
+            (round.predecessor, round.downtime) = (run.predecessor, std::mem::take(&mut run.downtime));
+        }
         let mut is_queued = false;
         if let Some(void) = self.table.round_mut(key) {
             cx.count().rounds_voided += 1;
             is_queued = void.is_queued();
             round.is_repeated = void.is_repeated || void.attempt > 0;
             round.is_counted = void.is_counted;
+            round.suspended = void.suspended.take();
             round.downtime = std::mem::take(&mut void.downtime);
             round.slot = match void.slot {
                 Slot::Taken { .. } => Slot::Taken { since: 0 },
@@ -48,7 +58,7 @@ impl Runner<'_> {
         let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Reserved);
         self.table.set_round(key, round);
         if cx.lacks(Rule::Ask) {
-            self.start_run(cx, key, false);
+            self.start_run(cx, key, Vec::new());
         } else if may_ask {
             if !self.requeue_if_crowded(cx, key) {
                 self.ask(cx, key, number);
@@ -60,13 +70,15 @@ impl Runner<'_> {
 
     /// Voids all permissions, after a pause of the process or a change of this node's identity.
     pub(crate) fn void_rounds(&mut self, cx: &mut Context) {
+        self.expire_permissions();
         for key in self.table.waiting() {
             self.begin_round(cx, &key);
         }
     }
 
-    /// Asks a new member in all rounds that have begun to ask.
+    /// Asks a new member in all rounds that have begun to ask. Permissions that lack its answer expire.
     pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
+        self.expire_permissions();
         for key in self.table.waiting() {
             if self.table.round(&key).is_some_and(|round| round.attempt > 0) {
                 self.send_asks(cx, &key, &[member]);
@@ -99,6 +111,7 @@ impl Runner<'_> {
         self.end_round(cx, key);
         if let Some(mut round) = self.table.take_round(key) {
             self.end_downtime(cx, key, &mut round.downtime);
+            round.suspended.iter().for_each(|run| self.release_run(cx, key, run));
         }
         self.update_parking(cx, key);
     }
@@ -266,23 +279,19 @@ impl Runner<'_> {
             self.wait_for_slot(cx, key);
             return false;
         }
-        self.start_run(cx, key, !silent.is_empty());
-        if !silent.is_empty() {
-            self.report_unconfirmed(cx, key, &silent);
-        }
+        self.start_run(cx, key, silent);
         true
     }
 
     /// Reports a start without the permission of silent members, which may run a duplicate.
-    fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
-        let Some(run) = self.table.run(key) else { return };
+    pub(super) fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
+        let Some(run) = self.table.run(key).filter(|_| !silent.is_empty()) else { return };
         let silent = silent.iter().filter_map(|instance| cx.membership().identity_of(*instance)).map(|member| {
             let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
             SilentMember { name, addr: member.addr, instance: member.instance }
         });
-        // A run that waits for the store has not taken its epoch yet.
-        let epoch = Epoch { run: run.epoch.run.saturating_add(u32::from(run.start_wait().is_some())), ..run.epoch };
-        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch, silent: silent.collect() };
+
+        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch: run.epoch, silent: silent.collect() };
         cx.count().starts_without_answer += 1;
         cx.event(self.table.scope(), event);
     }

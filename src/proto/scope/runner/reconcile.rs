@@ -32,6 +32,8 @@ enum Action {
     TakeOver,
     /// Its round is for an outdated version.
     RestartRound,
+    /// It is temporary, and no other node can run it any more. Its new owner would never permit the start.
+    StartRecorded,
     Stop(StopReason),
     /// Its run has the right spec, and continues under this new version.
     Adopt(Dot),
@@ -77,6 +79,14 @@ impl Runner<'_> {
             (Some(_), _) => Action::Run,
             // It is reconciled again when the check has ended.
             (_, Local::Idle(_)) if self.state.argument_checks.contains(key) => Action::Wait,
+            (_, Local::Waiting(round))
+                if !is_owner
+                    && round.version == record.dot
+                    && self.may_be_runner(key)
+                    && !self.table.is_claimed_elsewhere(key) =>
+            {
+                Action::StartRecorded
+            }
             _ if child.owner().is_none() => Action::Yield(Yield::Unplaced),
             _ if !is_owner => Action::Yield(Yield::NotOwner),
             _ if self.placement.is_held_for_node(key) => Action::Yield(Yield::WaitsForNode),
@@ -127,7 +137,12 @@ impl Runner<'_> {
                 }
             }
             Action::TakeOver => self.take_over_or_decline(cx, key),
-            Action::RestartRound => self.begin_round(cx, key),
+            Action::RestartRound => {
+                let suspended = self.table.round_mut(key).and_then(|round| round.suspended.take());
+                suspended.iter().for_each(|run| self.release_run(cx, key, run));
+                self.begin_round(cx, key);
+            }
+            Action::StartRecorded => self.start_run(cx, key, Vec::new()),
             Action::Stop(reason) => self.stop_run(cx, key, reason),
             Action::Adopt(version) => {
                 self.table
@@ -234,7 +249,7 @@ impl Runner<'_> {
                     let may_defer = record.is_some_and(|record| self.may_defer(&record.value.spec));
                     self.is_taking_over(key) || may_defer && self.table.is_claimed_elsewhere(key)
                 }
-                Action::Forget | Action::RestartRound | Action::Adopt(_) => false,
+                Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,
             }
     }
 

@@ -53,23 +53,27 @@ impl Runner<'_> {
 
     /// Restarts a child in place, or queues it for a slot.
     fn launch_again(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.renews_permission(cx, key) {
+            return;
+        }
         let Some(run) = self.table.run_mut(key) else { return };
         let has_slot = match run.attempt {
             Attempt::First => cx.budget().may_take(),
             Attempt::Retry => cx.budget().may_retry(!self.state.ask_queue.is_empty()),
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
-            if run.start_wait().is_some() {
-                return self.reason_after_wait(key).into_iter().for_each(|reason| self.launch(cx, key, reason));
+            if let Some(wait) = run.start_wait_mut() {
+                let permission = wait.permission.take();
+                if let Some(reason) = self.reason_after_wait(key) {
+                    self.launch(cx, key, reason, permission);
+                }
+                return;
             }
             run.restarts += 1;
             cx.count().restarts += 1;
             let last_exit = run.history.as_ref().and_then(|history| history.last_exit.clone());
-            return self.launch(
-                cx,
-                key,
-                last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after }),
-            );
+            let reason = last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after });
+            return self.launch(cx, key, reason, None);
         }
         if !run.phase().is_waiting() {
             self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());

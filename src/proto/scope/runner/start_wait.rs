@@ -1,9 +1,12 @@
 //! A start that has the permission of all members, and still waits for room or for the store.
+//!
+//! The permission expires with the answers that gave it. After a longer wait the start asks again, and keeps what it has waited for.
 
 use super::Runner;
+use crate::proto::Time;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Phase, StartWait, Wait, WaitingFor};
+use crate::proto::scope::table::{Phase, Run, StartWait, Wait, WaitingFor};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
@@ -12,7 +15,7 @@ impl Runner<'_> {
         self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
         let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
         run.history().start_wait =
-            Some(Box::new(StartWait { reason: reason.clone(), previous: None, published: None }));
+            Some(Box::new(StartWait { reason: reason.clone(), previous: None, published: None, permission: None }));
 
         if self.table.claim(key, self.table.me()).is_some() {
             self.write_claim(cx, key, ClaimState::Backoff);
@@ -21,7 +24,7 @@ impl Runner<'_> {
 
     /// Publishes what a start waits for.
     pub(crate) fn note_wait(&mut self, cx: &mut Context, key: &ChildKey, what: WaitingFor) {
-        let wait = self.table.run_mut(key).and_then(|run| run.history.as_mut()?.start_wait.as_mut());
+        let wait = self.table.run_mut(key).and_then(Run::start_wait_mut);
         if let Some(wait) = wait.filter(|wait| wait.published.as_ref() != Some(&what)) {
             wait.published = Some(what);
             self.write_claim(cx, key, ClaimState::Backoff);
@@ -35,6 +38,40 @@ impl Runner<'_> {
         Some(if is_outdated { self.start_reason(key) } else { wait.reason.clone() })
     }
 
+    /// Lets the permissions of all waiting starts expire now.
+    pub(super) fn expire_permissions(&mut self) {
+        for key in self.table.unstable() {
+            if let Some(permission) = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut())
+            {
+                permission.until = Time::ZERO;
+            }
+        }
+    }
+
+    /// Begins a new round for a start whose permission has expired. Returns whether it has.
+    pub(super) fn renews_permission(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let until = self.table.run(key).and_then(|run| Some(run.start_wait()?.permission.as_ref()?.until));
+        let is_expired = until.is_some_and(|until| until <= cx.now()) && self.table.record(key).is_some();
+        if is_expired {
+            let run = self.table.take_run(key, cx.budget_mut());
+            self.begin_round_for(cx, key, run);
+            self.table.mark(key);
+        }
+        is_expired
+    }
+
+    /// Whether the store may have recorded this node as the only one that can run a temporary child.
+    pub(super) fn may_be_runner(&self, key: &ChildKey) -> bool {
+        self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key))
+    }
+
+    /// Gives up the claim, the lock and the room of a run that will not start.
+    pub(super) fn release_run(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
+        self.release_claim(cx, key);
+        self.release_in_store(cx, key);
+        self.release_room(cx, key, run);
+    }
+
     /// Continues a start that has waited.
     pub(crate) fn resume(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) =
@@ -42,9 +79,9 @@ impl Runner<'_> {
         else {
             return;
         };
-        let may_be_runner = self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key));
+
         let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(&run.spec));
-        if is_wanted && (self.table.is_owner(key) || may_be_runner) {
+        if is_wanted && (self.table.is_owner(key) || self.may_be_runner(key)) {
             self.end_backoff(cx, key, run.id);
         } else {
             self.end_run(cx, key);

@@ -61,7 +61,11 @@ impl Runner<'_> {
     /// L6: stops an exclusive child within the time that is left of the lease.
     pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
         let shutdown = match self.table.run(key).map(|run| run.spec.shutdown) {
-            None => return,
+            // It is asking for permission again, and its grant is about to be void.
+            None => {
+                self.stop_waiting(cx, key);
+                return self.table.mark(key);
+            }
             Some(Shutdown::Brutal) => Shutdown::Brutal,
             Some(Shutdown::Timeout(timeout)) => Shutdown::Timeout(timeout.min(left)),
             Some(Shutdown::Infinity) => Shutdown::Timeout(left),

@@ -6,11 +6,11 @@ use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::table::{Downtime, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
+use crate::proto::scope::table::{Downtime, Permission, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
-use crate::proto::{ChildEvent, Epoch, Output, Rule, RunId, StartChild, Time};
+use crate::proto::{ChildEvent, Epoch, InstanceId, Output, Rule, RunId, StartChild, Time};
 use crate::spec::{Restart, Shutdown};
 use crate::status::reasons::{StartReason, StopReason};
 use crate::status::{Event, Outcome};
@@ -24,8 +24,8 @@ pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
 }
 
 impl Runner<'_> {
-    /// Starts a child for which all members have given permission or, with `is_unconfirmed`, all except silent ones.
-    pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, is_unconfirmed: bool) {
+    /// Starts a child for which all members have given permission, except the `silent` ones.
+    pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, silent: Vec<InstanceId>) {
         let Some(record) = self.table.record(key) else { return };
         let epoch = Epoch { birth: record.birth, run: record.value.run };
         if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
@@ -33,18 +33,20 @@ impl Runner<'_> {
             self.stop_waiting(cx, key);
             return self.writer().remove(cx, key, None);
         }
-        let mut run = Run::new(record.value.spec.clone(), record.dot, epoch, cx.now());
+        let (spec, version) = (record.value.spec.clone(), record.dot);
         self.end_round(cx, key);
         let reason = self.start_reason(key);
-        if let Some(round) = self.table.round_mut(key) {
-            (run.predecessor, run.downtime) = (round.predecessor, std::mem::take(&mut round.downtime));
-        }
+        let Some(round) = self.table.round_mut(key) else { return };
+        let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
+        let mut run = round.suspended.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
+        (run.predecessor, run.downtime) = (round.predecessor, std::mem::take(&mut round.downtime));
+        run.start_wait_mut().into_iter().for_each(|wait| wait.previous = round.previous.or(wait.previous));
         self.state.downtimes.begin(&mut run.downtime, cx.now());
         // A leaving node waits to hear of the run that has its state.
         run.predecessor = run.predecessor.or_else(|| self.states.source(key));
-        run.may_lack_state = is_unconfirmed;
+        run.may_lack_state |= !silent.is_empty();
         self.table.set_run(key, run);
-        self.launch(cx, key, reason);
+        self.launch(cx, key, self.reason_after_wait(key).unwrap_or(reason), Some(Permission { until, silent }));
     }
 
     /// Returns the start reason: what this node knows about the previous run of a child.
@@ -64,9 +66,18 @@ impl Runner<'_> {
         }
     }
 
-    /// Starts the next run of a child that is active here.
-    pub(super) fn launch(&mut self, cx: &mut Context, key: &ChildKey, reason: StartReason) {
+    /// Starts the next run of a child that is active here, unless it has to wait. A restart in place has no `permission`.
+    pub(super) fn launch(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        reason: StartReason,
+        permission: Option<Permission>,
+    ) {
         if self.waits_for_room(cx, key, &reason) || self.waits_for_store(cx, key, &reason) {
+            if let Some(wait) = self.table.run_mut(key).and_then(Run::start_wait_mut) {
+                wait.permission = permission;
+            }
             return;
         }
         let Some(record) = self.table.record(key) else { return };
@@ -99,6 +110,7 @@ impl Runner<'_> {
         let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.write_claim(cx, key, ClaimState::Starting);
+        permission.iter().for_each(|permission| self.report_unconfirmed(cx, key, &permission.silent));
     }
 
     /// Tells a run to stop, unless it is stopping: then it no longer waits for its save. One that waits for a restart ends at once.

@@ -218,8 +218,8 @@ impl Table {
     }
 
     /// Makes a child active, once this node has permission to start it.
-    pub(crate) fn set_run(&mut self, key: &ChildKey, run: Run) {
-        self.change(key, |local| *local = Local::Active(Box::new(run)));
+    pub(crate) fn set_run(&mut self, key: &ChildKey, run: Box<Run>) {
+        self.change(key, |local| *local = Local::Active(run));
     }
 
     /// Moves a run to another phase. A starting run holds a slot of the budget.
@@ -268,10 +268,7 @@ impl Table {
         match &mut child.local {
             Local::Idle(previous) => *previous = Some(ended),
             Local::Waiting(round) => round.previous = Some(ended),
-            Local::Active(run) => {
-                let wait = run.history.as_mut().and_then(|history| history.start_wait.as_mut());
-                wait.into_iter().for_each(|wait| wait.previous = Some(ended));
-            }
+            Local::Active(run) => run.start_wait_mut().into_iter().for_each(|wait| wait.previous = Some(ended)),
         }
     }
 

@@ -142,6 +142,15 @@ pub(crate) enum WaitingFor {
     Room,
 }
 
+/// The result of a start round.
+#[derive(Debug)]
+pub(crate) struct Permission {
+    /// When the first of the answers expires.
+    pub(crate) until: Time,
+    /// The members that have not answered.
+    pub(crate) silent: Vec<InstanceId>,
+}
+
 /// A start that waits for room or for the store.
 #[derive(Debug)]
 pub(crate) struct StartWait {
@@ -150,6 +159,8 @@ pub(crate) struct StartWait {
     pub(crate) previous: Option<PreviousRun>,
     /// What this node's claim says about the wait.
     pub(crate) published: Option<WaitingFor>,
+    /// `None` for a restart in place, which needs none.
+    pub(crate) permission: Option<Permission>,
 }
 
 /// The failures, restarts and duplicates of a child while it is on this node.
@@ -246,6 +257,10 @@ impl Run {
 
     pub(crate) fn start_wait(&self) -> Option<&StartWait> {
         self.history.as_ref()?.start_wait.as_deref()
+    }
+
+    pub(crate) fn start_wait_mut(&mut self) -> Option<&mut StartWait> {
+        self.history.as_mut()?.start_wait.as_deref_mut()
     }
 
     /// Whether it waits for room, and has not been given any.

@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use super::{Downtime, PreviousRun};
+use super::{Downtime, PreviousRun, Run};
 use crate::proto::{Dot, InstanceId, Time};
 
 /// How many attempts keep their send times. Older ones have expired in every profile.
@@ -60,6 +60,8 @@ pub(crate) struct Round {
     pub(crate) slot: Slot,
     /// Whether the members that claim the child were asked since the last attempt, because all others had answered Free.
     pub(crate) are_claimers_asked: bool,
+    /// The run whose permission has expired while it waited. It keeps its claim, its room and its lock.
+    pub(crate) suspended: Option<Box<Run>>,
 }
 
 impl Round {
@@ -80,6 +82,7 @@ impl Round {
             has_timer: false,
             slot: Slot::Unneeded,
             are_claimers_asked: false,
+            suspended: None,
         }
     }
 
@@ -111,6 +114,11 @@ impl Round {
     pub(crate) fn free_until(&self, instance: InstanceId) -> Option<Time> {
         let found = self.frees.binary_search_by_key(&instance, |(member, _)| *member).ok()?;
         Some(self.frees[found].1)
+    }
+
+    /// Returns when the first Free expires.
+    pub(crate) fn first_expiry(&self) -> Option<Time> {
+        self.frees.iter().map(|(_, until)| *until).min()
     }
 
     /// Returns the members whose Free is valid, in order.
