@@ -66,7 +66,8 @@ pub(in crate::runtime) async fn answer(dispatcher: &Arc<Dispatcher>, request: &r
             match std::str::from_utf8(request.name.as_bytes()) {
                 $(Ok($type::NAME) => {
                     let request: $type = values::read(&request.body).map_err(Ended::Unreadable)?;
-                    Answers(dispatcher).$method(request).await.and_then(|reply: <$type as Request>::Reply| values::write(&reply))
+                    let reply: Result<<$type as Request>::Reply, _> = Answers(dispatcher).$method(request).await;
+                    reply.and_then(|reply| values::write_compact(&reply))
                 })*
                 _ => Err("the node does not support this request: deploy a later haulout there".into()),
             }

@@ -51,6 +51,8 @@ pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) 
 }
 
 /// Like [`write_for`] without a check, but omits all human-readable forms.
+///
+/// A node writes its own replies with this, so that a service links no code to read them. They must not use `tag`, `untagged` or `flatten`.
 pub(crate) fn write_compact<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
     writer::write(value, &mut |place| Ok(place.risk == Risk::Nil))
 }

@@ -20,6 +20,7 @@ use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::admin;
 use crate::runtime::api::node::unexpected;
 use crate::runtime::api::supervisor::PEEKED_MAX;
+use crate::runtime::codec::values::write_compact;
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::Which;
 
@@ -144,16 +145,16 @@ async fn run(
 ) -> Result<Bytes, Failure> {
     let name = request.name.clone();
     let written = match std::str::from_utf8(name.as_bytes()) {
-        Ok(Change::NAME) => request::write(&change(dispatcher, scope, read(request)?, client).await?),
+        Ok(Change::NAME) => write_compact(&change(dispatcher, scope, read(request)?, client).await?),
         Ok(ChangeBy::NAME) => {
             let ChangeBy { change: asked, by } = read(request)?;
-            request::write(&change(dispatcher, scope, asked, by).await?)
+            write_compact(&change(dispatcher, scope, asked, by).await?)
         }
         Ok(Delete::NAME) => {
             let Delete { id, by } = read(request)?;
-            request::write(&carry_out(dispatcher, Command::Delete { scope, id }, by.unwrap_or(client)).await?)
+            write_compact(&carry_out(dispatcher, Command::Delete { scope, id }, by.unwrap_or(client)).await?)
         }
-        Ok(List::NAME) => request::write(&list(dispatcher, scope, read(request)?).await?),
+        Ok(List::NAME) => write_compact(&list(dispatcher, scope, read(request)?).await?),
         Ok(Watch::NAME) => {
             let Watch { id, known } = read(request)?;
             let to = Target::new(scope, id);
@@ -162,11 +163,11 @@ async fn run(
                 // A drain can't wait for a watch, which may never end.
                 _ = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
             };
-            request::write(&status)
+            write_compact(&status)
         }
         _ => return admin::answer(dispatcher, &request).await.map_err(Failure::Ended),
     };
-    written.map_err(refused)
+    written.map(Bytes::from).map_err(refused)
 }
 
 fn read<R: Request>(request: rpc::Request) -> Result<R, Failure> {
