@@ -14,7 +14,6 @@ mod sort;
 mod stage;
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +23,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::error::SpecError;
+use crate::proto::base::ordered::OrdMap;
 
 pub(crate) use argument_forms::{Encoding, Forms};
 pub(crate) use exclusive::EXCLUSIVE;
@@ -522,7 +522,7 @@ impl ChildSpec {
         V: Into<Box<str>>,
     {
         let labels = labels.into_iter().map(|(key, value)| (key.into(), value.into()));
-        let labels: BTreeMap<Box<str>, Box<str>> = self.options().chain(labels).collect();
+        let labels: OrdMap<Box<str>, Box<str>> = self.options().chain(labels).collect();
         self.spec.node_selector = labels.into_iter().collect();
         self.checked()
     }

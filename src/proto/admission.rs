@@ -5,7 +5,6 @@
 //! Before a node joins, it *visits* its seeds: it asks each whether it would be accepted, and tests that UDP passes both ways. Joining
 //! untested would hurt the cluster, because every member asks this node before every start and would wait for its answer.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use std::time::Duration;
 use super::compat::greeting::Greeting;
 use super::{ConnId, Identity, InstanceId, Rule, Rules, ScopeId, Time};
 use crate::config::Config;
+use crate::proto::base::ordered::OrdMap;
 use crate::status::Standing;
 
 mod ip_versions;
@@ -159,8 +159,8 @@ pub(crate) struct Admission {
     /// In the order of the configuration. `None` until the resolver first answers.
     lookups: Vec<Option<Lookup>>,
     /// The addresses of the nodes that the store of each scope lists and that are not members.
-    store_seeds: BTreeMap<ScopeId, Vec<SocketAddr>>,
-    visits: BTreeMap<SocketAddr, Visit>,
+    store_seeds: OrdMap<ScopeId, Vec<SocketAddr>>,
+    visits: OrdMap<SocketAddr, Visit>,
     greeting: Greeting,
     ip_versions: IpVersions,
     began: Time,
@@ -183,8 +183,8 @@ impl Admission {
         let has_any_port = config.bind.port() == 0 && config.advertise.is_none_or(|addr| addr.port() == 0);
         Admission {
             lookups: vec![None; config.seeds.len()],
-            store_seeds: BTreeMap::new(),
-            visits: BTreeMap::new(),
+            store_seeds: OrdMap::new(),
+            visits: OrdMap::new(),
             greeting: Greeting::default(),
             ip_versions: IpVersions::new(config.bind, true),
             began: now,

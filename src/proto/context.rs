@@ -7,7 +7,7 @@ mod members;
 mod network;
 mod timers;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,7 @@ use super::{
     Stats, Time,
 };
 use crate::config::{Config, ConfigError};
+use crate::proto::base::ordered::OrdSet;
 use crate::status::{Blocked, Event};
 
 /// How often a [`Notice`] is repeated, for operators who missed it.
@@ -89,7 +90,7 @@ pub(crate) struct Context {
     notices: LogThrottle<Notice>,
     subcommands: Subcommands,
     /// The scopes that get the events of the whole node.
-    scopes: BTreeSet<ScopeId>,
+    scopes: OrdSet<ScopeId>,
     budget: StartBudget,
     runs: u64,
     is_draining: bool,
@@ -131,7 +132,7 @@ impl Context {
             stats: Stats::default(),
             notices: LogThrottle::new(NOTICE_INTERVAL, NOTICES_MAX),
             subcommands: Subcommands::default(),
-            scopes: BTreeSet::new(),
+            scopes: OrdSet::new(),
             budget: StartBudget::new(limits.starting_max),
             runs: 0,
             is_draining: false,

@@ -1,7 +1,7 @@
 //! Membership: SWIM by foca, with corrections that keep healthy nodes from changing identity and keep clusters alive under packet loss.
 //! Only this module uses foca. It knows nothing of scopes or children.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use super::base::timer::Timers;
 use super::wire::{Members, TableEntry};
 use super::{Identity, InstanceId, Rule, Rules, Stats, Time, Wakeup};
 use crate::config::{Config, Profile};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::status::Blocked;
 
 mod address_takeover;
@@ -130,13 +131,13 @@ pub(crate) struct Membership {
     /// foca's gossip timer, parked while there is nothing to gossip so that an idle node does not wake for it.
     idle_gossip: Option<Timer<Identity>>,
     /// Every active instance.
-    active: BTreeMap<InstanceId, Identity>,
+    active: OrdMap<InstanceId, Identity>,
     sets: SetHashes,
     recent: VecDeque<(Time, Identity)>,
     changes: VecDeque<Change>,
     suspects: VecDeque<Suspect>,
     /// Active members that others have reported as down.
-    death_reports: BTreeSet<Identity>,
+    death_reports: OrdSet<Identity>,
     /// A buffer for a SWIM packet without those reports.
     filtered: Vec<u8>,
     buddy_tick_set: bool,
@@ -148,7 +149,7 @@ pub(crate) struct Membership {
     unreached: VecDeque<(Identity, Blocked)>,
     seeds: Vec<SocketAddr>,
     /// The instances that answered at the address of a seed.
-    found_at_seeds: BTreeSet<InstanceId>,
+    found_at_seeds: OrdSet<InstanceId>,
     wants_seeds: bool,
     alone_interval: Duration,
     /// Rounds of discovery since the start or the last reset. The first ones follow each other quickly.
@@ -184,12 +185,12 @@ impl Membership {
             collected: Collected::default(),
             timers: Timers::default(),
             idle_gossip: None,
-            active: BTreeMap::new(),
+            active: OrdMap::new(),
             sets: SetHashes::default(),
             recent: VecDeque::new(),
             changes: VecDeque::new(),
             suspects: VecDeque::new(),
-            death_reports: BTreeSet::new(),
+            death_reports: OrdSet::new(),
             filtered: Vec::new(),
             buddy_tick_set: false,
             health: Health::default(),
@@ -198,7 +199,7 @@ impl Membership {
             reachability: Reachability::default(),
             unreached: VecDeque::new(),
             seeds: Vec::new(),
-            found_at_seeds: BTreeSet::new(),
+            found_at_seeds: OrdSet::new(),
             wants_seeds: false,
             alone_interval: settle_timeout.map_or(ALONE_INTERVAL, |timeout| ALONE_INTERVAL.min(timeout / 3)),
             seeks: 0,
@@ -217,7 +218,7 @@ impl Membership {
     }
 
     /// Returns every other active instance.
-    pub(crate) fn active(&self) -> &BTreeMap<InstanceId, Identity> {
+    pub(crate) fn active(&self) -> &OrdMap<InstanceId, Identity> {
         &self.active
     }
 
@@ -671,9 +672,9 @@ impl Membership {
 
     /// Updates the active members from foca. Only the touched instances are compared: when a large cluster forms or heals, members arrive
     /// one by one.
-    fn notice_changes(&mut self, now: Time, touched: &BTreeSet<InstanceId>, stats: &mut Stats) {
+    fn notice_changes(&mut self, now: Time, touched: &OrdSet<InstanceId>, stats: &mut Stats) {
         let me = self.me();
-        let mut present: BTreeMap<InstanceId, Identity> = BTreeMap::new();
+        let mut present: OrdMap<InstanceId, Identity> = OrdMap::new();
         for member in self.foca.iter_members() {
             let id = *member.id();
             if id.instance != me.instance && touched.contains(&id.instance) {

@@ -23,7 +23,6 @@
 //!
 //! A change only marks children as dirty. [`Scope::reconcile_dirty`] acts on them at the end of each input.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -37,6 +36,7 @@ use super::{
 };
 use crate::admin::Explanation;
 use crate::logging::line;
+use crate::proto::base::ordered::OrdSet;
 use crate::spec::ChildId;
 use crate::status::{Event, NotRunning, StoreStatus};
 
@@ -304,7 +304,7 @@ impl Scope {
         self.runner().watch_progress(cx);
     }
 
-    fn members_changed(&mut self, cx: &mut Context, changed: &BTreeSet<InstanceId>) {
+    fn members_changed(&mut self, cx: &mut Context, changed: &OrdSet<InstanceId>) {
         let (downgrade, mut writer) = self.downgrade();
         writer.compare_lists(cx);
         downgrade.members_changed(cx, &mut writer);
@@ -361,7 +361,7 @@ impl Scope {
     }
 
     /// Removes members that are down, with their claims.
-    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &BTreeSet<InstanceId>) {
+    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
         self.roster.note_departures(cx, down);
         for (key, record) in self.table.forget_members(cx, down) {
             self.owned_removed(cx, &key, &record);

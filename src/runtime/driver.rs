@@ -19,7 +19,6 @@ pub(crate) mod shared_state;
 mod stores;
 pub(crate) mod wake_batches;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +44,7 @@ use super::rpc::{Dispatcher, Upgrade};
 use crate::config::Config;
 use crate::error::WaitError;
 use crate::logging::line;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ChildEvent, ConnId, Reply, RunId, ScopeId, Stats, Time};
 use crate::runtime::net::datagrams::Datagrams;
 use crate::status::Event;
@@ -57,7 +57,7 @@ const LATE: Duration = Duration::from_millis(50);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The scopes that the node has joined.
-type Scopes = BTreeMap<ScopeId, ScopeParts>;
+type Scopes = OrdMap<ScopeId, ScopeParts>;
 
 /// The state of the protocol loop.
 struct Driver {
@@ -70,7 +70,7 @@ struct Driver {
     connections: Connections,
     dispatcher: Arc<Dispatcher>,
     /// Connections that are being passed to the dispatcher.
-    upgrades: BTreeMap<ConnId, Upgrade>,
+    upgrades: OrdMap<ConnId, Upgrade>,
     seeds: Seeds,
     tasks: Tasks,
     scopes: Scopes,
@@ -135,9 +135,9 @@ impl Driver {
             datagrams: Datagrams::new(datagrams),
             connections,
             dispatcher,
-            upgrades: BTreeMap::new(),
+            upgrades: OrdMap::new(),
             tasks,
-            scopes: BTreeMap::new(),
+            scopes: OrdMap::new(),
             stores,
             pending: PendingRequests::default(),
             counted: Stats { datagram_buffer_bytes: datagram_buffer_bytes as u64, ..Stats::default() },

@@ -1,17 +1,16 @@
 //! The option that puts a child into a group whose children are spread evenly.
 
-use std::collections::BTreeMap;
-
 use super::options::{GROUP, INIT_FIRST, LEAVE_STAGE, option_in};
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, Spec};
 use crate::error::SpecError;
+use crate::proto::base::ordered::OrdMap;
 
 /// The maximum number of children in a group. Any further children are placed as if they had no group.
 pub const GROUP_CHILDREN_MAX: usize = 256;
 
 /// Returns the first child in a list that conflicts with the earlier children of its group, and the error.
 pub(crate) fn group_conflict(children: &[ChildSpec]) -> Option<(&ChildId, SpecError)> {
-    let mut groups: BTreeMap<&str, (&Spec, usize)> = BTreeMap::new();
+    let mut groups: OrdMap<&str, (&Spec, usize)> = OrdMap::new();
     children.iter().find_map(|child| {
         let (first, count) = groups.entry(child.spec.group()?).or_insert((&child.spec, 0));
         *count += 1;

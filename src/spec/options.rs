@@ -2,12 +2,11 @@
 //!
 //! No member has such labels, so 0.1.0 nodes never run a child with an option, and forward its record unchanged.
 
-use std::collections::BTreeSet;
-
 use super::node_wait::node_wait_error;
 use super::stage::stage_error;
 use super::{ChildSpec, NodeSelector, Spec, selector_error};
 use crate::error::SpecError;
+use crate::proto::base::ordered::OrdSet;
 
 /// The name of the group with which the child is spread evenly.
 pub(super) const GROUP: &str = "haulout:group";
@@ -132,7 +131,7 @@ impl ChildSpec {
 
     /// Sets one of the options that share a label.
     pub(super) fn with_shared_option(self, option: &str) -> Result<Self, SpecError> {
-        let options: BTreeSet<&str> = self.spec.shared_options().chain([option]).collect();
+        let options: OrdSet<&str> = self.spec.shared_options().chain([option]).collect();
         let value = Vec::from_iter(options).join(",");
         self.with_option(SHARED, Some(&value))
     }

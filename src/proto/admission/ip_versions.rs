@@ -3,10 +3,10 @@
 //! They are harmless if the seeds also have usable addresses of other nodes, or if they only name this node's own host. Otherwise there is
 //! a cluster that this node can't join, and it must not begin a second one.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::Lookup;
+use crate::proto::base::ordered::OrdSet;
 
 /// Sorts seed addresses into usable and unusable ones.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl IpVersions {
         if !self.is_strict || usable.any(|addr| addr != self.own && !is_myself(addr)) {
             return None;
         }
-        let unusable: BTreeSet<SocketAddr> = addrs.filter(|addr| !self.is_usable(*addr)).collect();
+        let unusable: OrdSet<SocketAddr> = addrs.filter(|addr| !self.is_usable(*addr)).collect();
         let is_local = |addr: &SocketAddr| {
             lookups.clone().any(|lookup| matches!(lookup, Lookup::FoundWithLocal { local, .. } if local.contains(addr)))
         };

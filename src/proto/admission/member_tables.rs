@@ -1,9 +1,9 @@
 //! The exchange of member tables. An answer to an Ask counts only once this node knows every member that its sender knows, so it is
 //! deferred until the tables have been exchanged.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::context::Context;
 use crate::proto::wire::{Answer, Message, TableEntry};
@@ -30,7 +30,7 @@ pub(crate) struct MemberSet {
 /// Requests tables, and holds the deferred answers. They are grouped by member set, so one table can release many.
 #[derive(Debug)]
 pub(crate) struct MemberTables {
-    by_set: BTreeMap<SetHash, Waiting>,
+    by_set: OrdMap<SetHash, Waiting>,
     count: usize,
     requests: TokenBucket,
 }
@@ -43,11 +43,7 @@ struct Waiting {
 
 impl MemberTables {
     pub(crate) fn new(now: Time) -> Self {
-        MemberTables {
-            by_set: BTreeMap::new(),
-            count: 0,
-            requests: TokenBucket::per_second(TABLES_PER_SECOND_MAX, now),
-        }
+        MemberTables { by_set: OrdMap::new(), count: 0, requests: TokenBucket::per_second(TABLES_PER_SECOND_MAX, now) }
     }
 
     /// Compares the members that `from` knows with those of this node, and exchanges tables if they differ.

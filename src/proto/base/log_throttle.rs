@@ -1,9 +1,9 @@
 //! Rate limiting for repeated reports, so that a flood of packets can't fill a node's log or event queue.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::proto::Time;
+use crate::proto::base::ordered::OrdMap;
 
 /// Tracks when each cause was last reported.
 #[derive(Debug)]
@@ -13,12 +13,12 @@ pub(crate) struct LogThrottle<C> {
     /// The most causes that are tracked. Further causes are not reported.
     causes_max: usize,
     /// For each cause, the time of its last report and the number of occurrences since.
-    reported: BTreeMap<C, (Time, u64)>,
+    reported: OrdMap<C, (Time, u64)>,
 }
 
 impl<C: Ord> LogThrottle<C> {
     pub(crate) fn new(interval: Duration, causes_max: usize) -> Self {
-        LogThrottle { interval, causes_max, reported: BTreeMap::new() }
+        LogThrottle { interval, causes_max, reported: OrdMap::new() }
     }
 
     /// Records an occurrence. If a report is due, returns the number of occurrences since the last report, including this one.

@@ -1,8 +1,8 @@
 //! Since when members have left requests unanswered, so that starts and commands need not wait for them for ever.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{InstanceId, Time};
 
 /// The silent members, for one kind of request.
@@ -10,7 +10,7 @@ use crate::proto::{InstanceId, Time};
 /// Asks and commands have one each, because different things end a silence. A start trusts only an answer to an ask. A command has to wait
 /// for a member that sends anything in its scope, since that member may be withholding its acknowledgement on purpose.
 #[derive(Debug, Default)]
-pub(crate) struct Silence(BTreeMap<InstanceId, Time>);
+pub(crate) struct Silence(OrdMap<InstanceId, Time>);
 
 impl Silence {
     /// Records that a member is sent a request. Returns for how long it has been silent.

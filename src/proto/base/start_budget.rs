@@ -3,9 +3,9 @@
 //!
 //! Retries share the slots with first attempts, but never get all of them. Children that a call is waiting for have a separate reserve.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::{RunId, Time};
 
 /// How long a start may hold its slot. A start that hangs, usually on a dependency, must not block children with other dependencies. With
@@ -32,9 +32,9 @@ pub(crate) struct StartBudget {
     max: usize,
     taken: usize,
     /// The starts that hold a slot, oldest first.
-    starts: BTreeSet<(Time, RunId)>,
+    starts: OrdSet<(Time, RunId)>,
     /// The retries among those starts.
-    retries: BTreeSet<(Time, RunId)>,
+    retries: OrdSet<(Time, RunId)>,
     /// First attempts that wait for a slot, in all scopes.
     queued: usize,
     /// Retries that wait for a slot.

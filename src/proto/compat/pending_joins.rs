@@ -3,11 +3,11 @@
 //! A welcomed node is a member at once, and is asked before every start. Later versions test UDP themselves when they visit their seeds,
 //! and say so in their Hello.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::logging::line;
 use crate::proto::admission::{ASK_AGAIN, udp_check};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, Notice, Timer};
 use crate::proto::transport::handshake::Request;
 use crate::proto::{ConnId, Rule, Time, Wakeup};
@@ -25,7 +25,7 @@ struct Pending {
 /// The requests to join that wait for their UDP check.
 #[derive(Debug, Default)]
 pub(crate) struct PendingJoins {
-    by_conn: BTreeMap<ConnId, Pending>,
+    by_conn: OrdMap<ConnId, Pending>,
 }
 
 impl PendingJoins {

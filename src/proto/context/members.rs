@@ -1,6 +1,5 @@
 //! What a node knows about the cluster: the members, how they answer, and whether it has been admitted itself.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rand_core::Rng;
@@ -8,6 +7,7 @@ use rand_core::Rng;
 use super::Context;
 use crate::error::Unavailable;
 use crate::proto::admission::Admission;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::round_trip::RoundTrip;
 use crate::proto::base::silence::Silence;
 use crate::proto::membership::Membership;
@@ -32,12 +32,12 @@ pub(crate) struct Peer {
 #[derive(Debug)]
 pub(super) struct Members {
     membership: Membership,
-    peers: BTreeMap<InstanceId, Peer>,
+    peers: OrdMap<InstanceId, Peer>,
     /// The members that have left all asks unanswered.
     unanswered: Silence,
     round_trip: RoundTrip,
     /// The members that were found to have crashed, until the scopes are notified that they are down.
-    crashed: BTreeSet<InstanceId>,
+    crashed: OrdSet<InstanceId>,
     admission: Admission,
     standing: Standing,
     last_refusal: Option<Event>,
@@ -49,10 +49,10 @@ impl Members {
     pub(super) fn new(membership: Membership, admission: Admission) -> Self {
         Members {
             membership,
-            peers: BTreeMap::new(),
+            peers: OrdMap::new(),
             unanswered: Silence::default(),
             round_trip: RoundTrip::default(),
-            crashed: BTreeSet::new(),
+            crashed: OrdSet::new(),
             admission,
             standing: Standing::Looking,
             last_refusal: None,

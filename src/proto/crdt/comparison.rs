@@ -4,7 +4,7 @@
 //! sends the sums below it. If the node has only a few writers, the step lists their ranges instead, and the peer replies with corrections.
 //! Equal parts are never sent.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,7 @@ use super::ranges::Ranges;
 use super::seen::{Seen, position};
 use super::trie::{self, ARITY, DEPTH_MAX, Sums};
 use crate::proto::InstanceId;
+use crate::proto::base::ordered::OrdSet;
 
 /// A trie node with at most this many writers is listed, because its sums would take as many bytes.
 const LISTED_MAX: usize = 8;
@@ -59,11 +60,11 @@ pub struct Comparison {
     theirs: Seen,
     pending: VecDeque<Pending>,
     /// The differing trie nodes for which this side awaits a response.
-    asked: BTreeSet<TrieNode>,
+    asked: OrdSet<TrieNode>,
     /// Whether the peer has more to send.
     peer_has_more: bool,
     /// Writers that count as unknown to the peer, whatever it reports.
-    forgotten: BTreeSet<InstanceId>,
+    forgotten: OrdSet<InstanceId>,
 }
 
 impl Comparison {
@@ -88,9 +89,9 @@ impl Comparison {
             theirs: mine.clone(),
             mine,
             pending: VecDeque::new(),
-            asked: BTreeSet::new(),
+            asked: OrdSet::new(),
             peer_has_more: false,
-            forgotten: BTreeSet::new(),
+            forgotten: OrdSet::new(),
         }
     }
 

@@ -1,11 +1,12 @@
 //! Fast detection of crashed processes. When a watch connection closes, this node dials the member's port, probes it, and asks
 //! witnesses to do the same. [`checks`] decides what the results prove.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::watchers::watchers_of;
 use crate::logging::line;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Identity, Output, Rule, StreamEvent, Time, Wakeup};
@@ -31,7 +32,7 @@ type Crashed = Option<Identity>;
 #[derive(Debug, Default)]
 pub(crate) struct CrashDetector {
     /// The checks in progress, by number.
-    checks: BTreeMap<u64, Check>,
+    checks: OrdMap<u64, Check>,
     /// The start times of the checks on request in the last second.
     asked: VecDeque<Time>,
 }

@@ -1,10 +1,11 @@
 //! The [`foca::Runtime`] of a node, which collects foca's packets, timers and notifications.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use foca::{Notification, Timer};
 
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::{Identity, InstanceId};
 
 /// The output of one call to foca.
@@ -14,7 +15,7 @@ pub(super) struct Collected {
     pub(super) packets: VecDeque<(Identity, std::ops::Range<usize>)>,
     pub(super) timers: Vec<(Duration, Timer<Identity>)>,
     /// The instances whose status may have changed.
-    pub(super) touched: BTreeSet<InstanceId>,
+    pub(super) touched: OrdSet<InstanceId>,
     pub(super) rejoined: bool,
     /// The incarnation of this node. foca does not expose it, but writes it in each packet.
     pub(super) incarnation: u16,

@@ -1,9 +1,9 @@
 //! Live members that this node reaches only in part, because of a firewall between two hosts or a port that is open for only one protocol.
 //! SWIM and start rounds route around such faults, so they would go unnoticed.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{InstanceId, Time};
 use crate::status::Blocked;
 
@@ -17,7 +17,7 @@ const UNOPENED_FOR: Duration = Duration::from_secs(10);
 
 /// The members with a fault. Almost always empty.
 #[derive(Debug, Default)]
-pub(crate) struct Reachability(BTreeMap<InstanceId, Trouble>);
+pub(crate) struct Reachability(OrdMap<InstanceId, Trouble>);
 
 #[derive(Debug, Default)]
 struct Trouble {

@@ -1,12 +1,12 @@
 //! Lists of members from other nodes: member tables, the updates in a SWIM packet, and the limit on new members in them.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use foca::{Member, State};
 
 use super::set_hashes::identity_hash;
 use super::{Membership, Presence};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::wire::{TableEntry, TableState};
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 
@@ -55,7 +55,7 @@ impl Membership {
     /// Filtering first is cheaper: tables are almost always nearly equal, and foca searches linearly for each entry.
     fn updates_from(&mut self, from: InstanceId, table: &[TableEntry], room: usize) -> (Vec<Member<Identity>>, usize) {
         let me = self.me();
-        let held: BTreeMap<SocketAddr, &Member<Identity>> =
+        let held: OrdMap<SocketAddr, &Member<Identity>> =
             self.foca.iter_membership_state().map(|member| (member.id().addr, member)).collect();
         let (mut updates, mut newcomers) = (Vec::new(), 0);
         for entry in table {
@@ -155,7 +155,7 @@ pub(super) fn is_unknown_beside(identity: &Identity, held: Option<&Member<Identi
 
 /// Returns the hash of the active members of a table. Each instance counts once, as in [`Membership::active`].
 fn hash_of(table: &[TableEntry]) -> u64 {
-    let mut newest: BTreeMap<InstanceId, Identity> = BTreeMap::new();
+    let mut newest: OrdMap<InstanceId, Identity> = OrdMap::new();
     for entry in table.iter().filter(|entry| entry.state != TableState::Down) {
         let known = newest.entry(entry.identity.instance).or_insert(entry.identity);
         *known = if known.bump < entry.identity.bump { entry.identity } else { *known };

@@ -1,12 +1,12 @@
 //! What happens between the parts of a node: each function here passes the result of one part on to the others, at once and in a fixed
 //! order.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::scope_messages::Inbox;
 use super::{Node, pauses, scopes, unreachable};
 use crate::logging::line;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Timer;
 use crate::proto::detector::watchers;
 use crate::proto::membership::Change;
@@ -116,7 +116,7 @@ impl Node {
 impl Node {
     /// Passes what membership has noticed on to the other parts.
     pub(super) fn apply_membership(&mut self) {
-        let mut down = BTreeSet::new();
+        let mut down = OrdSet::new();
         let mut has_changed = false;
         while let Some(change) = self.cx.membership_mut().poll_change() {
             has_changed = true;
@@ -151,7 +151,7 @@ impl Node {
     }
 
     /// Applies one change. Members that went down are collected in `down`, so that the scopes handle them together.
-    fn apply_change(&mut self, change: Change, down: &mut BTreeSet<InstanceId>) {
+    fn apply_change(&mut self, change: Change, down: &mut OrdSet<InstanceId>) {
         match change {
             Change::Up(identity) => {
                 line!(MEMBERSHIP, [identity], debug!(member = ?identity, "a node is up"));
@@ -193,7 +193,7 @@ impl Node {
     }
 
     /// Removes members from all parts, and empties `down`.
-    fn members_down(&mut self, down: &mut BTreeSet<InstanceId>) {
+    fn members_down(&mut self, down: &mut OrdSet<InstanceId>) {
         if down.is_empty() {
             return;
         }

@@ -4,7 +4,6 @@
 mod progress;
 mod stages;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use progress::Progress;
@@ -13,6 +12,7 @@ use stages::Stages;
 use super::scopes::{self, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, Timer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::LINGER;
@@ -65,7 +65,7 @@ struct Leaving {
     requests: Vec<RequestId>,
     deadline: Time,
     /// The children that ran here when the drain began, and have not been seen running elsewhere yet.
-    draining: BTreeMap<(ScopeId, ChildKey), Drained>,
+    draining: OrdMap<(ScopeId, ChildKey), Drained>,
     stages: Stages,
     progress: Progress,
     new_owners: NewOwners,
@@ -74,7 +74,7 @@ struct Leaving {
     /// Whether stops no longer wait for the store.
     is_forced: bool,
     /// Since when nothing runs here, and the members that have confirmed the last writes.
-    done: Option<(Time, BTreeSet<InstanceId>)>,
+    done: Option<(Time, OrdSet<InstanceId>)>,
     next_check: Option<Time>,
 }
 
@@ -88,7 +88,7 @@ struct Drained {
 /// The new owners of drained children, which must learn that this node is leaving.
 #[derive(Debug)]
 struct NewOwners {
-    to_notify: BTreeSet<(InstanceId, ScopeId)>,
+    to_notify: OrdSet<(InstanceId, ScopeId)>,
     next: Time,
     /// The wait after all of them have been notified.
     backoff: Duration,
@@ -112,7 +112,7 @@ impl Leave {
                 began: cx.now(),
                 requests: Vec::new(),
                 deadline,
-                draining: BTreeMap::new(),
+                draining: OrdMap::new(),
                 stages: Stages::default(),
                 progress: Progress::default(),
                 new_owners: NewOwners::from(cx.now()),
@@ -333,7 +333,7 @@ impl Leaving {
     /// Returns whether the others have the last writes and the last handed-over states, or [`SYNC_TIMEOUT`] has passed. If not, asks
     /// them again.
     fn has_synced(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        let (since, confirmed) = self.done.get_or_insert_with(|| (cx.now(), BTreeSet::new()));
+        let (since, confirmed) = self.done.get_or_insert_with(|| (cx.now(), OrdSet::new()));
         let waited = cx.now().since(*since);
         let missing: Vec<Identity> =
             cx.membership().active().values().filter(|member| !confirmed.contains(&member.instance)).copied().collect();
@@ -355,7 +355,7 @@ impl Leaving {
 
 impl NewOwners {
     fn from(next: Time) -> Self {
-        NewOwners { to_notify: BTreeSet::new(), next, backoff: NOTIFY_AGAIN }
+        NewOwners { to_notify: OrdSet::new(), next, backoff: NOTIFY_AGAIN }
     }
 }
 

@@ -1,10 +1,10 @@
 //! Holds back requests to children after a pause. If the others may have declared this node down, its runs may have been replaced, and
 //! whatever they acknowledge would be lost. So they get no requests until the node knows.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::pauses::pause_min;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
@@ -26,7 +26,7 @@ struct Hold {
     /// Echoes with another number answer probes from before the pause.
     number: u64,
     since: Time,
-    unanswered: BTreeSet<InstanceId>,
+    unanswered: OrdSet<InstanceId>,
     is_answered: bool,
 }
 
@@ -45,7 +45,7 @@ impl RequestHold {
     pub(super) fn handle_pause(&mut self, cx: &mut Context, downtime: Duration) {
         if downtime >= cx.config().profile.suspicion_min() && cx.size() > 1 && cx.serves_calls() {
             let number = PROBE_BIT | cx.stats().pauses;
-            self.current = Some(Hold { number, since: cx.now(), unanswered: BTreeSet::new(), is_answered: false });
+            self.current = Some(Hold { number, since: cx.now(), unanswered: OrdSet::new(), is_answered: false });
             self.probe(cx, number);
         }
     }

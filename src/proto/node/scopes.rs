@@ -1,10 +1,10 @@
 //! The scopes of a node taken together: joining one, and questions that concern all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::capabilities::ROOM_FOR_STORE;
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
@@ -17,7 +17,7 @@ use crate::spec::{NAME_BYTES_MAX, group_conflict};
 use crate::status::{Event, MemberInfo, Standing};
 
 /// The scopes that a node has joined. None is ever removed.
-pub(super) type Scopes = BTreeMap<ScopeId, Scope>;
+pub(super) type Scopes = OrdMap<ScopeId, Scope>;
 
 /// Validates a setup and adds its scope.
 pub(super) fn join(
@@ -42,7 +42,7 @@ pub(super) fn join(
     if scopes.len() >= max {
         return Err(JoinScopeError::TooManyScopes(max));
     }
-    let mut kinds = BTreeSet::new();
+    let mut kinds = OrdSet::new();
     if let Some(twice) = setup.kinds.iter().find(|kind| !kinds.insert(*kind)) {
         return Err(JoinScopeError::DuplicateKind(twice.as_str().into()));
     }
@@ -53,7 +53,7 @@ pub(super) fn join(
     if record_bytes > RECORD_BYTES_MAX || setup.labels.len() > LABELS_MAX {
         return Err(JoinScopeError::RecordTooLarge { bytes: record_bytes, labels: setup.labels.len() });
     }
-    let mut ids = BTreeSet::new();
+    let mut ids = OrdSet::new();
     if let Some(twice) = setup.children.iter().find(|child| !ids.insert(child.id())) {
         return Err(JoinScopeError::DuplicateChild(twice.id().to_string().into()));
     }

@@ -1,6 +1,6 @@
 //! The open connections of a node, and the backlog of each.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
@@ -9,6 +9,7 @@ use super::framing::{Outgoing, Sequence};
 use super::keepalive::{Keepalive, Usage};
 use super::messages::{Answer, CallNo, Question};
 use crate::error::{CallError, Undelivered};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{Capabilities, Capability};
 use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::proto::{ConnId, InstanceId};
@@ -27,7 +28,7 @@ pub(super) enum LocalMessage {
 
 /// The open connections and their backlogs.
 pub(super) struct Connections<W> {
-    pub(super) open: BTreeMap<ConnId, Connection<W>>,
+    pub(super) open: OrdMap<ConnId, Connection<W>>,
     pub(super) local: VecDeque<LocalMessage>,
     pub(super) woken: Vec<W>,
     pub(super) broken: Vec<ConnId>,
@@ -76,7 +77,7 @@ impl<W> Connection<W> {
 impl<W> Connections<W> {
     pub(super) fn new(choked_bytes: usize) -> Self {
         Connections {
-            open: BTreeMap::new(),
+            open: OrdMap::new(),
             local: VecDeque::new(),
             woken: Vec::new(),
             broken: Vec::new(),

@@ -6,7 +6,7 @@
 //! A chunk consists of its payload length, the number of its message (0 for a complete message) and its payload. The payload of a large
 //! message's first chunk begins with the total length.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut};
 use postcard::ser_flavors::Flavor;
@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::messages::{CallNo, Target};
+use crate::proto::base::ordered::OrdMap;
 
 /// The largest message: a request or a reply with its metadata, which may include a spec.
 pub const MESSAGE_BYTES_MAX: usize = super::BODY_BYTES_MAX + crate::ARGS_BYTES_MAX + 8_192;
@@ -221,7 +222,7 @@ fn put_chunk(frame: &mut Vec<u8>, number: u32, bytes: &[u8]) {
 /// Reassembles the large messages of a connection.
 #[derive(Debug, Default)]
 pub struct Incoming {
-    large: BTreeMap<u32, (usize, Vec<u8>)>,
+    large: OrdMap<u32, (usize, Vec<u8>)>,
 }
 
 impl Incoming {

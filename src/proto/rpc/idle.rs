@@ -3,11 +3,11 @@
 //! A run is idle while it waits for a request and no caller waits for it. The check and the closing are one step, so a request is either
 //! seen by the check or returned to its caller.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::messages::{RunMark, Target};
 use super::{Calls, unsure};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Epoch, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
 
@@ -51,7 +51,7 @@ impl Usage {
 
 /// The on-demand runs of each kind, by a time at or before their last use. Requests do not update it, so they cost nothing here.
 #[derive(Debug, Default)]
-pub(super) struct Candidates(BTreeMap<(ScopeId, Kind), BTreeSet<(Time, Target)>>);
+pub(super) struct Candidates(OrdMap<(ScopeId, Kind), OrdSet<(Time, Target)>>);
 
 impl Candidates {
     fn insert(&mut self, to: &Target, usage: &mut Usage, kind: &Kind) {

@@ -5,7 +5,7 @@
 //!
 //! Requests from a choked connection are held. They stay in the inbox, and requests from other connections pass them.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use super::idle::{Candidates, Usage};
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::BucketMap;
 use crate::proto::{ConnId, OtherKinds, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
@@ -42,12 +43,12 @@ pub struct ReplyAddress {
 pub(super) struct Inboxes<W> {
     open: BucketMap<Target, Inbox<W>>,
     /// For each connection, the children whose requests are returned until the caller acknowledges that.
-    returning: BTreeMap<ConnId, BTreeSet<Target>>,
+    returning: OrdMap<ConnId, OrdSet<Target>>,
     /// Children whose runs are waiting although their inboxes contain requests.
-    held: BTreeSet<Target>,
+    held: OrdSet<Target>,
     pub(super) candidates: Candidates,
     /// The kinds that are different types, in the scopes that have any.
-    pub(super) other_kinds: BTreeMap<ScopeId, Arc<OtherKinds>>,
+    pub(super) other_kinds: OrdMap<ScopeId, Arc<OtherKinds>>,
     rules: Rules,
 }
 
@@ -119,10 +120,10 @@ impl<W> Inboxes<W> {
     pub(super) fn new(rules: Rules) -> Self {
         Inboxes {
             open: BucketMap::default(),
-            returning: BTreeMap::new(),
-            held: BTreeSet::new(),
+            returning: OrdMap::new(),
+            held: OrdSet::new(),
             candidates: Candidates::default(),
-            other_kinds: BTreeMap::new(),
+            other_kinds: OrdMap::new(),
             rules,
         }
     }

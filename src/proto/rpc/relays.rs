@@ -6,7 +6,6 @@
 //! Clients share this node's connections to other nodes, so those can't be slowed down for one client that reads slowly. Its requests are
 //! recalled instead: withdrawn from their inboxes, and returned to it.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::inboxes::RETURNING_MAX;
@@ -15,6 +14,7 @@ use super::messages::{Answer, CallNo, Ended, MarkState, Question, Returned, RunM
 use super::subscriptions::RELAYED_MAX;
 use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{ConnId, Rule, Rules, Stats, Time};
 
 /// The least load that a request counts for, in bytes. This also bounds the number of requests.
@@ -30,9 +30,9 @@ const UNKNOWN_MARK_WAIT: Duration = Duration::from_millis(200);
 /// The clients of this node and their calls in flight.
 #[derive(Debug)]
 pub(super) struct Relays {
-    clients: BTreeMap<ConnId, Client>,
+    clients: OrdMap<ConnId, Client>,
     /// Keyed by this node's call numbers.
-    under_way: BTreeMap<CallNo, Relay>,
+    under_way: OrdMap<CallNo, Relay>,
     succeeded: u64,
     failed: u64,
     rules: Rules,
@@ -56,19 +56,19 @@ struct Client {
     /// Whether the client has sent a mark that this node does not know.
     has_foreign_marks: bool,
     /// Maps the client's call numbers to this node's.
-    numbers: BTreeMap<CallNo, CallNo>,
+    numbers: OrdMap<CallNo, CallNo>,
     load: usize,
-    loads: BTreeMap<Target, usize>,
+    loads: OrdMap<Target, usize>,
     /// The children whose requests are returned until the client acknowledges that.
-    returning: BTreeSet<Target>,
+    returning: OrdSet<Target>,
     /// Children that wait until fewer of their own requests are in flight.
-    blocked: BTreeSet<Target>,
+    blocked: OrdSet<Target>,
     /// Children that wait until the client's total load falls.
-    crowded_out: BTreeSet<Target>,
+    crowded_out: OrdSet<Target>,
     /// Whether its requests were recalled since its connection became choked.
     has_recalled: bool,
     /// The number of recalled requests per child that may still be returned. Later requests must not overtake them.
-    recalled: BTreeMap<Target, usize>,
+    recalled: OrdMap<Target, usize>,
 }
 
 impl Client {
@@ -173,7 +173,7 @@ impl Client {
 
 impl Relays {
     pub(super) fn new(rules: Rules) -> Self {
-        Relays { clients: BTreeMap::new(), under_way: BTreeMap::new(), succeeded: 0, failed: 0, rules }
+        Relays { clients: OrdMap::new(), under_way: OrdMap::new(), succeeded: 0, failed: 0, rules }
     }
 
     pub(super) fn measure(&self, stats: &mut Stats) {

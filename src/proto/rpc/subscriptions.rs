@@ -1,7 +1,7 @@
 //! The caller side of streams. A subscription begins when its call ends with [`Answer::Opened`], and lasts at most as long as its
 //! connection. Its items wait here until the subscriber takes them, or are passed on to the client for which the call was relayed.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use super::messages::{Answer, CallNo, Question, Target};
 use super::replies::{WINDOW_BYTES, cost_of};
 use super::{Calls, unsure};
 use crate::error::StreamError;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ConnId, Rule, Time};
 
 /// The most streams that a node relays for one client.
@@ -44,14 +45,14 @@ struct Buffer<W> {
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Subscriptions<W> {
-    open: BTreeMap<CallNo, Subscription<W>>,
+    open: OrdMap<CallNo, Subscription<W>>,
     /// For each client, maps its call numbers to this node's.
-    relayed: BTreeMap<ConnId, BTreeMap<CallNo, CallNo>>,
+    relayed: OrdMap<ConnId, OrdMap<CallNo, CallNo>>,
 }
 
 impl<W> Subscriptions<W> {
     pub(super) fn new() -> Self {
-        Subscriptions { open: BTreeMap::new(), relayed: BTreeMap::new() }
+        Subscriptions { open: OrdMap::new(), relayed: OrdMap::new() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -80,7 +81,7 @@ impl<W> Subscriptions<W> {
     }
 
     pub(super) fn relayed_len(&self, client: ConnId) -> usize {
-        self.relayed.get(&client).map_or(0, BTreeMap::len)
+        self.relayed.get(&client).map_or(0, OrdMap::len)
     }
 
     fn remove(&mut self, call: CallNo) -> Option<Subscription<W>> {

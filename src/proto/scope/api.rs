@@ -1,7 +1,5 @@
 //! Carries out the commands of users: start, update, terminate, apply, wait, watch and list.
 
-use std::collections::BTreeMap;
-
 use super::compat::restore_arguments;
 use super::delivery::{Delivery, DeliveryState, Notice};
 use super::desired::{Declarations, Writer};
@@ -12,6 +10,7 @@ use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
 use crate::error::{ApplyError, DurabilityError, SpecError, StartError, StoreError, Unavailable, WaitError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Command, Reply, RequestId, Time};
@@ -34,11 +33,11 @@ use watch::Inquiry;
 #[derive(Debug, Default)]
 pub(crate) struct ApiState {
     /// The commands that wait for this node to settle, in order of arrival.
-    queued: BTreeMap<RequestId, Command>,
+    queued: OrdMap<RequestId, Command>,
     /// The changes that have to wait for the store. `durability` gives them back as subcommands.
     for_store: Vec<(RequestId, Command)>,
-    searches: BTreeMap<u64, Search>,
-    inquiries: BTreeMap<ChildKey, Inquiry>,
+    searches: OrdMap<u64, Search>,
+    inquiries: OrdMap<ChildKey, Inquiry>,
     pub(super) unmerged: Unmerged,
     /// Until when applies wait for their earlier starts to be delivered.
     applies_paused_until: Time,

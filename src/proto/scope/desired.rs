@@ -3,7 +3,6 @@
 //! After each change, the earlier parts are updated at once and the child is marked as dirty. Nothing here starts or stops a child, so no
 //! merge sees the half-done work of another.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::delivery::{Delivery, DeliveryState, Notice};
@@ -16,6 +15,7 @@ use super::waiters::Waiters;
 use crate::config::suggest::nearest;
 use crate::logging::{Escaped, line};
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::{Rule, ScopeId};
@@ -41,13 +41,13 @@ pub(crate) struct Declarations {
     startup: StartupList,
     sets: Sets,
     /// The kinds that were logged as unknown to every member.
-    unknown_kinds: BTreeSet<Kind>,
+    unknown_kinds: OrdSet<Kind>,
 }
 
 impl Declarations {
     pub(super) fn new(scope: ScopeId, startup_children: Vec<ChildSpec>) -> Self {
         let startup = StartupList::new(scope, startup_children);
-        Declarations { startup, sets: Sets::default(), unknown_kinds: BTreeSet::new() }
+        Declarations { startup, sets: Sets::default(), unknown_kinds: OrdSet::new() }
     }
 
     pub(super) fn startup(&self) -> &StartupList {

@@ -2,10 +2,9 @@
 //!
 //! Placement only picks owners and marks children as dirty. It starts and stops nothing.
 
-use std::collections::BTreeSet;
-
 use super::roster::Roster;
 use super::table::{Local, Table};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::{Dot, InstanceId, Rules};
@@ -27,7 +26,7 @@ pub(crate) struct Placement {
     groups: Groups,
     node_waits: NodeWaits,
     /// Children that this node owns and that stay on another member.
-    staying: BTreeSet<ChildKey>,
+    staying: OrdSet<ChildKey>,
 }
 
 /// Answers questions about placement without changing it.
@@ -100,7 +99,7 @@ impl Owners<'_> {
 
 impl Placement {
     pub(super) fn new(rules: Rules) -> Self {
-        Placement { rules, groups: Groups::default(), node_waits: NodeWaits::default(), staying: BTreeSet::new() }
+        Placement { rules, groups: Groups::default(), node_waits: NodeWaits::default(), staying: OrdSet::new() }
     }
 
     pub(super) fn owners<'a>(&'a self, table: &'a Table, roster: &'a Roster) -> Owners<'a> {
@@ -127,7 +126,7 @@ impl Placement {
         &mut self,
         table: &mut Table,
         roster: &Roster,
-        changed: &BTreeSet<InstanceId>,
+        changed: &OrdSet<InstanceId>,
         has_deferred: bool,
     ) {
         let present = || changed.iter().filter_map(|instance| roster.get(*instance));

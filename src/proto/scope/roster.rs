@@ -1,10 +1,10 @@
 //! The members of a scope, as described by their member records, and which of them may own children.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::table::Table;
 use crate::logging::line;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capabilities, ChildKey, MemberRecord, Owned, OwnedKey, Record, StoreLabel};
 use crate::proto::placement::Candidate;
@@ -50,9 +50,9 @@ impl Candidates {
 pub(crate) struct Roster {
     scope: ScopeId,
     me: InstanceId,
-    members: BTreeMap<InstanceId, Member>,
+    members: OrdMap<InstanceId, Member>,
     /// The members by name. A name has several only during a name conflict.
-    names: BTreeMap<Arc<str>, BTreeSet<InstanceId>>,
+    names: OrdMap<Arc<str>, OrdSet<InstanceId>>,
     /// The capabilities that all members have.
     capabilities: Capabilities,
     /// Whether a leaving member is draining only some of its children so far.
@@ -66,9 +66,9 @@ pub(crate) struct Roster {
     /// Whether any member has changed since the last [`refresh`](Self::refresh).
     has_changed: bool,
     /// Members that may own other children than before.
-    dirty_members: BTreeSet<InstanceId>,
+    dirty_members: OrdSet<InstanceId>,
     /// Names whose holders have changed.
-    dirty_names: BTreeSet<Arc<str>>,
+    dirty_names: OrdSet<Arc<str>>,
 }
 
 impl Roster {
@@ -76,8 +76,8 @@ impl Roster {
         Roster {
             scope,
             me,
-            members: BTreeMap::new(),
-            names: BTreeMap::new(),
+            members: OrdMap::new(),
+            names: OrdMap::new(),
             capabilities: Capabilities::default(),
             has_staged_leave: false,
             candidates: Candidates::default(),
@@ -86,8 +86,8 @@ impl Roster {
             departures: Departures::default(),
             kinds: Kinds::default(),
             has_changed: false,
-            dirty_members: BTreeSet::new(),
-            dirty_names: BTreeSet::new(),
+            dirty_members: OrdSet::new(),
+            dirty_names: OrdSet::new(),
         }
     }
 
@@ -206,7 +206,7 @@ impl Roster {
     }
 
     /// Publishes the kinds of which a run has loaded here.
-    pub(super) fn publish_loading(&mut self, cx: &mut Context, table: &mut Table, kinds: &BTreeSet<Kind>) {
+    pub(super) fn publish_loading(&mut self, cx: &mut Context, table: &mut Table, kinds: &OrdSet<Kind>) {
         self.kinds.add_loading(kinds.iter());
         self.change_me(cx, table, |record| record.set_loading_kinds(|kind| kinds.contains(kind)));
     }
@@ -309,7 +309,7 @@ impl Roster {
 
     /// Resolves conflicts of names and places after members have changed. Returns the members that may own other children than
     /// before; `None` if no member has changed.
-    pub(super) fn refresh(&mut self, cx: &mut Context) -> Option<BTreeSet<InstanceId>> {
+    pub(super) fn refresh(&mut self, cx: &mut Context) -> Option<OrdSet<InstanceId>> {
         if !self.has_changed {
             return None;
         }

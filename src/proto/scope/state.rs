@@ -14,7 +14,6 @@ mod pacing;
 mod receiving;
 mod sending;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -27,6 +26,7 @@ use super::placement::Placement;
 use super::roster::Roster;
 use super::table::{Phase, Table, has_run};
 use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::transport::state_transfer::{Content, Missing};
@@ -58,7 +58,7 @@ impl HeldState {
 /// See the module. Empty unless children use state.
 #[derive(Debug, Default)]
 pub(crate) struct States {
-    held: BTreeMap<ChildKey, HeldState>,
+    held: OrdMap<ChildKey, HeldState>,
     partials: Partials,
     senders: Senders,
     routes: Routes,

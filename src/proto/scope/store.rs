@@ -1,8 +1,7 @@
 //! What this node has asked of its store, and what it has been granted: its lease, its locks, its unstored changes and the loads and saves
 //! of its runs. The runner makes requests here; `durability` sends them and acts on the answers.
 
-use std::collections::BTreeSet;
-
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::store::StoreSetup;
 use crate::spec::Kind;
 
@@ -28,7 +27,7 @@ pub(crate) struct StoreState {
     pub(super) journal: Journal,
     pub(super) saves: Saves,
     /// The kinds of which a run has asked to load here.
-    pub(super) loading_kinds: BTreeSet<Kind>,
+    pub(super) loading_kinds: OrdSet<Kind>,
 }
 
 impl StoreState {
@@ -38,7 +37,7 @@ impl StoreState {
             locks: Locks::default(),
             journal: Journal::default(),
             saves: Saves::new(setup.lease),
-            loading_kinds: BTreeSet::new(),
+            loading_kinds: OrdSet::new(),
         }
     }
 }

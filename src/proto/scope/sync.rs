@@ -6,12 +6,13 @@
 //!
 //! This file decides when to pull, and from which member. Nothing here changes a record: the spans go back to the `Scope`.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::placement::Placement;
 use super::roster::Roster;
 use super::table::Table;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Desired, Owned, OwnedKey};
@@ -66,9 +67,9 @@ pub(crate) struct SyncState {
     pull: Option<Pull>,
     sessions: u32,
     queue: VecDeque<InstanceId>,
-    served: BTreeMap<(InstanceId, u32), Serve>,
+    served: OrdMap<(InstanceId, u32), Serve>,
     /// Since when each peer's root has differed.
-    differing: BTreeMap<InstanceId, Time>,
+    differing: OrdMap<InstanceId, Time>,
     last_pull: Option<Time>,
     /// When this node last had everything that another member had: their roots were equal, or a pull began that was then completed.
     synced: Time,
@@ -77,7 +78,7 @@ pub(crate) struct SyncState {
     /// How many claims had changed by then, and until when a batch is assumed to continue.
     batch: (u64, Time),
     /// The members to pull from because this node was declared down, and since when.
-    resync: BTreeSet<InstanceId>,
+    resync: OrdSet<InstanceId>,
     resync_since: Time,
     next_check: Option<Time>,
 }

@@ -3,10 +3,10 @@
 //! Everything about one child is in one entry, because code that needs one part of it usually needs the others next. The table sends
 //! nothing and decides nothing. A change only marks the child as dirty, and `Scope::reconcile_dirty` acts on it later.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, RecordStore, Replica};
 use crate::proto::{Dot, InstanceId, Rules, ScopeId};
 use crate::spec::Spec;
@@ -51,7 +51,7 @@ pub(crate) struct Table {
     storage: Storage,
     counts: Counts,
     /// The claims whose state is `Declined`.
-    declined: BTreeSet<OwnedKey>,
+    declined: OrdSet<OwnedKey>,
     dirty: Vec<ChildKey>,
     /// How many records were refused because another process wrote them under this node's instance id.
     forged: u32,
@@ -76,7 +76,7 @@ impl Table {
             owned: Replica::new(me, rules),
             storage: Storage::default(),
             counts: Counts::default(),
-            declined: BTreeSet::new(),
+            declined: OrdSet::new(),
             dirty: Vec::new(),
             forged: 0,
             changes: None,

@@ -1,9 +1,8 @@
 //! The commands that wait for something to happen to a child. Other parts answer them through here, so a cancelled one gets no reply.
 
-use std::collections::BTreeMap;
-
 use super::table::Table;
 use crate::error::{Undelivered, WaitError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{Epoch, InstanceId, Reply, RequestId};
@@ -19,13 +18,13 @@ use outcomes::Outcomes;
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     /// Every waiting command, with its child.
-    commands: BTreeMap<RequestId, ChildKey>,
+    commands: OrdMap<RequestId, ChildKey>,
     /// The commands that wait for a child to run.
     for_run: BucketMap<ChildKey, Vec<RequestId>>,
     /// Those of them that look up where calls go, each with the run that has refused them.
-    lookups: BTreeMap<RequestId, Option<Epoch>>,
+    lookups: OrdMap<RequestId, Option<Epoch>>,
     /// The commands that watch a child, each with the status that it knows.
-    watchers: BTreeMap<ChildKey, BTreeMap<RequestId, Option<ChildStatus>>>,
+    watchers: OrdMap<ChildKey, OrdMap<RequestId, Option<ChildStatus>>>,
     outcomes: Outcomes,
     demand: Demand,
 }

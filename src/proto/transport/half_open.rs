@@ -4,11 +4,11 @@
 //! that stays silent is not from a member. Refusing the newest instead would let an attacker lock all members out by opening silent
 //! connections.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use super::source_limits::host_of;
 use crate::proto::ConnId;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 
 /// The most half-open connections. Even the cold start of a large cluster needs fewer, because a handshake takes only one round trip.
 pub const HALF_OPEN_MAX: usize = 256;
@@ -20,9 +20,9 @@ const HALF_OPEN_PER_HOST_MAX: usize = HALF_OPEN_MAX / 4;
 #[derive(Debug, Default)]
 pub(crate) struct HalfOpen {
     /// The source of each connection, oldest first.
-    hosts: BTreeMap<ConnId, IpAddr>,
+    hosts: OrdMap<ConnId, IpAddr>,
     /// The connections of each host, oldest first.
-    by_host: BTreeMap<IpAddr, BTreeSet<ConnId>>,
+    by_host: OrdMap<IpAddr, OrdSet<ConnId>>,
 }
 
 impl HalfOpen {

@@ -9,7 +9,7 @@
 
 mod connections;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use std::time::Duration;
 pub(crate) use self::connections::Connections;
 use super::half_open::HalfOpen;
 use super::packet::{Binding, Codec, KeyMark, Stamp, StreamNonce, Turn};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::wire::Purpose;
 use crate::proto::{ConnId, InstanceId, Output, Time};
 
@@ -183,9 +184,9 @@ impl Ended {
 /// All connections of this node.
 #[derive(Debug)]
 pub(crate) struct Links {
-    links: BTreeMap<ConnId, Link>,
+    links: OrdMap<ConnId, Link>,
     /// The connection to use for each instance.
-    by_peer: BTreeMap<InstanceId, ConnId>,
+    by_peer: OrdMap<InstanceId, ConnId>,
     half_open: HalfOpen,
     /// The number of accepted connections.
     accepted: usize,
@@ -201,8 +202,8 @@ pub(crate) struct Links {
 impl Links {
     pub(crate) fn new(accepted_max: usize, backlog_bytes_max: usize) -> Self {
         Links {
-            links: BTreeMap::new(),
-            by_peer: BTreeMap::new(),
+            links: OrdMap::new(),
+            by_peer: OrdMap::new(),
             half_open: HalfOpen::default(),
             accepted: 0,
             callers: 0,

@@ -4,13 +4,14 @@
 
 mod batch;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Bound;
 
 use twox_hash::XxHash3_64;
 
 pub(crate) use self::batch::{Batch, Item};
 use super::packet::{HEAD_BYTES, OPEN_BYTES_MAX};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::wire::{Message, ScopeMessage, encode};
 use crate::proto::{Dot, Identity, InstanceId, ScopeId};
 
@@ -33,11 +34,11 @@ const HEARD_MAX: usize = 4_096;
 /// The pending batch for each member, and spare buffers.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
-    batches: BTreeMap<InstanceId, Batch>,
+    batches: OrdMap<InstanceId, Batch>,
     spare: Vec<Batch>,
     scratch: Vec<u8>,
     /// The members that can read deltas.
-    pub(crate) readers: BTreeSet<InstanceId>,
+    pub(crate) readers: OrdSet<InstanceId>,
 }
 
 impl Outbox {
@@ -161,9 +162,9 @@ pub(crate) struct Gossip {
     of_members: VecDeque<Rumour>,
     of_children: VecDeque<Rumour>,
     /// This node's writes that are not sent yet and replace nothing. Serial numbers are per scope.
-    unsent: BTreeSet<(ScopeId, Dot)>,
+    unsent: OrdSet<(ScopeId, Dot)>,
     /// Unsent writes that are skipped, because another queued write replaces them.
-    replaced: BTreeSet<(ScopeId, Dot)>,
+    replaced: OrdSet<(ScopeId, Dot)>,
     /// A direct-mapped cache of the hashes of recent rumours, allocated on first use.
     heard: Vec<u64>,
 }

@@ -4,11 +4,11 @@
 //! Requests for the same member are batched while they wait. Each node starts with the members that follow it in instance order, so if many
 //! nodes ask all others at once, they don't all start with the same member.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::outbox::{Batch, MESSAGES_BYTES_MAX, Outbox};
 use crate::proto::base::fanout::Fanout;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::wire::{Message, ScopeMessage};
 use crate::proto::{Identity, InstanceId, ScopeId, Time};
 
@@ -25,7 +25,7 @@ const PER_FANOUT: usize = 4;
 pub(crate) struct RequestPacer {
     queued: Outbox,
     /// The number of requests that each member is to relay. Each is answered by another member, in a separate datagram.
-    relayed: BTreeMap<InstanceId, usize>,
+    relayed: OrdMap<InstanceId, usize>,
     /// The member that was asked last.
     last: InstanceId,
     per_turn: usize,
@@ -40,7 +40,7 @@ impl RequestPacer {
         let per_turn = PER_FANOUT * fanout.max().max(1);
         RequestPacer {
             queued: Outbox::default(),
-            relayed: BTreeMap::new(),
+            relayed: OrdMap::new(),
             last: me,
             per_turn,
             since: Time::default(),

@@ -1,7 +1,6 @@
 //! Joining a scope: the kinds that this node can run there, its start-up children, and its placement settings.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use tokio::sync::{broadcast, watch};
 use super::node::{Node, unexpected};
 use super::supervisor::{EVENTS_KEPT, Supervisor};
 use crate::error::JoinScopeError;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::child::context::{BoxError, Child, ChildContext};
 use crate::runtime::child::kinds::{self, Runner};
@@ -25,9 +25,9 @@ use crate::status::{Event, MemberInfo};
 pub struct ScopeBuilder {
     node: Node,
     setup: ScopeSetup,
-    runners: BTreeMap<Kind, Runner>,
+    runners: OrdMap<Kind, Runner>,
     /// The kinds of each type of child or closure.
-    types: BTreeMap<TypeId, Vec<Kind>>,
+    types: OrdMap<TypeId, Vec<Kind>>,
     store: Option<Store>,
     error: Option<JoinScopeError>,
 }
@@ -36,7 +36,7 @@ pub struct ScopeBuilder {
 pub(crate) struct ScopeParts {
     pub(crate) name: Arc<str>,
     /// Holds whatever the user's closures have captured.
-    pub(crate) runners: DeferredDrop<BTreeMap<Kind, Runner>>,
+    pub(crate) runners: DeferredDrop<OrdMap<Kind, Runner>>,
     /// The loop takes it when it registers the scope.
     pub(crate) store: Option<Store>,
     pub(crate) events: broadcast::Sender<Event>,
@@ -57,7 +57,7 @@ impl ScopeBuilder {
             members_min: 1,
             on_demand_max: Vec::new(),
         };
-        ScopeBuilder { node, setup, runners: BTreeMap::new(), types: BTreeMap::new(), store: None, error: None }
+        ScopeBuilder { node, setup, runners: OrdMap::new(), types: OrdMap::new(), store: None, error: None }
     }
 
     /// Registers a typed kind, so that this node can run children of type `C`. This includes children that were started under one of its

@@ -3,7 +3,6 @@
 //! A run reports `Started` at most once and its exit exactly once, after its future has been dropped for whatever reason. An idle run costs
 //! nothing.
 
-use std::collections::BTreeSet;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
@@ -22,6 +21,7 @@ use super::stop_signal::{StopLevel, StopNotice};
 use super::store_use::{Completed, SharedLease, StoreUse};
 use crate::error::{LoadError, SaveError};
 use crate::logging::{Escaped, line, target};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::rpc::RunMark;
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
 use crate::runtime::clock::Clock;
@@ -58,7 +58,7 @@ pub(crate) struct Tasks {
     /// A cache of the data that runs share, the most frequent first.
     start_infos: Vec<Arc<StartInfo>>,
     runs: RunTable<Run>,
-    deadlines: BTreeSet<(Time, RunId)>,
+    deadlines: OrdSet<(Time, RunId)>,
     threads: Threads,
     /// The caller of `start` and `stop` must call `end_turn` on this.
     pub(crate) wake_batches: WakeBatches,
@@ -107,7 +107,7 @@ impl Tasks {
             services,
             start_infos: Vec::new(),
             runs: RunTable::default(),
-            deadlines: BTreeSet::new(),
+            deadlines: OrdSet::new(),
             threads,
             wake_batches,
         }

@@ -88,7 +88,10 @@ impl Driver {
             Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
             Output::DrainCalls => {
                 self.exit.drains_calls = true;
-                self.upgrades.range_mut(ConnId::accepted(0)..).for_each(|(_, upgrade)| upgrade.close());
+                self.upgrades
+                    .iter_mut()
+                    .filter(|(conn, _)| **conn >= ConnId::accepted(0))
+                    .for_each(|(_, upgrade)| upgrade.close());
                 self.dispatcher.drain_all();
             }
             Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),

@@ -1,9 +1,8 @@
 //! The requests that the state machine has not answered yet, and their deadlines.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use tokio::sync::oneshot;
 
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Reply, RequestId, ScopeId, Time};
 use crate::runtime::observe::history::Note;
 
@@ -29,8 +28,8 @@ pub(super) struct PendingNote {
 /// All pending requests. Dropping it fails them.
 #[derive(Default)]
 pub(super) struct PendingRequests {
-    requests: BTreeMap<RequestId, Pending>,
-    deadlines: BTreeSet<(Time, RequestId)>,
+    requests: OrdMap<RequestId, Pending>,
+    deadlines: OrdSet<(Time, RequestId)>,
 }
 
 impl PendingRequests {

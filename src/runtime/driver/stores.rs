@@ -1,11 +1,11 @@
 //! Passes the requests of the state machine to the stores of its scopes, and their results back to the loop.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
 use crate::error::StoreError;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedLease;
@@ -33,7 +33,7 @@ struct ScopeStore {
 
 /// The stores of the scopes that have one.
 pub(super) struct Stores {
-    scopes: BTreeMap<ScopeId, ScopeStore>,
+    scopes: OrdMap<ScopeId, ScopeStore>,
     clock: Clock,
     durations: Arc<Histogram>,
     sender: mpsc::UnboundedSender<StoreResult>,
@@ -44,7 +44,7 @@ pub(super) struct Stores {
 impl Stores {
     pub(super) fn new(clock: Clock) -> Self {
         let (sender, results) = mpsc::unbounded_channel();
-        Stores { scopes: BTreeMap::new(), clock, durations: Arc::default(), sender, results }
+        Stores { scopes: OrdMap::new(), clock, durations: Arc::default(), sender, results }
     }
 
     pub(super) fn add(&mut self, name: ScopeName, store: Store) {

@@ -3,7 +3,6 @@
 //! The protocol loop never waits for a connection. Outgoing frames are queued up to a limit. Incoming frames wait in a bounded channel;
 //! while that is full the socket is not read, so TCP slows a fast sender down.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -23,6 +22,7 @@ use super::frames::{self, Decoder, Oversized};
 use super::seeds::Resolved;
 use crate::config::Limits;
 use crate::logging::line;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ConnId, HALF_OPEN_MAX, MAX_FRAME_BYTES};
 
 /// The capacity of the channel to the protocol loop: 136 MiB with the largest frames, usually far less.
@@ -86,7 +86,7 @@ pub(crate) enum Ending {
 #[derive(Debug)]
 pub(crate) struct Connections {
     inbox: mpsc::Sender<Inbound>,
-    conns: BTreeMap<ConnId, Conn>,
+    conns: OrdMap<ConnId, Conn>,
     /// Connections that were closed here, and that the state machine does not know to be closed yet.
     broken: Vec<ConnId>,
     tasks: JoinSet<()>,
@@ -113,7 +113,7 @@ impl Connections {
     pub(crate) fn new(limits: &Limits, inbox: mpsc::Sender<Inbound>) -> Self {
         Connections {
             inbox,
-            conns: BTreeMap::new(),
+            conns: OrdMap::new(),
             broken: Vec::new(),
             tasks: JoinSet::new(),
             accepted: 0,

@@ -2,7 +2,6 @@
 //!
 //! There is no timeout here: the system's resolver has one for each name server, and then tries the next.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use super::sockets::source_towards;
 use crate::config::Config;
 use crate::config::host_port::{HostPort, HostPortError};
 use crate::logging::line;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Lookup, Time};
 
 /// The minimum interval between warnings about one seed.
@@ -38,10 +38,10 @@ pub(crate) struct Seeds {
     seeds: Vec<String>,
     /// The IP address to which the node's sockets are bound, with the port that it advertises.
     bound: SocketAddr,
-    resolving: BTreeSet<usize>,
+    resolving: OrdSet<usize>,
     /// Seeds that have resolved before. Their addresses stay in use while the name service fails.
-    found: BTreeSet<usize>,
-    warned: BTreeMap<usize, Time>,
+    found: OrdSet<usize>,
+    warned: OrdMap<usize, Time>,
     /// The advertised address, if it was chosen automatically and no seed has been found to see a different one.
     chosen: Option<IpAddr>,
 }
@@ -64,9 +64,9 @@ impl Seeds {
         Seeds {
             seeds,
             bound,
-            resolving: BTreeSet::new(),
-            found: BTreeSet::new(),
-            warned: BTreeMap::new(),
+            resolving: OrdSet::new(),
+            found: OrdSet::new(),
+            warned: OrdMap::new(),
             chosen: is_chosen.then_some(advertised.ip()),
         }
     }

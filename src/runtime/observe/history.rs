@@ -6,7 +6,7 @@
 mod bursts;
 mod notes;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -14,6 +14,7 @@ use self::bursts::Bursts;
 pub(crate) use self::notes::Note;
 use crate::admin::{HistoryEntry, HistoryEvent};
 use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{InstanceId, ScopeId, Time};
 use crate::spec::ChildId;
 use crate::status::{Event, StoreStatus};
@@ -117,12 +118,12 @@ pub(crate) struct Histories {
     wall_at_zero: SystemTime,
     /// The position of the last entry.
     position: u64,
-    scopes: BTreeMap<ScopeId, ScopeHistory>,
+    scopes: OrdMap<ScopeId, ScopeHistory>,
 }
 
 impl Histories {
     pub(crate) fn new(node: (Arc<str>, InstanceId), wall_at_zero: SystemTime) -> Self {
-        Histories { node, wall_at_zero, position: 0, scopes: BTreeMap::new() }
+        Histories { node, wall_at_zero, position: 0, scopes: OrdMap::new() }
     }
 
     pub(crate) fn add_scope(&mut self, name: Arc<str>) {
@@ -206,7 +207,7 @@ impl Histories {
     pub(crate) fn story(&self, scope: ScopeId, id: &ChildId) -> Vec<HistoryEntry> {
         let views = self.scopes.get(&scope).into_iter().flat_map(|history| [&history.stories, &history.timeline]);
         let entries = views.flat_map(|view| view.select(|_, entry| entry.child.as_ref() == Some(id)));
-        entries.map(|entry| (entry.origin, entry)).collect::<BTreeMap<_, _>>().into_values().collect()
+        entries.map(|entry| (entry.origin, entry)).collect::<OrdMap<_, _>>().into_values().collect()
     }
 
     /// Returns what this node passes on when it leaves.

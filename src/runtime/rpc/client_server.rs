@@ -1,6 +1,5 @@
 //! Serves the requests that a client makes of its node. Each runs in its own task, which ends with the connection.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use super::client_requests::{self, Change, ChangeBy, Changed, Delete, List, List
 use super::dispatcher::Dispatcher;
 use super::request::{self, Request};
 use crate::error::{DurabilityError, NOT_DURABLE, StartError, TerminateError, Unavailable, UpdateError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
 use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::admin;
@@ -39,7 +39,7 @@ pub(super) struct ClientServer {
     drains: watch::Receiver<bool>,
     tasks: JoinSet<CallNo>,
     /// The task of each request, and whether it has been answered. The client may give up just as its task answers.
-    in_progress: BTreeMap<CallNo, (AbortHandle, Arc<AtomicBool>)>,
+    in_progress: OrdMap<CallNo, (AbortHandle, Arc<AtomicBool>)>,
 }
 
 /// Why a request has no reply.
@@ -67,7 +67,7 @@ impl ClientServer {
         drains: watch::Receiver<bool>,
     ) -> Self {
         let name = format!("a client at {}", addr.ip()).into();
-        ClientServer { dispatcher, conn, scope, name, drains, tasks: JoinSet::new(), in_progress: BTreeMap::new() }
+        ClientServer { dispatcher, conn, scope, name, drains, tasks: JoinSet::new(), in_progress: OrdMap::new() }
     }
 
     /// Removes the messages that are addressed to the node from `questions`, and handles them.

@@ -1,6 +1,5 @@
 //! The registry of connection tasks, through which the protocol loop drains, closes and checks connections for calls.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use super::Dispatcher;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::LINGER;
 use crate::proto::{ConnId, InstanceId};
 use crate::runtime::api::node::LoopRequest;
@@ -19,7 +19,7 @@ const CONFIRM_AFTER: Duration = Duration::from_millis(50);
 /// The open connections for calls.
 #[derive(Default)]
 pub(super) struct CallConnections {
-    open: Mutex<BTreeMap<ConnId, Connection>>,
+    open: Mutex<OrdMap<ConnId, Connection>>,
     /// Notified when the last one has ended.
     all_ended: Notify,
 }
@@ -44,7 +44,7 @@ pub(super) struct Check {
 }
 
 impl CallConnections {
-    fn open(&self) -> MutexGuard<'_, BTreeMap<ConnId, Connection>> {
+    fn open(&self) -> MutexGuard<'_, OrdMap<ConnId, Connection>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,6 +1,5 @@
 //! Sends that nobody waits for. Their number is bounded, and their failures are counted and logged.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use super::in_flight::PreparedCall;
 use crate::error::{CallError, Undelivered};
 use crate::logging::{Escaped, target};
 use crate::proto::Time;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{REQUESTS_MAX, Target, WAITING_BYTES_MAX};
 
 /// How often failures are logged, at most.
@@ -21,13 +21,13 @@ const WARN_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct Detached {
     /// The number and total bytes of pending sends to each child.
-    pending: Mutex<BTreeMap<Target, (usize, usize)>>,
+    pending: Mutex<OrdMap<Target, (usize, usize)>>,
     pub(super) failed: AtomicU64,
     warned: Mutex<Option<Time>>,
 }
 
 impl Detached {
-    fn pending(&self) -> MutexGuard<'_, BTreeMap<Target, (usize, usize)>> {
+    fn pending(&self) -> MutexGuard<'_, OrdMap<Target, (usize, usize)>> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,9 +5,9 @@
 //! each with twice the timeout of the one before. For a live member that costs a round trip. For one that is suspected here or whose port
 //! refuses, it takes a moment; otherwise about as long as the shortest suspicion.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{ConnId, Identity, InstanceId, Time};
 
 /// Ports that are dialled at once. A refusal takes one round trip, and further members wait their turn.
@@ -85,11 +85,11 @@ impl DeathReport {
 /// The reports that are being verified.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
-    of: BTreeMap<InstanceId, DeathReport>,
+    of: OrdMap<InstanceId, DeathReport>,
     /// The members whose ports are being tested, by connection.
-    dials: BTreeMap<ConnId, InstanceId>,
+    dials: OrdMap<ConnId, InstanceId>,
     /// The members whose ports are still to be tested.
-    undialled: BTreeSet<InstanceId>,
+    undialled: OrdSet<InstanceId>,
 }
 
 impl Reports {

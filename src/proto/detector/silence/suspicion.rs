@@ -4,10 +4,10 @@
 //! What counts is not elapsed time but unanswered questions that were asked on time, because a process that was delayed itself has not been
 //! listening.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::config::Profile;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Identity, InstanceId, Time};
 
 /// Members that ask a suspect independently: those that are needed to confirm, and two more in case some are dead, cut off or paused.
@@ -51,7 +51,7 @@ pub(crate) struct Suspicion {
     /// The usual time between questions.
     period: Duration,
     unanswered: u32,
-    confirmed_by: BTreeSet<InstanceId>,
+    confirmed_by: OrdSet<InstanceId>,
 }
 
 impl Suspicion {
@@ -64,7 +64,7 @@ impl Suspicion {
             next: now + period,
             period,
             unanswered: 0,
-            confirmed_by: BTreeSet::new(),
+            confirmed_by: OrdSet::new(),
         }
     }
 
@@ -135,8 +135,8 @@ const MISSED_MAX: u32 = 6;
 /// The members that do not answer this node, and those from which it expects a heartbeat.
 #[derive(Debug, Default)]
 pub(crate) struct Suspicions {
-    suspicions: BTreeMap<InstanceId, Suspicion>,
-    expected: BTreeMap<InstanceId, Expected>,
+    suspicions: OrdMap<InstanceId, Suspicion>,
+    expected: OrdMap<InstanceId, Expected>,
     /// No heartbeat counts as overdue before this time.
     pub(crate) not_before: Time,
 }

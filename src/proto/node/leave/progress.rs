@@ -1,8 +1,8 @@
 //! Progress events of a leave, which show whether a deploy is advancing and which child it waits for.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::node::scopes::Scopes;
@@ -16,7 +16,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The progress that was last reported.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    scopes: BTreeMap<ScopeId, Reported>,
+    scopes: OrdMap<ScopeId, Reported>,
     next: Time,
 }
 

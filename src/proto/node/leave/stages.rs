@@ -1,16 +1,15 @@
 //! The stages of a leave. A stage begins when the children of lower stages run elsewhere, or have used up their share of the time.
 
-use std::collections::BTreeSet;
-
 use crate::logging::line;
 use crate::proto::Time;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::node::scopes::Scopes;
 
 /// The stages that are still to come. There are none if all children have the same stage.
 #[derive(Debug, Default)]
 pub(super) struct Stages {
-    later: BTreeSet<i8>,
+    later: OrdSet<i8>,
     /// Until when the current stage may hold the later ones up.
     until: Time,
     /// The lowest stage that is still waited for. Those below it have timed out.

@@ -136,7 +136,7 @@ impl Chain {
     }
 
     fn check(&self) -> Result<(), &'static str> {
-        let taken: BTreeSet<_> = self.children.iter().flat_map(|(_, took)| took).collect();
+        let taken: OrdSet<_> = self.children.iter().flat_map(|(_, took)| took).collect();
         if taken.len() < self.children.iter().map(|(_, took)| took.len()).sum() {
             return Err("twice");
         }

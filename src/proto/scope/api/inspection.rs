@@ -1,12 +1,12 @@
 //! What operators are shown of the children: their conditions, why they run where they do, and what a change of members would move.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::Listing;
 use super::listing::best;
 use crate::admin::{Candidate, ChildSummary, Condition, Explanation, Plan, PlannedMove, Verdict};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::scope::placement::Owners;
@@ -100,7 +100,7 @@ impl Listing<'_> {
         (end, max): (Option<usize>, usize),
     ) -> Result<Page<PlannedMove>, String> {
         let roster = self.0.roster.assuming(plan)?;
-        let (planned, mut groups) = (Listing(Owners { roster: &roster, ..self.0 }), BTreeMap::new());
+        let (planned, mut groups) = (Listing(Owners { roster: &roster, ..self.0 }), OrdMap::new());
         let (entries, next) = self.0.table.page(end, max);
         let moves = entries.into_iter().filter_map(|(key, entry)| {
             let (record, run) = (entry.live()?, best(entry.claims()));

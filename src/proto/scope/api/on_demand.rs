@@ -3,12 +3,12 @@
 //! Racing calls write concurrent versions, and the start round finds the winner before anything runs. That needs every member that has
 //! permitted a start to know of that version when its own call comes, so versions that were asked for and not merged are remembered.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Api;
 use super::search::Purpose;
 use crate::error::{SpecError, StartError, Undelivered};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::table::Table;
@@ -22,7 +22,7 @@ const UNMERGED_MAX: usize = 4_096;
 /// The versions that other members are about to start, and that this node has not merged: the spec was too large for the ask, or a pull
 /// was open.
 #[derive(Debug, Default)]
-pub(crate) struct Unmerged(BTreeMap<ChildKey, Dot>);
+pub(crate) struct Unmerged(OrdMap<ChildKey, Dot>);
 
 impl Unmerged {
     pub(crate) fn note(&mut self, table: &Table, key: &ChildKey, version: Dot) {

@@ -1,9 +1,8 @@
 //! Delivers the starts of one `apply` to their owners in batches. A batch arrives whole or not at all, so one acknowledgement covers
 //! it. If that does not come, each start is sent again by itself.
 
-use std::collections::BTreeMap;
-
 use super::{Delivery, RETRY_DELAY_PER_MESSAGE};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
@@ -22,7 +21,7 @@ struct Batch {
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     /// By the last version in each.
-    sent: BTreeMap<Dot, Batch>,
+    sent: OrdMap<Dot, Batch>,
     starts: usize,
 }
 

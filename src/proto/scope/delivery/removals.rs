@@ -4,7 +4,6 @@
 //! Removals that are sent together travel as one group, followed by a `Find`. The answer to that acknowledges all of them, and lists the
 //! versions of these children that the member still holds: a terminate also removes a concurrent update or start.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smallvec::SmallVec;
@@ -12,6 +11,7 @@ use smallvec::SmallVec;
 use super::seen_removals::SeenRemovals;
 use super::{Acks, Delivery, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
@@ -105,7 +105,7 @@ struct Conflict {
 pub(super) struct Removals {
     /// Those that go out with the next packets.
     queued: Vec<Removal>,
-    sent: BTreeMap<u64, Group>,
+    sent: OrdMap<u64, Group>,
     /// The number of removals in `sent`.
     in_flight: usize,
     conflicts: Vec<Conflict>,

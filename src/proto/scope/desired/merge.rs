@@ -1,8 +1,7 @@
 //! Merges what other nodes report about children: records, removals, claims, and the versions named in asks and answers.
 
-use std::collections::BTreeMap;
-
 use super::Writer;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Merge, OwnedKey, Record};
@@ -63,7 +62,7 @@ impl Writer<'_> {
     /// Merges a span of records from a pull. Returns `false` if it is invalid.
     pub(crate) fn merge_span(&mut self, cx: &mut Context, span: Span<ChildKey, Desired>) -> bool {
         let Some((removed, written)) = self.table.merge_desired_span(span) else { return false };
-        let mut removed: BTreeMap<ChildKey, _> = removed.into_iter().collect();
+        let mut removed: OrdMap<ChildKey, _> = removed.into_iter().collect();
         for (key, old) in written {
             self.changed(cx, &key, removed.remove(&key).or(old));
         }

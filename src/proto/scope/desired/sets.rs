@@ -4,10 +4,10 @@
 //! record. A member that is still applying a lower revision acknowledges it only when all its own writes are replicated. So no write of
 //! a lower revision arrives after the higher one.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::error::ApplyError;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::table::Table;
@@ -85,7 +85,7 @@ fn revision_of(table: &Table, mark: &ChildKey) -> Option<Revision> {
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Sets {
-    applying: BTreeMap<u32, Applying>,
+    applying: OrdMap<u32, Applying>,
     /// Revisions that have lost against lower ones from the other side of a partition. They are written again.
     losers: Vec<(ChildKey, Revision)>,
     /// When the next turn is due, or the last one was.
@@ -94,7 +94,7 @@ pub(crate) struct Sets {
 
 impl Sets {
     /// The applies in progress, by the id of their subcommands.
-    pub(crate) fn applying(&mut self) -> &mut BTreeMap<u32, Applying> {
+    pub(crate) fn applying(&mut self) -> &mut OrdMap<u32, Applying> {
         &mut self.applying
     }
 

@@ -7,12 +7,12 @@
 //!
 //! While a 0.1.0 node is in the scope, which publishes no list, all nodes behave as it does: a start-up child is started only once.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Writer;
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
 
@@ -58,7 +58,7 @@ impl Entry {
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct StartupList {
-    pub(super) entries: BTreeMap<ChildKey, Entry>,
+    pub(super) entries: OrdMap<ChildKey, Entry>,
     hash: u64,
     /// The hash of the list that all members with a list have; 0 if none has one.
     agreed: Option<u64>,
@@ -67,7 +67,7 @@ pub(crate) struct StartupList {
     /// When a listed child last disappeared without a placeholder.
     disappeared: Option<Time>,
     /// The first ids among the children that a later list has removed. 0.1.0 nodes don't start them again.
-    removed: BTreeSet<ChildId>,
+    removed: OrdSet<ChildId>,
     next_check: Option<Time>,
     /// How many members check before this node does.
     turn: u32,
@@ -79,7 +79,7 @@ impl StartupList {
     pub(super) fn new(scope: ScopeId, children: Vec<ChildSpec>) -> Self {
         let entry =
             |spec: ChildSpec| (ChildKey::new(spec.id().clone()), Entry { name: EntryName::of(scope, &spec), spec });
-        let entries: BTreeMap<_, _> = children.into_iter().map(entry).collect();
+        let entries: OrdMap<_, _> = children.into_iter().map(entry).collect();
         let sum = entries.values().fold(0u64, |sum, entry| sum.wrapping_add(fmix64(entry.name.hash())));
         let hash = if entries.is_empty() { 0 } else { sum.max(1) };
         StartupList {
@@ -88,7 +88,7 @@ impl StartupList {
             agreed: Some(hash),
             was_mixed: false,
             disappeared: None,
-            removed: BTreeSet::new(),
+            removed: OrdSet::new(),
             next_check: None,
             turn: 0,
             is_conflict_logged: false,

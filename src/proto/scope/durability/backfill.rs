@@ -1,9 +1,8 @@
 //! Copies into the store the changes that are in no journal, because a member without the store has made them (D6).
 
-use std::collections::BTreeSet;
-
 use super::Durability;
 use super::compare::Repair;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::scope::roster::Roster;
 use crate::proto::{InstanceId, Rule};
@@ -13,12 +12,12 @@ use crate::proto::{InstanceId, Rule};
 pub(super) struct Backfill {
     repair: Repair,
     /// The members that it may have such changes from. Each counts once, or two members would restart each other's backfill forever.
-    sources: BTreeSet<InstanceId>,
+    sources: OrdSet<InstanceId>,
 }
 
 impl Backfill {
     pub(super) fn new() -> Self {
-        Backfill { repair: Repair::Done, sources: BTreeSet::new() }
+        Backfill { repair: Repair::Done, sources: OrdSet::new() }
     }
 
     pub(super) fn is_pending(&self) -> bool {

@@ -1,12 +1,13 @@
 //! Makes a start, update or terminate durable: reads its child from the store, carries it out as a subcommand, and answers it when the
 //! store has confirmed the child (D2, D3). The report of a completion waits in the same way (D4).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::merge::{Merged, differences};
 use super::{Durability, DurabilityState};
 use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, Undelivered, UpdateError};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Channel, Journal, REQUEST_TIMEOUT};
@@ -48,18 +49,18 @@ struct Uncommitted {
 pub(super) struct Commands {
     pub(super) channel: Channel,
     /// The commands that a user still waits for, including applies.
-    open: BTreeMap<RequestId, Failure>,
+    open: OrdMap<RequestId, Failure>,
     unread: VecDeque<Unread>,
     /// How many of the first unread commands the read in flight is for.
     reading: usize,
     /// The versions that it names, and the serial number of this node's next write when it was sent.
-    asked: (BTreeMap<ChildKey, Option<Dot>>, u64),
+    asked: (OrdMap<ChildKey, Option<Dot>>, u64),
     /// The commands that are being carried out, by the number of their subcommand.
-    deciding: BTreeMap<u32, (RequestId, ChildKey)>,
+    deciding: OrdMap<u32, (RequestId, ChildKey)>,
     uncommitted: VecDeque<Uncommitted>,
     completions: VecDeque<(u64, Event)>,
     /// The deletes that are terminating their child, and those that have done so.
-    deleting: BTreeMap<RequestId, ChildKey>,
+    deleting: OrdMap<RequestId, ChildKey>,
     terminated: Vec<(RequestId, ChildKey)>,
 }
 
@@ -134,7 +135,7 @@ fn partly_deleted(error: DurabilityError) -> Reply {
 }
 
 /// The answer to a read: the store's logical clock, the children that differ, and the kinds of their states if those were asked for.
-type Read = (u64, BTreeMap<ChildKey, Difference>, Vec<Option<Kind>>);
+type Read = (u64, OrdMap<ChildKey, Difference>, Vec<Option<Kind>>);
 
 fn read_of(answer: Answer) -> Result<Read, StoreError> {
     let (answer, kinds) = match answer {
@@ -193,7 +194,7 @@ impl Durability<'_> {
             return;
         }
         let reading = commands.unread.len().min(READS_MAX);
-        let asked: BTreeMap<_, _> =
+        let asked: OrdMap<_, _> =
             commands.unread.range(..reading).map(|it| (it.key.clone(), self.held(&it.key))).collect();
         let others = self.roster.kinds().others();
         let needs_kind =
@@ -211,10 +212,10 @@ impl Durability<'_> {
         let Some((_, (top, mut differences, kinds))) = commands.channel.finish(cx, result.and_then(read_of)) else {
             return;
         };
-        let kinds: BTreeMap<_, _> = asked.keys().zip(kinds).filter_map(|(key, it)| Some((key.clone(), it?))).collect();
+        let kinds: OrdMap<_, _> = asked.keys().zip(kinds).filter_map(|(key, it)| Some((key.clone(), it?))).collect();
         let read: Vec<Unread> = commands.unread.drain(..reading).collect();
         self.table.replicas().desired.note_top(top);
-        let mut unsure = BTreeSet::new();
+        let mut unsure = OrdSet::new();
         for (key, asked) in asked {
             let (stored, merged) = match differences.remove(&key) {
                 None => (asked, Merged::Done),

@@ -3,12 +3,13 @@
 //! After the first step no run of the old version can take a token, and the second makes the one that it has outdated. The third ends a
 //! run that a call has started in between, which may have loaded the state and would answer from it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Durability;
 use super::commands::COMMAND_TIMEOUT;
 use crate::error::{DurabilityError, StoreError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Channel, REQUEST_TIMEOUT, unexpected};
@@ -63,7 +64,7 @@ impl Durability<'_> {
         if erasing.is_empty() || !channel.is_ready(cx.now()) {
             return;
         }
-        let mut slots = BTreeMap::new();
+        let mut slots = OrdMap::new();
         for Erasure { key, token, .. } in erasing.iter().take(BATCH_MAX) {
             slots.entry(key.clone()).and_modify(|known: &mut u64| *known = *token.max(known)).or_insert(*token);
         }

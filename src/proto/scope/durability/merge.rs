@@ -1,10 +1,9 @@
 //! Merges rows from the store into the table, and handles the answers to writes.
 
-use std::collections::BTreeMap;
-
 use super::Durability;
 use crate::error::StoreError;
 use crate::proto::Dot;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::store::unexpected;
@@ -21,7 +20,7 @@ pub(super) enum Merged {
 }
 
 /// Takes the answer to a read or write apart.
-pub(super) fn differences(answer: Answer) -> Result<(u64, BTreeMap<ChildKey, Difference>), StoreError> {
+pub(super) fn differences(answer: Answer) -> Result<(u64, OrdMap<ChildKey, Difference>), StoreError> {
     let Answer::Compared { top, differences } = answer else { return Err(unexpected()) };
     Ok((top, differences.into_iter().map(|difference| (difference.key.clone(), difference)).collect()))
 }

@@ -6,13 +6,13 @@
 //! A start that does not fit into its group is refused. If concurrent starts get past that check, the records decide, which are the same
 //! on every node: children beyond the limit, and those that differ from the oldest one, are placed as if they had no group.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use super::{Owners, Placement};
 use crate::error::SpecError;
 use crate::logging::line;
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement::Candidate;
 use crate::proto::placement::spreading::spread;
@@ -25,11 +25,11 @@ use crate::spec::{ChildSpec, GROUP_CHILDREN_MAX, Spec};
 #[derive(Debug, Default)]
 struct Group {
     /// By the logical clock and dot of their records, so the oldest come first.
-    children: BTreeMap<(u64, Dot), ChildKey>,
+    children: OrdMap<(u64, Dot), ChildKey>,
     /// The children that were spread when the group was last placed.
-    spread: BTreeSet<ChildKey>,
+    spread: OrdSet<ChildKey>,
     /// The children whose owner may have changed for a reason outside the group.
-    changed: BTreeSet<ChildKey>,
+    changed: OrdSet<ChildKey>,
     /// Whether it was logged that some children are not spread.
     is_misfit_logged: bool,
 }
@@ -37,9 +37,9 @@ struct Group {
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Groups {
-    groups: BTreeMap<Box<str>, Group>,
+    groups: OrdMap<Box<str>, Group>,
     /// The groups that have to be placed again.
-    dirty: BTreeSet<Box<str>>,
+    dirty: OrdSet<Box<str>>,
     /// The group that the audit checked last.
     audited: Box<str>,
 }
@@ -116,7 +116,7 @@ impl Placement {
         let mut owners = self.owners(table, roster).spread(&children);
         let Some(group) = self.groups.groups.get_mut(name) else { return Vec::new() };
         let mut others = std::mem::replace(&mut group.spread, children.into_iter().map(|(key, _)| key).collect());
-        others.append(&mut group.changed);
+        others.extend(std::mem::take(&mut group.changed));
         others.retain(|key| !group.spread.contains(key));
         let count = group.children.len() - group.spread.len();
         let has_misfits = count > 0 && !self.rules.lacks(Rule::GroupsAreSpread);

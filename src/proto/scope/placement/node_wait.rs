@@ -7,11 +7,11 @@
 //! Each member records absences by itself, and a joining node gets them with the state of the scope. These children are placed by member
 //! names and not by places, because a name comes back while its place may have gone to another node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Owners, Placement};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
@@ -51,12 +51,12 @@ struct Held {
 #[derive(Debug, Default)]
 pub(super) struct NodeWaits {
     /// All children that have the option.
-    children: BTreeSet<ChildKey>,
-    absent: BTreeMap<Arc<str>, Absent>,
+    children: OrdSet<ChildKey>,
+    absent: OrdMap<Arc<str>, Absent>,
     /// Children that this node owns and holds back.
-    held: BTreeMap<ChildKey, Held>,
+    held: OrdMap<ChildKey, Held>,
     /// Children that this node owns, whose wait has expired, and that have not started yet.
-    expired: BTreeSet<ChildKey>,
+    expired: OrdSet<ChildKey>,
     next_check: Option<Time>,
 }
 
@@ -71,7 +71,7 @@ impl NodeWaits {
     }
 
     /// Returns the children whose owner may change because these members have.
-    pub(super) fn unsure(&self, table: &Table, roster: &Roster, changed: &BTreeSet<InstanceId>) -> Vec<ChildKey> {
+    pub(super) fn unsure(&self, table: &Table, roster: &Roster, changed: &OrdSet<InstanceId>) -> Vec<ChildKey> {
         let present = changed.iter().filter_map(|instance| roster.get(*instance));
         let challengers: Vec<&Candidate> = present.filter(|it| it.is_candidate()).map(|it| &it.by_name).collect();
         let is_unsure = |key: &&ChildKey| {

@@ -1,16 +1,15 @@
 //! Placement as operators see it: each member's verdict for a child, and owners computed without the cache.
 
-use std::collections::BTreeMap;
-
 use super::Owners;
 use crate::admin::{Candidate, Verdict};
 use crate::proto::InstanceId;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
 use crate::proto::placement as rendezvous;
 use crate::proto::scope::roster::Member;
 
 /// The owners of the children of the groups that have been spread so far.
-pub(crate) type SpreadGroups<'a> = BTreeMap<&'a str, BTreeMap<ChildKey, Option<InstanceId>>>;
+pub(crate) type SpreadGroups<'a> = OrdMap<&'a str, OrdMap<ChildKey, Option<InstanceId>>>;
 
 impl Owners<'_> {
     /// Computes the owner of a child from the roster alone, so that the roster may be an assumed one.

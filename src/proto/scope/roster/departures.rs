@@ -1,10 +1,11 @@
 //! Members that went down recently: their names and how they ended. This explains starts to children; it permits none.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Roster;
 use crate::proto::InstanceId;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::scope::table::{PreviousRun, RunEnd};
 
@@ -30,7 +31,7 @@ impl Departures {
 
 impl Roster {
     /// Records how members have ended, before they are removed.
-    pub(crate) fn note_departures(&mut self, cx: &Context, down: &BTreeSet<InstanceId>) {
+    pub(crate) fn note_departures(&mut self, cx: &Context, down: &OrdSet<InstanceId>) {
         for &instance in down {
             let Some(member) = self.members.get(&instance) else { continue };
             // If another member has its address, its process must have ended.

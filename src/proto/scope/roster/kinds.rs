@@ -1,22 +1,22 @@
 //! What the members say about their kinds: which of them use the store, and which are different types.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Member;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::spec::Kind;
 
 /// For each kind, the kinds that some member registers beside it as another type. Kinds without any are left out.
-pub type OtherKinds = BTreeMap<Kind, Arc<[Kind]>>;
+pub type OtherKinds = OrdMap<Kind, Arc<[Kind]>>;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Kinds {
     /// It never shrinks, because the member that knew may be gone.
-    loading: BTreeSet<Kind>,
+    loading: OrdSet<Kind>,
     others: Arc<OtherKinds>,
     /// The different lists of kinds and types from which `others` was computed. There is one for each version of the service.
-    sources: BTreeSet<(Vec<Kind>, Vec<usize>)>,
+    sources: OrdSet<(Vec<Kind>, Vec<usize>)>,
 }
 
 /// How many kinds are remembered to use the store, and how many kinds of one member are compared with each other.
@@ -47,11 +47,11 @@ impl Kinds {
     /// Updates the other kinds after members have changed.
     pub(super) fn compare_types<'a>(&mut self, members: impl Iterator<Item = &'a Member>) {
         let typed = members.filter_map(|member| Some((&member.record.kinds, member.types.as_ref()?)));
-        let sources: BTreeSet<_> = typed.filter(|(kinds, _)| kinds.len() <= KINDS_MAX).collect();
+        let sources: OrdSet<_> = typed.filter(|(kinds, _)| kinds.len() <= KINDS_MAX).collect();
         if sources.iter().copied().eq(self.sources.iter().map(|(kinds, types)| (kinds, types))) {
             return;
         }
-        let mut others = BTreeMap::<&Kind, BTreeSet<&Kind>>::new();
+        let mut others = OrdMap::<&Kind, OrdSet<&Kind>>::new();
         for typed in sources.iter().map(|(kinds, types)| kinds.iter().zip(types.iter())) {
             for (kind, its_type) in typed.clone() {
                 others.entry(kind).or_default().extend(typed.clone().filter(|it| it.1 != its_type).map(|it| it.0));

@@ -7,12 +7,12 @@
 //!
 //! A member's place is in the reserved label `haulout:place` of its record. Places are not used while a 0.1.0 node is in the scope.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Member, Roster, is_staying};
 use crate::logging::line;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::MemberRecord;
 use crate::proto::placement::Candidate;
@@ -35,9 +35,9 @@ const ASK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(super) struct Succession {
     /// Members by the place that they have taken. Those that wait for one are under the empty name.
-    takers: BTreeMap<Arc<str>, BTreeSet<InstanceId>>,
+    takers: OrdMap<Arc<str>, OrdSet<InstanceId>>,
     /// Places whose holder may have changed.
-    dirty: BTreeSet<Arc<str>>,
+    dirty: OrdSet<Arc<str>>,
     /// Until when this node waits for a place.
     waits_until: Option<Time>,
     /// Whether it has restarted that wait because a node of another version joined after it.

@@ -3,12 +3,11 @@
 //! New children, moves, failover, drains and the end of a partition all use this one mechanism. Claims are only hints here; safety rests
 //! on the answers.
 
-use std::collections::BTreeSet;
-
 use smallvec::SmallVec;
 
 use super::Runner;
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
@@ -87,7 +86,7 @@ impl Runner<'_> {
     }
 
     /// Voids the rounds that lack the Free of a member that is down. That member may have known something that changes the result.
-    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &BTreeSet<InstanceId>) {
+    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
         for key in self.table.waiting() {
             let Some(round) = self.table.any_round_mut(&key) else { continue };
             let is_void = down.iter().any(|instance| round.free_until(*instance).is_none());

@@ -2,10 +2,10 @@
 //!
 //! Other members learn of it through [`Declined`](ClaimState::Declined) claims, from which every node computes the same owner.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Runner;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
 use crate::proto::wire::ScopeMessage;
@@ -15,11 +15,11 @@ use crate::status::Event;
 
 /// The children that this node has declined until their kind works here, by kind. Others are declined for as long as their version lasts.
 #[derive(Debug, Default)]
-pub(super) struct Declines(BTreeMap<Kind, BTreeSet<ChildKey>>);
+pub(super) struct Declines(OrdMap<Kind, OrdSet<ChildKey>>);
 
 impl Declines {
     pub(super) fn len_of(&self, kind: &Kind) -> usize {
-        self.0.get(kind).map_or(0, BTreeSet::len)
+        self.0.get(kind).map_or(0, OrdSet::len)
     }
 
     fn forget(&mut self, key: &ChildKey) {

@@ -4,13 +4,13 @@
 //! (`store`). Children that run stay where they are in both cases. Deferring a takeover needs no message, because a child is stopped only
 //! when its owner asks. So the node also takes over only a few running children of a kind before it has shown that it can start that kind.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::Runner;
 use super::supervision::start_error;
 use crate::logging::line;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::scope::table::{Entry, Local};
@@ -43,7 +43,7 @@ const FAULTY_MAX: usize = 1_024;
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Fitness {
-    kinds: BTreeMap<Kind, KindHealth>,
+    kinds: OrdMap<Kind, KindHealth>,
     store: StoreFitness,
     has_deferred: bool,
     /// Whether another member has started a kind that is broken here, so that children that back off here may have somewhere to go.
@@ -63,7 +63,7 @@ struct KindHealth {
     /// Whether further takeovers were deferred because those are enough.
     has_deferred: bool,
     /// Children that had failed on their previous member. Their failures here say nothing about this node.
-    faulty: BTreeSet<ChildKey>,
+    faulty: OrdSet<ChildKey>,
     /// Whether other members run any, and when that was found.
     runs_elsewhere: Option<(Time, bool)>,
     broken: Option<Broken>,

@@ -8,11 +8,11 @@
 //! Each step of such a chain of calls gets more room than the one before.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Runner;
 use crate::logging::line;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Run, Wait, WaitingFor, has_run};
@@ -34,7 +34,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Limits(BTreeMap<Kind, Limit>);
+pub(super) struct Limits(OrdMap<Kind, Limit>);
 
 #[derive(Debug, Default)]
 struct Limit {
@@ -42,9 +42,9 @@ struct Limit {
     /// The children that take room, and how many of them are stopping as idle.
     count: usize,
     stopping: usize,
-    waiting: BTreeSet<(Time, ChildKey)>,
+    waiting: OrdSet<(Time, ChildKey)>,
     /// Those of them that other children wait for, the highest level first, and some that no longer wait.
-    awaited: BTreeSet<(Reverse<u8>, Time, ChildKey)>,
+    awaited: OrdSet<(Reverse<u8>, Time, ChildKey)>,
     /// Whether an eviction waits for the store, or for other stops.
     is_held: bool,
     retry: Duration,

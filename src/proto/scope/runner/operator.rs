@@ -1,8 +1,7 @@
 //! What an operator can ask of the runner: to restart a child, and what a child waits for on this node.
 
-use std::collections::BTreeMap;
-
 use super::{Runner, RunnerState};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::roster::Roster;
@@ -16,7 +15,7 @@ const NAMED_MAX: usize = 5;
 
 /// Since when this node has known each unplaced child as such.
 #[derive(Debug, Default)]
-pub(super) struct UnplacedSince(BTreeMap<ChildKey, Time>);
+pub(super) struct UnplacedSince(OrdMap<ChildKey, Time>);
 
 impl UnplacedSince {
     pub(super) fn set(&mut self, now: Time, key: &ChildKey, is_unplaced: bool) {

@@ -4,10 +4,11 @@
 //! Such a stop begins only right after a save or a probe was committed, and while few others are saving. Until then it waits in a queue,
 //! and the child keeps running. `save_wait` follows the stop from its signal on.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Runner;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Phase, Run};
@@ -42,13 +43,13 @@ pub(super) enum Purpose {
 #[derive(Debug, Default)]
 pub(super) struct PacedStops {
     /// The runs that wait for their turn, and their order.
-    queued: BTreeMap<RunId, Purpose>,
+    queued: OrdMap<RunId, Purpose>,
     order: VecDeque<RunId>,
     window: Window,
     /// A moving average of what the stops of each kind have saved, in bytes.
-    sizes: BTreeMap<Kind, usize>,
+    sizes: OrdMap<Kind, usize>,
     /// The runs that have had their signal.
-    waits: BTreeMap<RunId, SaveWait>,
+    waits: OrdMap<RunId, SaveWait>,
     /// Whether the leave of this node has run out of time.
     is_forced: bool,
     /// The children that have ended without their last save: those that are not logged yet, and those during the leave.
@@ -60,7 +61,7 @@ pub(super) struct PacedStops {
 /// The runs that are saving or about to, each with the size of its state and, until it saves, the end of its reservation.
 #[derive(Debug, Default)]
 struct Window {
-    runs: BTreeMap<RunId, (usize, Option<Time>)>,
+    runs: OrdMap<RunId, (usize, Option<Time>)>,
     bytes: usize,
 }
 
@@ -196,7 +197,7 @@ impl Runner<'_> {
     /// Ends all waiting, because the leave of this node has run out of time.
     pub(crate) fn force_stops(&mut self, cx: &mut Context) {
         let stops = &mut self.state.paced_stops;
-        (stops.is_forced, stops.queued) = (true, BTreeMap::new());
+        (stops.is_forced, stops.queued) = (true, OrdMap::new());
         Vec::from_iter(stops.waits.keys().copied()).into_iter().for_each(|run| self.end_save_wait(cx, run));
     }
 

@@ -3,9 +3,9 @@
 //! That member stops them at the rate of the link, and a round asks again several times a second. Thousands of waiting rounds would
 //! overload both nodes. So the others are parked: they ask nobody, and hold no start slot.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::ChildKey;
 use crate::proto::{InstanceId, Time};
 
@@ -18,8 +18,8 @@ const SENDING_FOR: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 struct Sender {
     sends_until: Time,
-    asking: BTreeSet<ChildKey>,
-    parked: BTreeSet<ChildKey>,
+    asking: OrdSet<ChildKey>,
+    parked: OrdSet<ChildKey>,
 }
 
 impl Sender {
@@ -30,7 +30,7 @@ impl Sender {
 
 /// See the module. Empty unless states arrive.
 #[derive(Debug, Default)]
-pub(crate) struct Senders(BTreeMap<InstanceId, Sender>);
+pub(crate) struct Senders(OrdMap<InstanceId, Sender>);
 
 impl Senders {
     pub(super) fn note_chunk(&mut self, now: Time, from: InstanceId) {

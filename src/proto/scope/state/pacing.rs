@@ -4,11 +4,11 @@
 //! The size of a state is known only after the stop. Until then it is estimated from the earlier ones of its kind. Kinds that never
 //! use state are not held up.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Transfers;
 use super::sending::Route;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Asker, Phase};
@@ -25,7 +25,7 @@ const FIRST_GUESS: usize = 32 << 10;
 
 /// The expected size of a state, for each kind that uses state on this node; `None` until one was seen.
 #[derive(Debug, Default)]
-pub(super) struct Sizes(BTreeMap<Kind, Option<usize>>);
+pub(super) struct Sizes(OrdMap<Kind, Option<usize>>);
 
 impl Sizes {
     /// Keeps a moving average.
@@ -43,9 +43,9 @@ impl Sizes {
 #[derive(Debug, Default)]
 pub(super) struct Stops {
     /// Children that keep running for now, with the time of the last ask for each.
-    deferred: BTreeMap<ChildKey, Time>,
+    deferred: OrdMap<ChildKey, Time>,
     /// Children that are stopping, since when, and the room for their states.
-    reserved: BTreeMap<ChildKey, (Time, usize)>,
+    reserved: OrdMap<ChildKey, (Time, usize)>,
     reserved_bytes: usize,
 }
 

@@ -1,10 +1,9 @@
 //! Receives states from other members. A node takes them only for children that it knows, one from each member for each child.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use super::{States, Transfers, count_loss};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Local;
@@ -22,7 +21,7 @@ pub(super) struct Partial {
 }
 
 /// By child and sender. After a partition two members may have different states of one epoch, so their chunks are not mixed.
-pub(super) type Partials = BTreeMap<ChildKey, BTreeMap<InstanceId, Partial>>;
+pub(super) type Partials = OrdMap<ChildKey, OrdMap<InstanceId, Partial>>;
 
 impl States {
     /// Whether a start has to wait for a silent member, because a state was on its way from there within `state_timeout`.

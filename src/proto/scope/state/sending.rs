@@ -1,11 +1,11 @@
 //! Sends held states to the members that want to start their children, and withholds the permission until they have arrived.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::pacing::Stops;
 use super::{States, Transfers};
 use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::table::Asker;
@@ -35,7 +35,7 @@ struct Waiting {
 #[derive(Debug)]
 pub(super) struct Route {
     pub(super) outgoing: Outgoing,
-    waiting: BTreeMap<ChildKey, Waiting>,
+    waiting: OrdMap<ChildKey, Waiting>,
     pub(super) stops: Stops,
     used: Time,
 }
@@ -78,7 +78,7 @@ impl Route {
 /// The routes to all members.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    routes: BTreeMap<InstanceId, Route>,
+    routes: OrdMap<InstanceId, Route>,
     /// When the timer was set, if it is.
     ticking_since: Option<Time>,
 }
@@ -98,7 +98,7 @@ impl Routes {
                 true => Window::unlimited(),
                 false => Window::new(cx.config().profile, cx.config().limits.stream_backlog_bytes_max),
             };
-            Route { outgoing: Outgoing::new(window), waiting: BTreeMap::new(), stops: Stops::default(), used: cx.now() }
+            Route { outgoing: Outgoing::new(window), waiting: OrdMap::new(), stops: Stops::default(), used: cx.now() }
         });
         route.used = cx.now();
         route

@@ -3,12 +3,12 @@
 //! An entry names a child and not a change. Each write sends what the node holds at that moment, and the entry stays until the store
 //! answers that it holds the same.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use smallvec::SmallVec;
 
 use super::{Channel, REQUEST_TIMEOUT};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
@@ -42,15 +42,15 @@ pub(crate) struct Sent {
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) channel: Channel,
-    queued: BTreeMap<ChildKey, Entry>,
-    order: BTreeMap<u64, ChildKey>,
+    queued: OrdMap<ChildKey, Entry>,
+    order: OrdMap<u64, ChildKey>,
     /// Sorted by child.
     sent: Vec<Sent>,
     /// The lowest serial number in `sent`.
     first_sent: Option<u64>,
     serial: u64,
     /// The temporary children that are to start here, each with the version for which the store has recorded that.
-    runners: BTreeMap<ChildKey, Option<Dot>>,
+    runners: OrdMap<ChildKey, Option<Dot>>,
 }
 
 impl Journal {

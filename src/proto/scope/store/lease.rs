@@ -1,9 +1,9 @@
 //! This node's session in the store, the lease that its renewals extend, and the sessions of the other nodes (L1 to L4).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::channel::{Channel, InFlight};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::store::{Renewed, Session};
 use crate::proto::{Rule, Time};
@@ -61,7 +61,7 @@ pub(crate) struct Lease {
     renewed: Time,
     /// When the next request is due, for a renewal or an expiry.
     due: Time,
-    peers: BTreeMap<u64, Peer>,
+    peers: OrdMap<u64, Peer>,
     /// S5: the highest token or session id that this node has seen.
     floor: u64,
 }
@@ -79,7 +79,7 @@ impl Lease {
             phase: Phase::Lapsed,
             renewed: Time::ZERO,
             due: Time::ZERO,
-            peers: BTreeMap::new(),
+            peers: OrdMap::new(),
             floor: 0,
         }
     }

@@ -3,7 +3,7 @@
 //! The runtime has at most one load or save of a run in progress. Time in a queue does not count against it: it fails only when the store
 //! has failed it, or every request like it, for the length of the lease.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::health::Class;
 use super::{Channel, Health, REQUEST_TIMEOUT};
 use crate::error::{LoadError, SaveError, StoreError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
@@ -101,12 +102,12 @@ pub(crate) struct Saves {
     pub(crate) health: Health,
     /// How long a load or save is repeated.
     timeout: Duration,
-    users: BTreeMap<RunId, User>,
+    users: OrdMap<RunId, User>,
     loads: VecDeque<Pending>,
     saves: VecDeque<Pending>,
     delayed: VecDeque<(Time, Pending)>,
     /// The slots without a state whose runs have ended, with their tokens.
-    unused: BTreeMap<ChildKey, u64>,
+    unused: OrdMap<ChildKey, u64>,
     lanes: [Lane; 2],
     /// Counts requests, so that loads, saves, unused slots and probes take turns.
     turn: usize,

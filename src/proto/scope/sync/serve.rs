@@ -1,9 +1,10 @@
 //! The side of a pull that sends records.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use super::Syncer;
 use super::descent::{descend, seen_bytes_max};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
 use crate::proto::crdt::replica::{Span, Value};
@@ -24,7 +25,7 @@ pub(super) struct Serve {
     desired: Listing,
     owned: Listing,
     /// Members that have gone down since the snapshot, and that were not reported to the peer.
-    down: BTreeSet<InstanceId>,
+    down: OrdSet<InstanceId>,
 }
 
 impl Serve {
@@ -154,7 +155,7 @@ impl Syncer<'_> {
         let owned = Listing::begin((owned, storage), theirs.1, seen_bytes_max(cx));
         let Some((desired, owned)) = desired.zip(owned) else { return false };
         cx.count().pulls_full += u64::from(everything > 0 && desired.0.spans.len() == everything);
-        let serve = Serve { used: cx.now(), desired: desired.0, owned: owned.0, down: BTreeSet::new() };
+        let serve = Serve { used: cx.now(), desired: desired.0, owned: owned.0, down: OrdSet::new() };
         self.state.served.insert((from.instance, session), serve);
         let (settled, desired, owned) = (self.state.is_settled(), Box::new(desired.1), Box::new(owned.1));
         cx.send_exchange(from, scope, Exchange::Snap { session, settled, desired, owned });

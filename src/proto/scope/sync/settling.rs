@@ -1,10 +1,10 @@
 //! When a node that has joined a scope may own children: after it has pulled the state of a settled member, or when no member has
 //! settled and it has waited long enough.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{SyncState, Syncer};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::wire::{ScopeMessage, Status};
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
@@ -30,7 +30,7 @@ pub(super) struct Settling {
     /// When the wait began. After a pause, when the messages from before it will have been read.
     since: Time,
     /// The last answer of each member, with its time.
-    answers: BTreeMap<InstanceId, (Status, Time)>,
+    answers: OrdMap<InstanceId, (Status, Time)>,
     /// Set once this node is ready to settle alone. Answers from before this time have to be confirmed.
     confirming: Option<Time>,
     /// No node settles alone before this many members have joined the scope.
@@ -41,7 +41,7 @@ pub(super) struct Settling {
 
 impl Settling {
     pub(super) fn new(now: Time, members_min: usize) -> Self {
-        Settling { since: now, answers: BTreeMap::new(), confirming: None, members_min, reported: None }
+        Settling { since: now, answers: OrdMap::new(), confirming: None, members_min, reported: None }
     }
 
     pub(super) fn forget(&mut self, instance: InstanceId) {

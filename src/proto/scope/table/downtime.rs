@@ -1,9 +1,9 @@
 //! The downtime of each child, and an index that gives the longest ongoing one without a walk over the table.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::proto::Time;
+use crate::proto::base::ordered::OrdMap;
 
 /// The start of a child's ongoing downtime, if any. Only [`Downtimes`] begins and ends it.
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ impl Downtime {
 
 /// The number of ongoing downtimes, by start time.
 #[derive(Debug, Default)]
-pub(crate) struct Downtimes(BTreeMap<Time, usize>);
+pub(crate) struct Downtimes(OrdMap<Time, usize>);
 
 impl Downtimes {
     /// Begins a downtime, unless it is ongoing.

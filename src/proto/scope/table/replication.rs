@@ -1,11 +1,10 @@
 //! Writes to the two replicas, and merges of records from other nodes. The caller acts on what has changed.
 
-use std::collections::BTreeSet;
-
 use super::Table;
 use super::storage::Storage;
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Desired, Merge, Owned, OwnedKey, Record, Replica};
@@ -233,11 +232,7 @@ impl Table {
     }
 
     /// Removes the claims and member records of members that are down, and returns them.
-    pub(crate) fn forget_members(
-        &mut self,
-        cx: &Context,
-        down: &BTreeSet<InstanceId>,
-    ) -> Vec<(OwnedKey, Record<Owned>)> {
+    pub(crate) fn forget_members(&mut self, cx: &Context, down: &OrdSet<InstanceId>) -> Vec<(OwnedKey, Record<Owned>)> {
         if cx.lacks(Rule::NeverPrune) {
             self.desired.prune(&down.iter().copied().collect::<Vec<_>>());
         }
@@ -251,7 +246,7 @@ impl Table {
             return;
         }
         let with_records = self.iter().filter_map(|(_, entry)| Some(entry.record()?.dot.writer));
-        let kept: BTreeSet<InstanceId> = with_records.chain(kept).chain([self.me]).collect();
+        let kept: OrdSet<InstanceId> = with_records.chain(kept).chain([self.me]).collect();
         let mut dead = self.desired.seen().writers();
         dead.retain(|writer| !kept.contains(writer) && cx.membership().identity_of(*writer).is_none());
         dead.sort_unstable_by_key(|writer| self.desired.seen().arrival(*writer));

@@ -7,11 +7,11 @@
 //! A slot of the reserve neither permits a start nor shortens a backoff. The child is asked for like any other.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Waiters;
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, ClaimState};
@@ -51,14 +51,14 @@ struct Reminder {
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
     /// Children that a child on this node has called, and whether from its `init`.
-    dependencies: BTreeMap<ChildKey, (Level, bool)>,
-    reminders: BTreeMap<ChildKey, Reminder>,
+    dependencies: OrdMap<ChildKey, (Level, bool)>,
+    reminders: OrdMap<ChildKey, Reminder>,
     /// Children that callers on any node wait for, and since when.
-    wanted: BTreeMap<ChildKey, (Level, Time)>,
+    wanted: OrdMap<ChildKey, (Level, Time)>,
     /// Those of them that need a slot, and some that no longer do: the highest level first, then the oldest.
-    blocked: BTreeSet<(Reverse<u8>, Time, ChildKey)>,
+    blocked: OrdSet<(Reverse<u8>, Time, ChildKey)>,
     /// Children that hold a slot of the reserve.
-    admitted: BTreeMap<ChildKey, Level>,
+    admitted: OrdMap<ChildKey, Level>,
 }
 
 impl Demand {

@@ -1,7 +1,6 @@
 //! The outcomes of children that completed on this node, for watchers. They are not replicated.
 
-use std::collections::BTreeMap;
-
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Epoch, Rule, Rules};
 use crate::status::Outcome;
@@ -13,8 +12,8 @@ const OUTCOMES_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     /// Each with its number in `order`.
-    kept: BTreeMap<ChildKey, (u64, Epoch, Outcome)>,
-    order: BTreeMap<u64, ChildKey>,
+    kept: OrdMap<ChildKey, (u64, Epoch, Outcome)>,
+    order: OrdMap<u64, ChildKey>,
 }
 
 impl Outcomes {

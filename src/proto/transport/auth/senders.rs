@@ -4,9 +4,9 @@
 //! since ended. Only the members remember that process, and none does once all have restarted. So a sender is trusted when a trusted member
 //! vouches for it, or when it has answered a challenge: over TCP with the handshake, over UDP by returning a number.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::transport::packet::{Sender, Stamp};
 use crate::proto::{InstanceId, Time};
 
@@ -90,14 +90,14 @@ pub(crate) enum Trust {
 /// The trusted senders and the outstanding challenges.
 #[derive(Debug)]
 pub(crate) struct Senders {
-    known: BTreeMap<InstanceId, Known>,
-    challenges: BTreeMap<Sender, Challenge>,
+    known: OrdMap<InstanceId, Known>,
+    challenges: OrdMap<Sender, Challenge>,
     known_max: usize,
 }
 
 impl Senders {
     pub(crate) fn new(known_max: usize) -> Self {
-        Senders { known: BTreeMap::new(), challenges: BTreeMap::new(), known_max }
+        Senders { known: OrdMap::new(), challenges: OrdMap::new(), known_max }
     }
 
     /// Returns the verdict on a packet without recording it. `is_vouched_for`: whether its instance is an active member.

@@ -1,12 +1,12 @@
 //! The states that are being sent to one member. They are sent one after the other, so that the first child can start early.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::{CHUNK_BYTES, Chunk, Content, Receipt, Window};
 use crate::proto::Time;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::ChildKey;
 
 /// The shortest wait for an acknowledgement. A datagram may be lost, or a connection break.
@@ -105,9 +105,9 @@ struct Probe {
 /// The transfers to one member.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
-    transfers: BTreeMap<ChildKey, Transfer>,
+    transfers: OrdMap<ChildKey, Transfer>,
     /// The transfers with bytes to send, oldest first. This and the two sums are kept by [`update`](Self::update).
-    queue: BTreeSet<(u64, ChildKey)>,
+    queue: OrdSet<(u64, ChildKey)>,
     in_flight: usize,
     backlog: usize,
     added: u64,
@@ -122,8 +122,8 @@ pub(crate) struct Outgoing {
 impl Outgoing {
     pub(crate) fn new(window: Window) -> Self {
         Outgoing {
-            transfers: BTreeMap::new(),
-            queue: BTreeSet::new(),
+            transfers: OrdMap::new(),
+            queue: OrdSet::new(),
             in_flight: 0,
             backlog: 0,
             added: 0,

@@ -1,11 +1,11 @@
 //! Turns many similar entries in a short time into a few entries and one summary.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admin::{HistoryEntry, HistoryEvent};
 use crate::proto::Time;
+use crate::proto::base::ordered::OrdMap;
 use crate::spec::Kind;
 
 /// How many entries of a burst name their child.
@@ -34,7 +34,7 @@ impl Burst {
 }
 
 #[derive(Default)]
-pub(super) struct Bursts(BTreeMap<Key, Burst>);
+pub(super) struct Bursts(OrdMap<Key, Burst>);
 
 impl Bursts {
     /// Returns whether an entry is shown by itself. If not, it is added to a summary.
