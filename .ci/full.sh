@@ -4,7 +4,7 @@
 step_slowest_tests() {
   timeout 1200 cargo test --workspace --test deploys --test rules -- --ignored
   timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
-  timeout 1200 cargo test --workspace --bench flood
+  may_skip_with '^(nothing is replayed or spoofed: .*)' part timeout 1200 cargo test --workspace --bench flood
   # The digests of an unoptimised build must be those of an optimised one.
   timeout 1200 cargo test --workspace --test virtual_time in_debug_and_release
 }
@@ -35,26 +35,49 @@ step_optimised() {
 }
 
 step_toolchain() {
-  local version
+  local version cargo=(cargo)
   version=$(rust_version)
-  if command -v rustup >/dev/null && rustup toolchain list | grep "^$version" >/dev/null; then
-    cargo "+$version" check --workspace --all-targets --target-dir target/msrv
-    cargo "+$version" check --workspace --exclude haulout --test '*' --target-dir target/msrv
-  else
-    echo "skipped: toolchain $version is not installed, so nothing was compiled with it (rustup toolchain install $version)"
+  if rustup toolchain list 2>/dev/null | grep "^${version}[.-]" >/dev/null; then
+    cargo=(rustup run "$(rustup toolchain list | grep -o "^${version}[.-][^ ]*" | tail -n 1)" cargo)
+  elif ! from_conda_forge "rust-$version" "rust=$version"; then
+    skip all "Rust $version is missing and could not be installed with micromamba (rustup toolchain install $version)"
+    return
   fi
+  "${cargo[@]}" --version
+  # `--all-targets` leaves out tests with `test = false`.
+  "${cargo[@]}" check --locked --workspace --all-targets --test virtual_time --test faults --test deployment --target-dir target/msrv
+}
+
+# Nothing is linked or run. The features `postgres` and `sqlite` are left out, because they need a C compiler for the target.
+step_platforms() {
+  local mac=aarch64-apple-darwin windows=x86_64-pc-windows-msvc version=1.94.0
+  local check=(cargo check --locked -p haulout --features 'doctor,metrics,metrics-0-25' --target-dir target/platforms)
+  local -x RUSTFLAGS="-D warnings"
+  if ! { has_target "$mac" && has_target "$windows"; } &&
+    ! from_conda_forge "rust-$version" "rust=$version" "rust-std-$mac=$version" "rust-std-$windows=$version"; then
+    skip all "a target is missing and could not be installed with micromamba (rustup target add $mac $windows)"
+    return
+  fi
+  cargo --version
+  "${check[@]}" --target "$mac" --lib --bins --examples --tests
+  "${check[@]}" --target "$windows" --lib
+}
+
+has_target() {
+  [[ -d $(rustc --print target-libdir --target "$1") ]]
 }
 
 step_advisories() {
-  if ! command -v cargo-deny >/dev/null; then
-    echo "skipped: cargo-deny is not installed, so advisories were not checked (cargo install --locked cargo-deny)"
+  if ! command -v cargo-deny >/dev/null && ! from_conda_forge cargo-deny cargo-deny; then
+    skip all "cargo-deny is missing and could not be installed with micromamba (cargo install --locked cargo-deny)"
     return
   fi
-  cargo deny check bans licenses sources
-  if cargo deny fetch db; then
-    cargo deny check --disable-fetch advisories
+  # Without --workspace, only the dependencies of the library are checked.
+  cargo deny --workspace check --hide-inclusion-graph bans licenses sources
+  if timeout 300 cargo deny fetch db; then
+    cargo deny --workspace check advisories
   else
-    echo "skipped: the advisory database can't be fetched, so advisories were not checked"
+    skip part "the advisory database can't be fetched, so advisories and yanked crates were not checked"
   fi
 }
 
@@ -83,13 +106,16 @@ step_peers() {
 }
 
 step_released_api() {
-  tests/released/run.sh baseline
-  tests/released/run.sh types
+  # Without the newest release in the history, there is nothing to compare with.
+  local extent=part
+  git cat-file -e "$(tail -n 1 tests/released/revisions | cut -d ' ' -f 2)" 2>/dev/null || extent=all
+  may_skip "$extent" tests/released/run.sh baseline
+  may_skip part tests/released/run.sh types
 }
 
 step_mixed_versions() {
   need sqlite3 sqlite3 || fail "the version of the store is read by sqlite3 (as root: apt-get install sqlite3)"
-  tests/released/run.sh cluster
+  may_skip part tests/released/run.sh cluster
 }
 
 # Kills a pod, deploys, scales to zero and back, and checks that every job runs once. The tests report it if they can't create
@@ -97,14 +123,14 @@ step_mixed_versions() {
 step_containers() {
   need ip iproute2 || echo "ip is missing and could not be installed"
   cargo test --workspace --test deployment --no-run
-  timeout 600 cargo test --quiet --workspace --test deployment -- --nocapture --test-threads=1 story::
+  may_skip all timeout 600 cargo test --quiet --workspace --test deployment -- --nocapture --test-threads=1 story::
 }
 
 # Each process runs in its own network namespace. The suite reports it if it can't create them.
 step_faults() {
   { need ip iproute2 && need iptables iptables; } || echo "ip and iptables are missing and could not be installed"
   cargo test --workspace --test faults --no-run
-  timeout 900 cargo test --workspace --test faults -- --run --if-possible
+  may_skip all timeout 900 cargo test --workspace --test faults -- --run --if-possible
 }
 
 step_store_faults() {
@@ -116,7 +142,7 @@ step_instructions() {
   if need valgrind valgrind; then
     benches/instructions.sh
   else
-    echo "skipped: valgrind is missing and could not be installed (as root: apt-get install valgrind)"
+    skip all "valgrind is missing and could not be installed (as root: apt-get install valgrind)"
   fi
 }
 

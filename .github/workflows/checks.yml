@@ -1,4 +1,5 @@
 # Runs the steps of .ci/run as parallel jobs: the default ones for every change, all of them every night.
+# A further job runs the two commands of the README on macOS.
 name: checks
 
 on:
@@ -50,6 +51,8 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
       - if: matrix.name == 'toolchain'
         run: rustup toolchain install "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)" --profile minimal
+      - if: matrix.name == 'platforms'
+        run: rustup target add aarch64-apple-darwin x86_64-pc-windows-msvc
       - if: matrix.name == 'advisories'
         run: cargo install --locked cargo-deny
       - if: matrix.name == 'released-api'
@@ -57,8 +60,12 @@ jobs:
       - if: matrix.name == 'seeds'
         run: echo "FIRST_SEED=$((GITHUB_RUN_NUMBER * 1000000))" >>"$GITHUB_ENV"
       - id: root
-        # These make network namespaces or install packages.
-        if: contains(fromJSON('["containers", "faults", "installed", "instructions", "operator", "store", "store-faults"]'), matrix.name)
+        # These make network namespaces, open raw sockets or install packages.
+        if: >-
+          contains(
+            fromJSON('["containers", "faults", "installed", "instructions", "operator", "slowest-tests", "store", "store-faults"]'),
+            matrix.name
+          )
         run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo" .ci/run "$STEP"
       - if: steps.root.outcome == 'skipped'
         run: .ci/run "$STEP"
@@ -70,3 +77,14 @@ jobs:
             target/failed-seeds
             fuzz/artifacts
           if-no-files-found: ignore
+
+  # Does not use .ci/run, which needs GNU coreutils and a newer bash than macOS has.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: cargo run --example service_monitor
+      - if: ${{ !cancelled() }}
+        run: cargo test --workspace --no-fail-fast
