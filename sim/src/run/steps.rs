@@ -622,12 +622,9 @@ impl Steps {
                 Act::Scarce { part, .. } => wanted.processor = Some(*part),
                 Act::Names { .. } => wanted.names.push(*number),
                 Act::Sift { from, to, what, how, by, .. } => {
-                    let ends = [from, to].map(|name| (!name.is_empty()).then(|| cluster.named(name)));
+                    let [from, to] = [from, to].map(|name| (!name.is_empty()).then(|| cluster.named(name)));
                     // A node that does not exist yet has no traffic.
-                    if let [from, to] = ends
-                        && from != Some(None)
-                        && to != Some(None)
-                    {
+                    if from != Some(None) && to != Some(None) {
                         let (from, to) = (from.flatten(), to.flatten());
                         wanted.sieves.push(Sieve { from, to, topics: what.clone(), does: *how, by: *by });
                     }
