@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the digests of about 550 simulated runs: the regression seeds, all scenario files and 400 generated scenarios.
+# Prints the digests of about 730 simulated runs: the regression seeds, all scenario files and 580 generated scenarios.
 # A change that keeps the behaviour of the protocol prints the same lines. Takes about two minutes.
 #   sim/digests.sh [SIMULATOR] > digests.txt
 set -euo pipefail
@@ -11,6 +11,9 @@ runs() {
   printf -- '--scenario %s\n' scenarios/*.toml regressions/*.toml
   printf -- '--seed %s\n' {1001..1300}
   printf -- '--seed %s --profile gentle\n' {2001..2100}
+  printf -- '--seed %s --profile store\n' {3001..3100}
+  printf -- '--seed %s --profile on-demand\n' {4001..4060}
+  printf -- '--seed %s --profile plans\n' {5001..5020}
 }
 
 runs | while read -ra options; do

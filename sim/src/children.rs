@@ -84,6 +84,22 @@ pub(crate) fn state(entry: usize, bytes: usize) -> Vec<u8> {
     state
 }
 
+/// Returns the rest of the first word in the arguments of a child that begins with `prefix`. Such words select behaviours.
+pub(crate) fn word<'a>(spec: &'a Spec, prefix: &str) -> Option<&'a str> {
+    /// Padding follows the words, and is not searched.
+    const TEXT_BYTES_MAX: usize = 512;
+    let mut words = spec.args[..spec.args.len().min(TEXT_BYTES_MAX)].split(|byte| !byte.is_ascii_graphic());
+    std::str::from_utf8(words.find_map(|word| word.strip_prefix(prefix.as_bytes()))?).ok()
+}
+
+/// Returns the plan of a child with the word `fails:init` or `fails:run`.
+fn failure(spec: &Spec) -> Option<Plan> {
+    Some(match word(spec, "fails:")? {
+        "init" => Plan::failing("can't start"),
+        _ => Plan::ending(Range::millis(1, 5), Outcome::Error("failed".into())),
+    })
+}
+
 /// A function that chooses the plan of a run. If it returns `None`, the plans by arguments and by kind apply.
 pub type Planner = Box<dyn FnMut(NodeIdx, &StartChild, &mut Random) -> Option<Plan>>;
 
@@ -231,6 +247,7 @@ impl Children {
         let lacking = lacking.or_else(|| self.is_misread(node, &start.spec).then(|| Plan::declining(MISREAD)));
         let misreads_state = start.inherited.is_some() && self.misreading_states.contains(&node);
         let lacking = lacking.or_else(|| misreads_state.then(|| Plan::failing(MISREAD_STATE)));
+        let lacking = lacking.or_else(|| failure(&start.spec));
         let planned =
             lacking.or_else(|| self.planner.as_mut().and_then(|planner| planner(node, start, &mut self.random)));
         let plan = planned.as_ref().unwrap_or_else(|| {

@@ -40,7 +40,9 @@ pub use traffic::Traffic;
 use workload::commands::LOOK;
 pub use workload::commands::Request;
 pub(crate) use workload::init_calls::InitCall;
+pub(crate) use workload::operator::{Change, Inspection, Planned};
 pub use workload::rpc::{Ask, StreamPlan, Subscription};
+pub(crate) use workload::rpc::{Demand, ON_DEMAND_MAX_LABEL};
 pub use workload::watches::Watch;
 
 use crate::NodeIdx;
@@ -119,6 +121,7 @@ pub struct Cluster {
     subscriptions: BTreeMap<usize, Subscription>,
     watches: Vec<Watch>,
     init_calls: Vec<InitCall>,
+    pub(crate) operator: workload::operator::Operator,
     children_reply: bool,
     /// The size of every reply, if a script has chosen one.
     reply_bytes: Option<usize>,
@@ -251,6 +254,7 @@ impl Cluster {
             subscriptions: BTreeMap::new(),
             watches: Vec::new(),
             init_calls: Vec::new(),
+            operator: workload::operator::Operator::default(),
             children_reply: false,
             reply_bytes: None,
             replies_of_the_down: Vec::new(),
@@ -311,6 +315,11 @@ impl Cluster {
     /// Returns the traffic counters, including how often each link fault occurred.
     pub fn traffic(&self) -> Traffic {
         Traffic { resets: self.streams.resets(), ..self.traffic }
+    }
+
+    /// Returns for how long, from `from` to `to`, a connection of a node was waiting for a retransmission.
+    pub(crate) fn stalled(&self, node: NodeIdx, from: Time, to: Time) -> Duration {
+        self.network.stalled(node, from, to)
     }
 
     /// Returns the options that the cluster was created with.

@@ -5,12 +5,15 @@
 //! state of a node, except for its state hash, whether it is waiting for something, its counters and the sizes of its tables.
 
 mod awareness;
+mod calm;
 mod cases;
 mod children;
 mod command_index;
 mod commands;
 mod facts;
 mod nodes;
+mod on_demand;
+mod operators;
 mod store;
 mod table;
 #[cfg(test)]
@@ -25,8 +28,10 @@ pub use children::placement::{Snapshot, minimum_moves};
 pub(crate) use commands::startup_lists::FOLLOWED_WITHIN;
 use facts::END;
 pub use nodes::healing::unanswered;
+pub(crate) use operators::{SETTLED, SOON};
 pub(crate) use store::liveness::difference as store_difference;
 pub use table::ALL;
+pub(crate) use table::statements_from;
 
 use crate::checker::convergence::Listings;
 use crate::checker::scope_view::View;

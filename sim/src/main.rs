@@ -40,11 +40,11 @@ enum Command {
     Detection(command::detection::Detection),
     /// Measures how many children of a group move when a child starts, or when a node joins or leaves.
     Groups(command::groups::Groups),
-    /// Runs many seeds with on-demand children and streams.
+    /// Runs many seeds with on-demand children and streams. `batch --profile on-demand` runs the same, and reports more.
     OnDemand(command::on_demand::OnDemand),
     /// Measures how many children calls can start per second.
     FirstCalls(command::on_demand::FirstCalls),
-    /// Runs clusters in which an operator plans changes and makes them, and checks that the plans come true.
+    /// Runs many seeds in which an operator plans changes and makes them. `batch --profile plans` runs the same, and reports more.
     Plans(command::plans::Plans),
     /// Measures how often children move while a service is deployed.
     Deploys(command::deploys::Deploys),

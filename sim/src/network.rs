@@ -124,6 +124,8 @@ pub struct Network {
     links: Vec<Vec<State>>,
     /// The machine of each node. Twins share the machine, and so the links, of another node.
     machines: Vec<NodeIdx>,
+    /// The TCP segments that were retransmitted: their ends, when they were first sent, and when they were sent successfully.
+    stalls: Vec<([NodeIdx; 2], Time, Time)>,
 }
 
 #[derive(Debug)]
@@ -152,7 +154,7 @@ struct Open<'a> {
 impl Network {
     /// Creates a network whose links all behave like `default`.
     pub fn new(seed: u64, default: Link) -> Self {
-        Network { seed, default, links: Vec::new(), machines: Vec::new() }
+        Network { seed, default, links: Vec::new(), machines: Vec::new(), stalls: Vec::new() }
     }
 
     /// Returns the behaviour of links without an override.
@@ -272,7 +274,22 @@ impl Network {
         let delay = random.duration(link.delay);
         let repeated = retransmissions().take_while(|_| random.chance(link.loss)).last().unwrap_or_default();
         let more = rare_faults.map(|rare_faults| rare_faults.segment(link, now, bytes, retransmissions()));
+        if !repeated.is_zero() {
+            self.stalls.push(([from, to], now, now + repeated));
+        }
         delay + repeated + more.unwrap_or_default()
+    }
+
+    /// Returns the longest total time, from `from` to `to`, for which segments between a node and one peer waited for a retransmission.
+    pub(crate) fn stalled(&self, node: NodeIdx, from: Time, to: Time) -> Duration {
+        let mut by_peer: std::collections::BTreeMap<NodeIdx, (Duration, Time)> = Default::default();
+        for (ends, sent, repeated) in self.stalls.iter().filter(|(ends, ..)| ends.contains(&node)) {
+            let (total, counted) = by_peer.entry(ends[usize::from(ends[0] == node)]).or_insert((Duration::ZERO, from));
+            let until = to.min(*repeated);
+            *total += until.since(*sent.max(counted));
+            *counted = until.max(*counted);
+        }
+        by_peer.into_values().map(|(total, _)| total).max().unwrap_or_default()
     }
 
     /// Decides whether a connection is reset while it carries a frame. If so, returns how long each side takes to notice, the sender

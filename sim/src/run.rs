@@ -1,5 +1,6 @@
 //! Runs a scenario through its phases: faults, healing, convergence, a planned change, idling, and the checks.
 
+mod actions;
 mod asserts;
 mod client_sessions;
 mod steps;
@@ -182,8 +183,14 @@ impl<'a> Runner<'a> {
             let runs = plan.runs.iter().map(|run| (run.odds, run.plan())).collect();
             self.cluster.children().plan_kind_among(kind, runs);
         }
-        if self.scenario.events.iter().any(|timed| matches!(timed.act, Act::Ask { .. })) {
+        let has_asks = self.scenario.events.iter().any(|timed| matches!(timed.act, Act::Ask { .. }));
+        let has_demand = self.scenario.events.iter().any(|timed| timed.act.is_on_demand());
+        if has_asks || has_demand {
             self.cluster.let_children_reply();
+        }
+        if has_demand {
+            self.cluster.make_kinds_types();
+            self.cluster.set_reply_bytes(0);
         }
         self.steps.run(&mut self.cluster, self.scenario.duration);
         if !self.scenario.end.heal {
@@ -200,6 +207,9 @@ impl<'a> Runner<'a> {
             return Ok(());
         }
         let from = self.cluster.now();
+        if has_demand {
+            self.let_demand_end();
+        }
         self.converge()?;
         self.converged_in = Some(self.cluster.now().since(from));
         // Jobs may still end and nodes may still leave. Only the lasting state counts.
@@ -216,6 +226,18 @@ impl<'a> Runner<'a> {
         }
         self.converged = Some(self.rest(children)?);
         Ok(())
+    }
+
+    /// Waits for the last streams, and then for the on-demand children to end as idle or as failing.
+    fn let_demand_end(&mut self) {
+        /// A failing child is removed after five backoffs, which may begin again on a second node.
+        const ENDED_WITHIN: Duration = Duration::from_secs(45);
+        let cluster = &mut self.cluster;
+        let streams = cluster.subscriptions().values().map(|it| it.plan.lifetime).max();
+        let idle = cluster.demands().values().filter_map(|it| cluster.idle_timeout_of(&it.spec)).max();
+        let calls = cluster.asks().iter().map(|ask| ask.until.since(cluster.now())).max();
+        let failing = cluster.demands().values().any(|it| it.fails).then_some(ENDED_WITHIN);
+        cluster.run_for([streams, idle, calls, failing].into_iter().flatten().sum());
     }
 
     /// Lets the converged cluster idle. A replayed datagram from a former process may still arrive. That is a fault, so the cluster

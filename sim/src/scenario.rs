@@ -5,10 +5,11 @@
 //! `regressions/`, and it is a regression test.
 
 mod act;
+mod action;
 mod build;
 pub mod faults;
 mod file;
-mod generator;
+pub(crate) mod generator;
 pub mod span;
 mod store;
 
@@ -21,6 +22,7 @@ use haulout::{Config, Outcome, Security};
 use serde::{Deserialize, Serialize};
 
 pub use act::{Act, Direction, How, LinkName, SpecPlan, Timed, Wrong};
+pub(crate) use action::{Action, CALL_TIMEOUT};
 pub use faults::FaultKind;
 pub use generator::{Draw, Profile};
 pub use store::STORE_HOST;
@@ -381,6 +383,13 @@ impl Scenario {
         self.beside(Rules::default())
     }
 
+    /// Disables these rules too.
+    pub(crate) fn disabling(mut self, rules: Rules) -> Self {
+        let disabled = Rule::ALL.iter().filter(|rule| rules.and(**rule) == rules);
+        self.cluster.without.extend(disabled.map(|rule| format!("{rule:?}")));
+        self
+    }
+
     /// Returns the rules that are disabled at the start. If the scenario has a `deploy` event, nodes behave like 0.1.0 until then.
     pub(crate) fn initially_disabled_rules(&self) -> Rules {
         let is_later = self.events.iter().any(|timed| matches!(timed.act, Act::Deploy {}));
@@ -425,6 +434,7 @@ impl Scenario {
         self.check_scopes(&nodes)?;
         self.check_kinds(&nodes)?;
         self.check_store()?;
+        self.check_on_demand(&nodes)?;
         let is_keyed = matches!(self.config.security, Security::Keyring { .. });
         for timed in &self.events {
             if matches!(timed.act, Act::Rotate { .. } | Act::Stranger { wrong: Wrong::Key, .. }) && !is_keyed {

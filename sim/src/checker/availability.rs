@@ -28,7 +28,8 @@ pub fn duplicates(journal: &Journal, history: &History, now: Time) -> Vec<Durati
     by_child.into_values().filter(|time| !time.is_zero()).collect()
 }
 
-/// Returns how long each affected child ran nowhere between two runs, although it was neither terminated nor done.
+/// Returns how long each affected child ran nowhere between two runs, although it was neither terminated nor done. On-demand
+/// children do not count.
 pub fn orphans(journal: &Journal, history: &History) -> Vec<Duration> {
     let mut terminated: BTreeMap<(ScopeId, &ChildId), Vec<Time>> = BTreeMap::new();
     for call in &history.calls {
@@ -38,7 +39,7 @@ pub fn orphans(journal: &Journal, history: &History) -> Vec<Duration> {
     }
     let mut last: BTreeMap<(ScopeId, &ChildId), &Run> = BTreeMap::new();
     let mut by_child: BTreeMap<(ScopeId, &ChildId), Duration> = BTreeMap::new();
-    for run in journal.runs() {
+    for run in journal.runs().iter().filter(|run| !run.spec.is_on_demand()) {
         let key = (run.scope, &run.id);
         let Some(before) = last.get(&key) else {
             last.insert(key, run);

@@ -143,7 +143,12 @@ impl Journal {
 
     /// Returns the runs of one scope on the selected nodes.
     pub(crate) fn within(&self, scope: ScopeId, counts: impl Fn(NodeIdx) -> bool) -> Self {
-        let runs = self.runs.iter().filter(|run| run.scope == scope && counts(run.node)).cloned().collect();
+        self.filtered(|run| run.scope == scope && counts(run.node))
+    }
+
+    /// Returns the selected runs, without what was recorded about their states.
+    pub(crate) fn filtered(&self, counts: impl Fn(&Run) -> bool) -> Self {
+        let runs = self.runs.iter().filter(|run| counts(run)).cloned().collect();
         Journal { runs, unprepared: self.unprepared.clone(), ..Journal::default() }
     }
 

@@ -3,7 +3,7 @@
 use haulout::proto::{ScopeId, ScopeSetup};
 use haulout::{Kind, MemberInfo};
 
-use super::Cluster;
+use super::{Cluster, ON_DEMAND_MAX_LABEL};
 use crate::NodeIdx;
 
 impl Cluster {
@@ -44,7 +44,8 @@ impl Cluster {
     }
 
     pub(super) fn join_own_scopes(&mut self, node: NodeIdx) {
-        let options = self.slots[node.0].options.clone();
+        let mut options = self.slots[node.0].options.clone();
+        let max = options.labels.remove(ON_DEMAND_MAX_LABEL).and_then(|max| max.parse().ok());
         let kinds: Vec<Kind> = options.kinds.iter().map(|kind| Kind::new(kind).expect("a kind")).collect();
         let first = (self.options.scope.clone(), options.weight);
         for (name, weight) in [first].into_iter().chain(options.scopes) {
@@ -56,7 +57,7 @@ impl Cluster {
                 version: self.version.clone(),
                 children: options.children.clone(),
                 types: self.types(&kinds),
-                on_demand_max: self.on_demand_max(&kinds),
+                on_demand_max: self.on_demand_max(&kinds, max),
                 members_min: 1,
             };
             let join = self.join_command(node, setup);

@@ -2,5 +2,6 @@
 
 pub(super) mod commands;
 pub(super) mod init_calls;
+pub(super) mod operator;
 pub(super) mod rpc;
 pub(super) mod watches;

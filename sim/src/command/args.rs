@@ -30,7 +30,8 @@ pub(crate) struct Given {
     #[arg(long, value_parser = span::parse)]
     duration: Option<Duration>,
     /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often),
-    /// rest (only those given with `--fault`) or store (a cluster with a store, and its faults) [default: swarm].
+    /// rest (only those given with `--fault`), store (a cluster with a store, and its faults), on-demand (on-demand children and streams)
+    /// or plans (an operator plans, drains and restarts) [default: swarm].
     #[arg(long, value_parser = profile_named, conflicts_with = "scenario")]
     profile: Option<Mix>,
     /// The timings of failure detection: local, lan or wan [default: random, or the scenario's].
@@ -49,24 +50,28 @@ pub(crate) struct Given {
 
 /// The value of `--profile`. [`Profile`] is released, so it can't gain a variant.
 #[derive(Clone, Copy, PartialEq)]
-enum Mix {
+pub(crate) enum Mix {
     Plain(Profile),
     Store,
+    OnDemand,
+    Plans,
 }
 
 impl Mix {
-    fn name(self) -> String {
+    pub(crate) fn name(self) -> String {
         match self {
             Mix::Plain(profile) => profile.to_string(),
             Mix::Store => "store".into(),
+            Mix::OnDemand => "on-demand".into(),
+            Mix::Plans => "plans".into(),
         }
     }
 }
 
 impl Given {
-    /// Returns these options with the store profile, unless they name a scenario or a profile.
-    pub(crate) fn with_store(&self) -> Self {
-        Given { profile: self.profile.or(self.scenario.is_none().then_some(Mix::Store)), ..self.clone() }
+    /// Returns these options with a profile, unless they name a scenario or a profile.
+    pub(crate) fn or_profile(&self, profile: Mix) -> Self {
+        Given { profile: self.profile.or(self.scenario.is_none().then_some(profile)), ..self.clone() }
     }
 
     /// Returns every option of a generated run, on one line.
@@ -85,8 +90,15 @@ impl Given {
                 scenario.config.sync_interval = self.sync_interval.unwrap_or(scenario.config.sync_interval);
                 scenario
             }
-            None if self.profile == Some(Mix::Store) => self.draw(seed.unwrap_or_default()).store_scenario(),
-            None => self.draw(seed.unwrap_or_default()).scenario(),
+            None => {
+                let draw = self.draw(seed.unwrap_or_default());
+                match self.profile {
+                    Some(Mix::Store) => draw.store_scenario(),
+                    Some(Mix::OnDemand) => draw.on_demand_scenario(),
+                    Some(Mix::Plans) => draw.plans_scenario(),
+                    Some(Mix::Plain(_)) | None => draw.scenario(),
+                }
+            }
         };
         scenario.cluster.without.extend(self.without.iter().map(|rule| format!("{rule:?}")));
         scenario.check()?;
@@ -111,10 +123,12 @@ impl Given {
 
     /// Returns every option by name, given or derived.
     pub(crate) fn named(&self, seed: u64) -> Vec<(String, String)> {
-        match &self.scenario {
-            Some(path) => vec![("scenario".into(), path.display().to_string())],
-            None if self.profile == Some(Mix::Store) => self.draw(seed).store_options(),
-            None => self.draw(seed).options(),
+        match (&self.scenario, self.profile) {
+            (Some(path), _) => vec![("scenario".into(), path.display().to_string())],
+            (None, Some(Mix::Store)) => self.draw(seed).store_options(),
+            (None, Some(Mix::OnDemand)) => self.draw(seed).on_demand_options(),
+            (None, Some(Mix::Plans)) => self.draw(seed).plans_options(),
+            (None, Some(Mix::Plain(_)) | None) => self.draw(seed).options(),
         }
     }
 
@@ -174,13 +188,19 @@ pub(crate) fn reproduce(command: &str, seed: u64, given: &Given) -> String {
     format!("cargo run --release -p haulout-sim -- {command} --seed {seed}{}", given.options())
 }
 
+/// Returns the command line that reproduces a seed of a profile.
+pub(crate) fn reproduce_in(profile: &str, seed: u64, without: &[Rule]) -> String {
+    let without: String = without.iter().map(|rule| format!(" --without {rule:?}")).collect();
+    format!("cargo run --release -p haulout-sim -- run --seed {seed} --profile {profile}{without}")
+}
+
 /// Reads a scenario file, or the one in a run directory.
 pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
     Ok(Scenario::read(path)?)
 }
 
 fn profile_named(text: &str) -> Result<Mix, String> {
-    let all = Profile::ALL.into_iter().map(Mix::Plain).chain([Mix::Store]);
+    let all = Profile::ALL.into_iter().map(Mix::Plain).chain([Mix::Store, Mix::OnDemand, Mix::Plans]);
     let named = all.clone().find(|mix| mix.name() == text);
     named.ok_or_else(|| format!("expected one of {}", all.map(Mix::name).collect::<Vec<_>>().join(", ")))
 }

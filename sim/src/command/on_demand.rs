@@ -3,10 +3,11 @@
 use clap::Args;
 use haulout::proto::{Rule, Rules};
 use haulout_sim::crew;
-use haulout_sim::on_demand::{INVARIANTS, first_calls, run};
+use haulout_sim::on_demand::{first_calls, run};
 use haulout_sim::trace::{At, TraceText};
 
 use super::Wrong;
+use super::args::reproduce_in;
 
 /// The arguments of `on-demand`.
 #[derive(Args)]
@@ -47,7 +48,7 @@ impl OnDemand {
             work,
             |seed, (setup, violations, counts)| {
                 total = std::array::from_fn(|at| total[at] + counts[at]);
-                if let Some(first) = violations.iter().min_by_key(|violation| violation.at) {
+                if let Some(first) = violations.first() {
                     failed += 1;
                     println!(
                         "FAILED {} t={} seed={seed}: {}\n    {setup:?}",
@@ -55,8 +56,7 @@ impl OnDemand {
                         At(first.at),
                         first.detail
                     );
-                    let statement = INVARIANTS.iter().find(|(name, _)| *name == first.invariant);
-                    statement.into_iter().for_each(|(_, statement)| println!("    expected: {statement}"));
+                    println!("reproduce: {}", reproduce_in("on-demand", seed, &self.without));
                 }
                 true
             },

@@ -5,6 +5,8 @@ use haulout::proto::{Rule, Rules};
 use haulout_sim::trace::At;
 use haulout_sim::{crew, plans};
 
+use super::args::reproduce_in;
+
 /// The arguments of `plans`.
 #[derive(Args)]
 pub(crate) struct Plans {
@@ -32,6 +34,7 @@ impl Plans {
                 if let Some(violation) = ran.violation {
                     failed += 1;
                     println!("FAILED {} t={} seed={seed}: {}", violation.invariant, At(violation.at), violation.detail);
+                    println!("reproduce: {}", reproduce_in("plans", seed, &self.without));
                 }
                 true
             },

@@ -6,8 +6,9 @@ use super::children::{
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
+use super::on_demand::{calls, runs, streams};
 use super::store::{backfill, durability, exclusive, half_working, liveness, saved_state};
-use super::{Checked, Evidence, Invariant};
+use super::{Checked, Evidence, Invariant, operators};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
 /// An invariant, and the form of its check that also counts cases. [`Invariant`] is released, so it can't gain a field.
@@ -50,6 +51,26 @@ pub const ALL: &[Invariant] = &{
     }
     all
 };
+
+/// Returns the names and statements of `N` consecutive invariants, beginning with this one.
+pub(crate) const fn statements_from<const N: usize>(first: &str) -> [(&'static str, &'static str); N] {
+    let (mut statements, mut start, mut place) = ([("", ""); N], 0, 0);
+    while !is_same(ALL[start].name.as_bytes(), first.as_bytes()) {
+        start += 1;
+    }
+    while place < N {
+        statements[place] = (ALL[start + place].name, ALL[start + place].statement);
+        place += 1;
+    }
+    statements
+}
+
+const fn is_same(one: &[u8], other: &[u8]) -> bool {
+    match (one, other) {
+        ([first, one @ ..], [second, other @ ..]) => *first == *second && is_same(one, other),
+        _ => one.len() == other.len(),
+    }
+}
 
 pub(super) const ROWS: &[Row] = &[
     row!(
@@ -137,8 +158,8 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "supervision",
         "temporary-stays",
-        supervision::temporary_stays,
-        "a Temporary or staying child is stopped only by a command, by a leave or because of a duplicate, and never in order to move it",
+        operators::temporary_stays,
+        "a Temporary or staying child is stopped only by a command, by a leave, by a drain or because of a duplicate, and never in order to move it",
     ),
     row!(
         Safety,
@@ -151,7 +172,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "desired state",
         "runs-are-asked-for",
-        desired_state::runs_are_asked_for,
+        runs::runs_are_asked_for,
         "every run has a spec that a user requested earlier",
     ),
     row!(
@@ -551,4 +572,21 @@ pub(super) const ROWS: &[Row] = &[
         liveness::locks_move,
         "without other faults, an exclusive child moves within a second, and fails over within the lease plus 2 s after a crash",
     ),
+    row!(Safety, "on demand", "ends-go-unnoticed", calls::ends_go_unnoticed, "no on-demand call fails with NotFound; before the first fault, every call to a healthy child succeeds, unless its node \
+         leaves, streams take the room, or TCP holds it up for a second while the child moves"),
+    row!(Safety, "on demand", "order-outlasts-runs", calls::order_outlasts_runs, "before the first fault or change of members, the calls of a node to a child are taken in order, across its runs"),
+    row!(Safety, "on demand", "first-calls-agree", runs::first_calls_agree, "before the first fault, no on-demand run is stopped except as idle, for a move or by a command"),
+    row!(Safety, "on demand", "idle-is-not-terminated", runs::idle_is_not_terminated, "no on-demand run is told that it was terminated, unless a user has deleted its child"),
+    row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, and has no stream"),
+    row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down"),
+    row!(Safety, "on demand", "nodes-keep-their-limit", runs::nodes_keep_their_limit, "a new child starts only if its node has room, of which a child that another one calls has an eighth more"),
+    row!(Safety, "on demand", "streams-are-whole", streams::streams_are_whole, "items arrive in order and within the window, and only a complete stream ends without an error"),
+    row!(Safety, "on demand", "streams-end", streams::streams_end, "before the first fault, a stream ends soon after its run, with the error that says why"),
+    row!(Liveness, "on demand", "nothing-is-left", runs::nothing_is_left, "when all calls have ended, no node keeps an idle child, a call or a stream"),
+    row!(Safety, "on demand", "kinds-do-not-mix", calls::kinds_do_not_mix, "an on-demand call is never taken by a run of another type"),
+    row!(Safety, "on demand", "deletes-are-final", calls::deletes_are_final, "after a delete has returned, no call reaches a run with the deleted state, as long as no member is lost, cut off or new"),
+    row!(Safety, "operators", "plans-come-true", operators::plans_come_true, "after a change of members, children run where its plan has said, and after a drain within seconds"),
+    row!(Safety, "operators", "drains-name-what-stays", operators::drains_name_what_stays, "a drained node lists exactly the children that still run on it, as unable to move"),
+    row!(Safety, "operators", "explanations-are-true", operators::explanations_are_true, "a child that may move runs on the candidate that is called its owner, and on none without one"),
+    row!(Safety, "operators", "restarts-run-again", operators::restarts_run_again, "a restart is refused, or gives one new run of the same version"),
 ];

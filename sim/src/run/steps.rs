@@ -8,6 +8,7 @@ use haulout::proto::store::StoreSetup;
 use haulout::proto::{ChildSet, Command, Fanout, FaultSites, Reply, ScopeId, Time};
 use haulout::{ChildId, ChildSpec, Key, Security};
 
+use super::actions::Actions;
 use super::client_sessions::Sessions;
 use super::startup;
 use super::store_faults::{StoreFaults, is_of_database};
@@ -40,6 +41,7 @@ pub(super) struct Steps {
     /// The three keyrings that each rotation gives to every node in turn.
     rotations: BTreeMap<usize, [Vec<Key>; 3]>,
     sessions: Sessions,
+    actions: Actions,
     store_faults: StoreFaults,
     /// The service version of nodes that start now.
     version: usize,
@@ -78,6 +80,8 @@ enum Step {
     Session(usize, usize),
     /// A user calls a child.
     Ask(usize),
+    /// A step of an event for on-demand children or of an operator.
+    Action(usize, usize),
     /// One of several nodes goes down.
     Go(usize, NodeIdx),
     /// It comes back.
@@ -177,6 +181,7 @@ impl Steps {
             },
             rotations: BTreeMap::new(),
             sessions: Sessions::default(),
+            actions: Actions::default(),
             store_faults: StoreFaults::default(),
             version: 0,
         }
@@ -208,6 +213,7 @@ impl Steps {
         for number in std::mem::take(&mut self.active) {
             self.end(cluster, number);
         }
+        self.actions.end_all(cluster);
     }
 
     /// Returns the store that a node gets at its next start, once the store has been added.
@@ -253,6 +259,7 @@ impl Steps {
             Step::Storm(number, call) => self.storm(cluster, number, call),
             Step::Session(number, user) => self.poll_session(cluster, number, user),
             Step::Ask(number) => self.ask(cluster, number),
+            Step::Action(number, nth) => self.act(cluster, number, nth),
             Step::Go(number, node) => self.go(cluster, number, node),
             Step::ComeBack(number, node) => self.come_back(cluster, number, node),
             Step::Rotate(number, round) => self.rotate(cluster, number, round),
@@ -270,10 +277,18 @@ impl Steps {
         }
     }
 
+    fn act(&mut self, cluster: &mut Cluster, number: usize, nth: usize) {
+        let action = self.scenario.events[number].act.action();
+        if let Some(after) = action.and_then(|action| self.actions.step(cluster, number, &action, nth)) {
+            self.after(cluster, after, Step::Action(number, nth + 1));
+        }
+    }
+
     fn begin(&mut self, cluster: &mut Cluster, number: usize) {
         let Timed { scope, act, .. } = self.scenario.events[number].clone();
         match &act {
             Act::Storm { .. } => self.storm(cluster, number, 0),
+            Act::Errands { users: 0, .. } => self.act(cluster, number, 0),
             Act::Errands { users, .. } => (0..*users).for_each(|user| self.poll_session(cluster, number, user)),
             Act::Ask { count, every, .. } => {
                 (0..*count as u32).for_each(|ask| self.after(cluster, *every * ask, Step::Ask(number)));

@@ -8,7 +8,7 @@ use haulout::{ChildSpec, Key, Restart, Shutdown};
 use serde::{Deserialize, Serialize};
 
 use super::file::suggest;
-use super::{ScenarioError, span};
+use super::{Action, ScenarioError, span};
 use crate::cluster::{Resume, Sifting, Topic};
 use crate::network::{Class, Link};
 
@@ -527,7 +527,7 @@ impl Act {
             | Act::Apply { id, .. }
             | Act::Ask { id, .. }
             | Act::Storm { id, .. }
-            | Act::Errands { id, .. } => Some(id),
+            | Act::Errands { id, .. } => Some(id.as_str()).filter(|id| !id.is_empty()),
             _ => None,
         }
     }
@@ -589,6 +589,8 @@ impl Act {
 
     pub(super) fn check(&self) -> Result<(), ScenarioError> {
         match self {
+            // An action is checked when it is read.
+            _ if self.action_text().is_some() => Ok(()),
             Act::Start { id, spec, .. }
             | Act::Update { id, spec, .. }
             | Act::Storm { id, spec, .. }
@@ -627,12 +629,30 @@ impl TryFrom<toml::Table> for Timed {
             Some(toml::Value::String(scope)) if !scope.is_empty() => scope,
             Some(other) => return Err(wrong(format!("`scope` must be a name, not {other}"))),
         };
-        let act: Act = table.try_into().map_err(|error: toml::de::Error| wrong(suggest(error.message())))?;
+        let act = read(table).map_err(|message| wrong(suggest(&message)))?;
+        if !scope.is_empty() && act.action_text().is_some() {
+            return Err(wrong("this event applies only to the main scope".into()));
+        }
         if !scope.is_empty() && !act.is_call() {
             return Err(wrong("only commands and calls have a scope".into()));
         }
         Ok(Timed { at, scope, act })
     }
+}
+
+/// Reads an event without its time and scope.
+fn read(table: toml::Table) -> Result<Act, String> {
+    let name = table.get("do").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
+    if Action::NAMES.contains(&name.as_str()) {
+        let action: Action = table.try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
+        return action.check().map(|()| action.into()).map_err(|error| error.0);
+    }
+    table.try_into().map_err(|error: toml::de::Error| match error.message().trim_end() {
+        all if all.starts_with(&format!("unknown variant `{name}`")) => {
+            format!("{all}, `{}`", Action::NAMES.join("`, `"))
+        }
+        other => other.into(),
+    })
 }
 
 impl From<Timed> for toml::Table {
@@ -642,9 +662,8 @@ impl From<Timed> for toml::Table {
         if !timed.scope.is_empty() {
             table.insert("scope".into(), timed.scope.into());
         }
-        if let Ok(act) = toml::Table::try_from(&timed.act) {
-            table.extend(act);
-        }
+        let action = timed.act.action_text().and_then(|text| text.parse::<toml::Table>().ok());
+        table.extend(action.or_else(|| toml::Table::try_from(&timed.act).ok()).into_iter().flatten());
         table
     }
 }

@@ -280,6 +280,8 @@ pub(super) const STORE_PROFILE: &[(&str, f64)] = &[
     ("conflict", 0.5),
     ("errands", 0.25),
     ("sets", 0.25),
+    ("asks", 0.35),
+    ("dependencies", 0.1),
 ];
 
 /// Returns the fault with this name.

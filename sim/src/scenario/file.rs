@@ -104,6 +104,11 @@ mod tests {
             let read: Scenario = text.parse().unwrap_or_else(|error| panic!("seed {seed}: {error}\n{text}"));
             assert_eq!(read, scenario, "seed {seed}\n{text}");
         }
+        for draw in (0..10).map(Draw::seeded) {
+            for scenario in [draw.on_demand_scenario(), draw.plans_scenario()] {
+                assert_eq!(scenario.to_string().parse(), Ok(scenario));
+            }
+        }
         let rest = Draw { profile: Profile::Rest, ..Draw::seeded(1) }.scenario();
         assert_eq!(rest.to_string().parse(), Ok(rest));
     }
@@ -137,6 +142,14 @@ mod tests {
             ),
             ("duration = \"9s\"\n[cluster]\nscopes = [\"a\", \"a\"]", "duplicate scope a"),
             ("duration = \"9s\"\n[[cluster.nodes]]\nname = \"a\"\nscopes = { x = 100 }", "there is no scope x"),
+            ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"subscribr\" }]", "did you mean `subscribe`?"),
+            ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"plan\", on = \"node-0\" }]", "a plan needs"),
+            ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"drain\", node = \"x\" }]", "there is no node x"),
+            (
+                "duration = \"9s\"\nevents = [{ at = \"2s\", do = \"call\", id = \"a\", on = [\"node-0\"] },\n\
+                 { at = \"3s\", do = \"start\", id = \"a\", on = \"node-0\" }]",
+                "other events use this child on demand",
+            ),
             ("duration = \"9s\"\n[cluster]\ncount = 0", "a cluster needs a node"),
             ("duration = \"9s\"\n[cluster]\ncount = 900000000", "900000000 nodes are too many"),
             ("duration = \"9s\"\n[cluster]\nsites = { drop-piggyback = nan }", "drop-piggyback fires with NaN"),

@@ -8,6 +8,8 @@ mod fault_patterns;
 mod long_runs;
 mod network;
 mod nodes;
+pub(crate) mod on_demand;
+mod plans;
 mod scopes;
 mod store;
 mod workload;

@@ -9,7 +9,7 @@ use haulout::proto::{Command, InstanceId, Reply, RequestId, RunId, ScopeId, Star
 use haulout::{ChildId, Spec};
 
 use crate::NodeIdx;
-use crate::children::SimulatedRun;
+use crate::children::{SimulatedRun, word};
 use crate::cluster::{Cluster, Scheduled};
 
 /// The first request id of these calls.
@@ -32,9 +32,7 @@ pub(crate) struct InitCall {
 
 /// Returns the child that the `init` of a child calls.
 fn needed_by(spec: &Spec) -> Option<ChildId> {
-    let mut words = spec.args.split(|byte| !byte.is_ascii_graphic());
-    let id = words.find_map(|word| word.strip_prefix(b"needs:"))?;
-    ChildId::new(std::str::from_utf8(id).ok()?).ok()
+    ChildId::new(word(spec, "needs:")?).ok()
 }
 
 impl Cluster {

@@ -16,7 +16,7 @@ use haulout::proto::{
 };
 use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavailable, Undelivered};
 
-pub(crate) use on_demand::OnDemand;
+pub(crate) use on_demand::{Demand, ON_DEMAND_MAX_LABEL, OnDemand};
 pub use subscriptions::{StreamPlan, Subscription};
 
 use crate::NodeIdx;
@@ -181,16 +181,19 @@ impl Cluster {
         if !self.watches.iter().any(|watch| watch.instance == instance && watch.of == to) {
             self.watch_child(node, scope, id);
         }
-        self.begin_ask(node, to, within);
+        if let Some((boot, number)) = self.record_ask(node, to, within) {
+            self.feed(node, boot, Input::Call(Due::Ask(number)));
+        }
     }
 
-    fn begin_ask(&mut self, node: NodeIdx, to: (ScopeId, ChildId), within: Duration) {
-        let Some(process) = &self.slots[node.0].process else { return };
+    /// Records a call and schedules its timeouts. Returns the boot of the node and the index of the call.
+    fn record_ask(&mut self, node: NodeIdx, to: (ScopeId, ChildId), within: Duration) -> Option<(u32, usize)> {
+        let process = self.slots[node.0].process.as_ref()?;
         let (instance, boot, number, until) = (process.instance, process.boot, self.asks.len(), self.now + within);
         self.asks.push(Ask { node, instance, to, asked: self.now, until, heard: 0, taken: Vec::new(), ended: None });
         self.queue.push(until - within / 10, Scheduled::Call(node, boot, Due::Withdraw(number)));
         self.queue.push(until, Scheduled::Call(node, boot, Due::GiveUp(number)));
-        self.feed(node, boot, Input::Call(Due::Ask(number)));
+        Some((boot, number))
     }
 
     /// Returns all calls to children.
@@ -244,6 +247,7 @@ impl Cluster {
                 let ask = &mut self.asks[caller];
                 assert!(ask.ended.is_none(), "{ask:?} ends twice");
                 ask.ended = Some((now, result));
+                self.continue_caller(at, boot, caller);
             }
             CallOutput::Dial(host) => self.with_node(at, |node, local| node.dial_for_calls(local, host)),
             CallOutput::Outrun { to, epoch } => {
@@ -543,7 +547,9 @@ impl Cluster {
             self.trace.show(self.now, at, "took", &(number, entry));
             self.asks[number].taken.push((self.now, entry));
             stream.into_iter().for_each(|back| self.open_stream(at, number, back));
-            self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
+            if stream.is_some() || !self.call_from_run(entry) {
+                self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
+            }
         }
     }
 
@@ -564,7 +570,7 @@ impl Cluster {
             }
             rpc_state.calls.set_kind(&to, &spec.kind);
         });
-        self.begin_idle_timer(at, boot, run, &to);
+        self.begin_idle_timer((at, boot, run), &to, &spec);
         self.work(at, boot, to);
     }
 

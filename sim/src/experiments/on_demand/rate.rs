@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use haulout::{ChildSpec, Config, Profile};
 
-use super::{CALL_TIMEOUT, QUIET};
 use crate::base::wall_clock::Stopwatch;
+use crate::scenario::CALL_TIMEOUT;
 use crate::{Cluster, NodeIdx, Options};
 
 /// Each child ends this long after its call, so that as many end as start.
@@ -38,7 +38,7 @@ pub fn first_calls(nodes: usize, calls: usize, in_flight: usize) -> FirstCalls {
     cluster.set_reply_bytes(0);
     cluster.set_idle_timeout(Some(IDLE_TIMEOUT));
     (0..nodes).for_each(|number| _ = cluster.add_node(&format!("node-{number}")));
-    cluster.converge(QUIET);
+    cluster.converge(Duration::from_secs(90));
     let packets = |cluster: &Cluster| cluster.total_stats().datagrams_sent + cluster.total_stats().frames_sent;
     let (began, packets_before, stopwatch, mut open) =
         (cluster.now(), packets(&cluster), Stopwatch::start(), Vec::new());

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use haulout::ChildId;
-use haulout::proto::Time;
+use haulout::proto::{Command, Reply, Time};
 
 use crate::checker::scope_view::View;
 use crate::checker::store_log::{Access, AccessKind, AccessResult, NEVER};
@@ -47,10 +47,21 @@ pub(in crate::invariants) fn saves_are_kept(evidence: &Evidence<'_>) -> Checked 
     Ok(cases)
 }
 
+/// Whether a user's delete may have erased the state between `since` and a load.
+fn may_be_deleted(view: &View<'_>, load: &Access, since: Time) -> bool {
+    let child = &view.cluster.journal().runs()[load.run].id;
+    view.history.calls.iter().any(|call| {
+        let is_over = matches!(call.answer, Some((at, Reply::Terminated(Ok(())))) if at < since);
+        matches!(&call.command, Command::Delete { id, .. } if id == child)
+            && Some(call.called) <= load.answered
+            && !is_over
+    })
+}
+
 fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -> Result<(), Violation> {
     // The states that the next load may return; `None` if a restore has made that unknown.
     let mut possible = Some(vec![None]);
-    let mut last_asked = Time::ZERO;
+    let (mut last_asked, mut last_known) = (Time::ZERO, Time::ZERO);
     for &Placed { place: (_, index), access, is_excused } in accesses {
         let written = (access.kind == AccessKind::Save).then_some(index);
         if !is_excused && access.result != AccessResult::InDoubt {
@@ -65,7 +76,8 @@ fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -
         }
         match access.result {
             AccessResult::Loaded(state) => {
-                if cases.judges(is_excused || possible.is_none())
+                let is_deleted = state.is_none() && may_be_deleted(view, access, last_known);
+                if cases.judges(is_excused || possible.is_none() || is_deleted)
                     && let Some(possible) = possible.filter(|possible| !possible.contains(&state))
                 {
                     let detail = format!("load {index} returned the state of save {state:?}, not one of {possible:?}");
@@ -77,6 +89,7 @@ fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -
             AccessResult::InDoubt | AccessResult::Failed => possible.iter_mut().for_each(|it| it.push(written)),
         }
         possible = possible.filter(|_| !is_excused);
+        last_known = if access.result == AccessResult::InDoubt { last_known } else { access.asked };
     }
     Ok(())
 }

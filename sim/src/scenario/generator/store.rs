@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use haulout::Config;
 
+pub(super) use workload::exclusive_option;
+
 use super::{Draw, number, round};
 use crate::base::random::{Random, Range};
 use crate::network::Link;
@@ -21,7 +23,7 @@ use crate::scenario::{ClusterPlan, EndPlan, NodePlan, STORE_HOST, Scenario, Time
 const DRIFT_PPM_MAX: i32 = 50_000;
 
 /// The faults that a calm seed may have. Such seeds are those in which time limits can be checked.
-const CALM: [&str; 12] = [
+const CALM: [&str; 14] = [
     "crash",
     "leave",
     "join",
@@ -34,6 +36,8 @@ const CALM: [&str; 12] = [
     "no-seeds",
     "temporary",
     "conflict",
+    "asks",
+    "dependencies",
 ];
 
 /// The faults of a seed in which nothing disturbs a child that has to leave a node without saved state.
@@ -48,7 +52,7 @@ struct Setting<'a> {
     lease: Duration,
 }
 
-fn pick<T: Clone>(random: &mut Random, items: &[T]) -> T {
+pub(super) fn pick<T: Clone>(random: &mut Random, items: &[T]) -> T {
     items[random.below(items.len())].clone()
 }
 

@@ -15,13 +15,13 @@ use crate::base::random::{Random, Range};
 const CALLS_PER_CHILD: usize = 4;
 
 /// The node selector label that holds the group of a child.
-const GROUP: &str = "haulout:group";
+pub(super) const GROUP: &str = "haulout:group";
 /// The label of a child whose `init` runs first when it moves.
 const INIT_FIRST: &str = "haulout:init-first";
 /// The label of a child that stays where it runs.
-const STAYS: &str = "haulout:stays";
+pub(super) const STAYS: &str = "haulout:stays";
 /// The label of a child that waits for its node.
-const NODE_WAIT: &str = "haulout:node-wait";
+pub(super) const NODE_WAIT: &str = "haulout:node-wait";
 /// The label that holds the leave stage of a child.
 const LEAVE_STAGE: &str = "haulout:leave-stage";
 

@@ -1,20 +1,38 @@
 //! Calls that start their child, and runs that end when they are idle.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::proto::rpc::{RequestOptions, Target};
 use haulout::proto::{ChildEvent, Output, RunId, ScopeId, Time};
-use haulout::{ChildSpec, Kind, StopReason};
+use haulout::{ChildSpec, Kind, Spec, StopReason};
 
 use super::Due;
 use crate::NodeIdx;
-use crate::cluster::{Cluster, Scheduled};
+use crate::children::word;
+use crate::cluster::{Cluster, Input, Scheduled};
+use crate::scenario::span;
+
+/// The label that limits the on-demand children of each kind on a node. It is not passed to the node.
+pub(crate) const ON_DEMAND_MAX_LABEL: &str = "@on-demand-max";
+
+/// The timeout of the call that a run makes for a request. It is shorter than that of the request.
+const INNER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// As in the runtime: the bounds of the interval between two checks of a run.
 const CHECK_MIN: Duration = Duration::from_millis(10);
 const REPORT_MAX: Duration = Duration::from_secs(5);
+
+/// What a call asks for if its child does not exist.
+#[derive(Debug)]
+pub(crate) struct Demand {
+    pub(crate) spec: Arc<Spec>,
+    /// Whether runs with that spec always fail.
+    pub(crate) fails: bool,
+    /// The index of the run that has made the call.
+    pub(crate) by: Option<usize>,
+}
 
 /// The settings for on-demand children, and what was recorded about them.
 #[derive(Default)]
@@ -24,6 +42,9 @@ pub(crate) struct OnDemand {
     are_kinds_types: bool,
     /// The options of the calls that have any, by their index in [`Cluster::asks`].
     pub(crate) options: BTreeMap<usize, RequestOptions>,
+    demands: BTreeMap<usize, Demand>,
+    /// The calls whose run replies to its own request when they end.
+    awaited: BTreeSet<usize>,
     /// The first stop reason of each run, by its index in the journal.
     pub(crate) stops: BTreeMap<usize, StopReason>,
 }
@@ -51,9 +72,46 @@ impl Cluster {
     /// # Panics
     /// If there is no such run, or the spec's node selector has no room for the option.
     pub fn ask_on_demand_from(&mut self, run: usize, spec: ChildSpec, within: Duration) -> Option<usize> {
+        let (node, boot, number) = self.record_demand_of(run, spec, within)?;
+        self.feed(node, boot, Input::Call(Due::Ask(number)));
+        Some(number)
+    }
+
+    fn record_demand_of(&mut self, run: usize, spec: ChildSpec, within: Duration) -> Option<(NodeIdx, u32, usize)> {
         let node = self.journal.runs()[run].node;
         let by = Some(self.slots[node.0].process.as_ref()?.run_of(run)?);
-        self.ask_to_start(node, spec, within, RequestOptions { by, ..RequestOptions::default() })
+        let (boot, number) =
+            self.record_demand(node, spec, within, RequestOptions { by, ..RequestOptions::default() })?;
+        self.on_demand.demands.get_mut(&number)?.by = Some(run);
+        Some((node, boot, number))
+    }
+
+    /// Lets a run with the word `calls:ID` in its arguments call that child on demand, with its own spec apart from the word. Returns
+    /// whether it does.
+    pub(super) fn call_from_run(&mut self, run: usize) -> bool {
+        let own = &self.journal.runs()[run].spec;
+        let spec = word(own, "calls:").and_then(|id| {
+            let args = String::from_utf8_lossy(&own.args).replace(&format!("calls:{id}"), "");
+            let spec = ChildSpec::raw(id, own.kind.as_str(), args).ok()?;
+            if own.is_exclusive() { spec.exclusive().ok() } else { Some(spec) }
+        });
+        let Some((node, _, number)) = spec.and_then(|spec| self.record_demand_of(run, spec, INNER_TIMEOUT)) else {
+            return false;
+        };
+        self.on_demand.awaited.insert(number);
+        self.make_call(node, number);
+        true
+    }
+
+    /// Lets the run that has waited for this call reply to its own request.
+    pub(super) fn continue_caller(&mut self, at: NodeIdx, boot: u32, number: usize) {
+        if self.on_demand.awaited.remove(&number)
+            && let Some(entry) = self.on_demand.demands[&number].by
+        {
+            let run = &self.journal.runs()[entry];
+            self.queue
+                .push(self.now, Scheduled::Call(at, boot, Due::Reply(Target::new(run.scope, run.id.clone()), entry)));
+        }
     }
 
     /// Calls a child of the main scope through a node, and starts it if there is none. Returns the call's index in [`asks`](Self::asks), or
@@ -87,12 +145,37 @@ impl Cluster {
         within: Duration,
         options: RequestOptions,
     ) -> Option<usize> {
-        self.instance(node)?;
-        let (id, number) = (spec.id().clone(), self.asks.len());
-        let start = Some(Arc::new(spec.into_on_demand().expect("the node selector has room")));
-        self.on_demand.options.insert(number, RequestOptions { start, ..options });
-        self.begin_ask(node, (self.scope(), id), within);
+        let (boot, number) = self.record_demand(node, spec, within, options)?;
+        self.feed(node, boot, Input::Call(Due::Ask(number)));
         Some(number)
+    }
+
+    fn record_demand(
+        &mut self,
+        node: NodeIdx,
+        spec: ChildSpec,
+        within: Duration,
+        options: RequestOptions,
+    ) -> Option<(u32, usize)> {
+        let (boot, number) = self.record_ask(node, (self.scope(), spec.id().clone()), within)?;
+        let spec = Arc::new(spec.into_on_demand().expect("the node selector has room"));
+        self.on_demand.options.insert(number, RequestOptions { start: Some(spec.clone()), ..options });
+        self.on_demand.demands.insert(number, Demand { fails: word(&spec, "fails:").is_some(), spec, by: None });
+        Some((boot, number))
+    }
+
+    /// Returns the calls that may start their child, by their index in [`asks`](Self::asks).
+    pub(crate) fn demands(&self) -> &BTreeMap<usize, Demand> {
+        &self.on_demand.demands
+    }
+
+    pub(crate) fn are_kinds_types(&self) -> bool {
+        self.on_demand.are_kinds_types
+    }
+
+    /// Returns the idle timeout of a run. The word `idle:DURATION` in its arguments overrides that of the cluster.
+    pub(crate) fn idle_timeout_of(&self, spec: &Spec) -> Option<Duration> {
+        word(spec, "idle:").and_then(|text| span::parse(text).ok()).or(self.on_demand.idle_timeout)
     }
 
     /// Returns the reason of the first stop signal of a run, by its index in the journal.
@@ -108,8 +191,8 @@ impl Cluster {
         [calls, inboxes, replies, streams]
     }
 
-    pub(in crate::cluster) fn on_demand_max(&self, kinds: &[Kind]) -> Vec<(Kind, usize)> {
-        kinds.iter().filter_map(|kind| Some((kind.clone(), self.on_demand.max?))).collect()
+    pub(in crate::cluster) fn on_demand_max(&self, kinds: &[Kind], own: Option<usize>) -> Vec<(Kind, usize)> {
+        kinds.iter().filter_map(|kind| Some((kind.clone(), own.or(self.on_demand.max)?))).collect()
     }
 
     pub(in crate::cluster) fn types(&self, kinds: &[Kind]) -> Vec<Vec<Kind>> {
@@ -126,8 +209,8 @@ impl Cluster {
     }
 
     /// Starts the idle timer of a run that has begun to read its inbox.
-    pub(super) fn begin_idle_timer(&mut self, at: NodeIdx, boot: u32, run: RunId, to: &Target) {
-        let Some(timeout) = self.on_demand.idle_timeout else { return };
+    pub(super) fn begin_idle_timer(&mut self, (at, boot, run): (NodeIdx, u32, RunId), to: &Target, spec: &Spec) {
+        let Some(timeout) = self.idle_timeout_of(spec) else { return };
         self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::MayIdle));
         self.queue.push(self.now + timeout, Scheduled::Call(at, boot, Due::Idle(run, to.clone(), timeout)));
     }

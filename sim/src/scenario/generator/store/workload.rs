@@ -30,7 +30,7 @@ pub(super) fn kinds() -> BTreeMap<String, KindPlan> {
 }
 
 /// Returns the entry of a node selector that makes a child exclusive.
-pub(super) fn exclusive_option() -> (String, String) {
+pub(in crate::scenario::generator) fn exclusive_option() -> (String, String) {
     ("haulout:options".into(), "exclusive".into())
 }
 
@@ -89,6 +89,14 @@ impl Users<'_> {
         (0..4).map(command).collect()
     }
 
+    /// Returns calls to one child: a burst through one node, and slower ones through all that continue through whatever happens next.
+    fn calls(&self, random: &mut Random, at: Duration) -> Vec<Timed> {
+        let (id, within) = (self.id(random), round(random.duration(Range::millis(50, 6_000))));
+        let ask = |on, count, every| Timed::new(at, Act::Ask { id: id.clone(), on, count, every, within });
+        let burst = ask(pick(random, &self.setting.names), 20, round(random.duration(Range::millis(0, 20))));
+        self.setting.names.iter().map(|on| ask(on.clone(), 40, Duration::from_millis(250))).chain([burst]).collect()
+    }
+
     /// Returns commands, and a stop of all nodes at about the time of their replies.
     fn last_words(&self, random: &mut Random, at: Duration) -> Vec<Timed> {
         let stop = Act::RestartAll { how: How::Power, lasting: round(random.duration(Range::millis(1, 1_000))) };
@@ -113,6 +121,7 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
         let (id, on, spec) = (users.id(random), setting.names.clone(), SpecPlan::default());
         [Timed::new(at, Act::Errands { id, on, users: random.between(1, 3), count: 6, spec })]
     }));
+    events.extend(setting.each("asks", |random, at| users.calls(random, at)));
     events.extend(setting.each("sets", |random, at| {
         let apply = |_| {
             let (on, revision) = (pick(random, &setting.names), at.as_secs() / 4 + random.between(1, 3) as u64);
@@ -123,5 +132,16 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
         };
         (0..2).map(apply).collect::<Vec<_>>()
     }));
+    if setting.has("dependencies") {
+        events.iter_mut().for_each(add_dependency);
+    }
     events
+}
+
+/// Makes the `init` of every child with an odd number call the child before it.
+fn add_dependency(timed: &mut Timed) {
+    let number = timed.act.child().and_then(|id| id.strip_prefix("child-")?.parse::<usize>().ok());
+    if let Some((number, spec)) = number.filter(|number| number % 2 == 1).zip(timed.act.spec_mut()) {
+        spec.args += &format!(" needs:child-{}", number - 1);
+    }
 }

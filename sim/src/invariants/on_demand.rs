@@ -1,0 +1,115 @@
+//! On-demand children and streams. These children start and end without a command, so the model of the desired state does not cover
+//! them.
+
+pub(super) mod calls;
+pub(super) mod runs;
+pub(super) mod streams;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haulout::ChildId;
+use haulout::proto::{Command, InstanceId, Time};
+
+use super::calm::first_fault;
+use super::{Cases, Checked, END, Evidence};
+use crate::checker::history::{Call, LifeEnd};
+use crate::checker::journal::{Ending, Run};
+use crate::checker::verdict::Violation;
+use crate::cluster::{Ask, Cluster, Demand};
+
+/// The evidence about on-demand children.
+struct Demands<'a> {
+    cluster: &'a Cluster,
+    /// The time of the first fault or crash.
+    calm_until: Time,
+    /// When each instance was told to leave.
+    leaves: BTreeMap<InstanceId, Time>,
+    /// The terminates and deletes of each child.
+    ends: BTreeMap<&'a ChildId, Vec<&'a Call>>,
+    /// The children that were called with more than one kind.
+    ambiguous: BTreeSet<&'a ChildId>,
+    /// The children that fail, or have ended by themselves.
+    failing: BTreeSet<&'a ChildId>,
+}
+
+/// Runs a check, unless there were no on-demand calls in this scope.
+fn check<'a>(
+    evidence: &Evidence<'a>,
+    check: impl FnOnce(&Demands<'a>, &mut Cases) -> Result<(), Violation>,
+) -> Checked {
+    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    if evidence.view.scope == cluster.scope() && !cluster.demands().is_empty() {
+        check(&Demands::of(cluster), &mut cases)?;
+    }
+    Ok(cases)
+}
+
+impl<'a> Demands<'a> {
+    fn of(cluster: &'a Cluster) -> Self {
+        let history = cluster.history();
+        let crashes = history.lives.iter().filter(|life| life.end != Some(LifeEnd::Left)).filter_map(|life| life.to);
+        let (mut leaves, mut ends) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for (call, instance) in history.calls.iter().filter_map(|call| Some((call, call.instance?))) {
+            match &call.command {
+                Command::Leave { .. } => _ = leaves.entry(instance).or_insert(call.called),
+                Command::Terminate { id, .. } | Command::Delete { id, .. } => ends.entry(id).or_default().push(call),
+                _ => {}
+            }
+        }
+        let (mut kinds, mut ambiguous, mut failing) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+        for (number, demand) in cluster.demands() {
+            let id = &cluster.asks()[*number].to.1;
+            ambiguous.extend((*kinds.entry(id).or_insert(&demand.spec.kind) != &demand.spec.kind).then_some(id));
+            failing.extend(demand.fails.then_some(id));
+        }
+        let has_failed =
+            |run: &&Run| run.signalled.is_none() && run.ending.as_ref().is_some_and(|it| *it != Ending::Killed);
+        failing.extend(cluster.journal().runs().iter().filter(has_failed).map(|run| &run.id));
+        Demands { cluster, calm_until: crashes.fold(first_fault(cluster), Time::min), leaves, ends, ambiguous, failing }
+    }
+
+    /// Returns the on-demand calls, each with its index among all calls.
+    fn calls(&self) -> impl Iterator<Item = (usize, &'a Ask, &'a Demand)> + use<'a> {
+        let cluster = self.cluster;
+        cluster.demands().iter().map(|(number, demand)| (*number, &cluster.asks()[*number], demand))
+    }
+
+    /// Returns the on-demand runs, each with its index in the journal.
+    fn runs(&self) -> impl Iterator<Item = (usize, &'a Run)> + use<'a> {
+        let cluster = self.cluster;
+        let runs = cluster.journal().runs().iter().enumerate();
+        runs.filter(|(_, run)| run.spec.is_on_demand() && !cluster.is_stranger(run.node))
+    }
+
+    /// Whether an instance had been told to leave by `at`.
+    fn is_leaving(&self, instance: InstanceId, at: Time) -> bool {
+        self.leaves.get(&instance).is_some_and(|since| *since <= at)
+    }
+
+    /// Whether a terminate or delete of a child was in progress at any time from `from` to `to`.
+    fn is_being_ended(&self, id: &ChildId, from: Time, to: Time) -> bool {
+        self.ends.get(id).into_iter().flatten().any(|call| call.called <= to && from <= answered(call))
+    }
+
+    /// Returns the limit of an instance for the kind of a run.
+    fn limit(&self, run: &Run) -> Option<usize> {
+        let mut calls = self.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance));
+        let setup = calls.find_map(|call| match &call.command {
+            Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(setup),
+            _ => None,
+        });
+        setup?.on_demand_max.iter().find(|(kind, _)| *kind == run.spec.kind).map(|(_, max)| *max)
+    }
+}
+
+fn answered(call: &Call) -> Time {
+    call.answer.as_ref().map_or(END, |(at, _)| *at)
+}
+
+fn of_call(name: &'static str, ask: &Ask, what: impl std::fmt::Display) -> Violation {
+    Violation::safety(name, ask.asked, format!("the call to {} {what}", ask.to.1)).on(ask.node).of(&ask.to.1)
+}
+
+fn of_run(name: &'static str, at: Time, run: &Run, what: impl std::fmt::Display) -> Violation {
+    Violation::safety(name, at, format!("run {} of {} {what}", run.epoch, run.id)).on(run.node).of(&run.id)
+}

@@ -1,0 +1,124 @@
+//! Calls to on-demand children: they succeed, keep their order, and reach the right run.
+
+use std::collections::BTreeMap;
+
+use haulout::proto::rpc::LINGER;
+use haulout::proto::{Command, Reply, Time};
+use haulout::{CallError, InDoubt, Undelivered};
+
+use super::{Demands, answered, check, of_call};
+use crate::checker::store_log::AccessResult;
+use crate::cluster::Ask;
+use crate::invariants::{Checked, END, Evidence};
+
+pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        let has_limit = all.runs().any(|(_, run)| all.limit(run).is_some());
+        for (_, ask, _) in all.calls() {
+            let Some((ended, result)) = &ask.ended else { continue };
+            let is_disturbed = *ended >= all.calm_until
+                || all.is_leaving(ask.instance, *ended)
+                || all.is_being_ended(&ask.to.1, ask.asked, *ended)
+                || all.ambiguous.contains(&ask.to.1)
+                || all.failing.contains(&ask.to.1);
+            let is_excused = match result {
+                Err(CallError::Undelivered(Undelivered::NotFound)) => false,
+                _ if is_disturbed => true,
+                Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
+                Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => {
+                    has_limit && meets_stream(all, ask)
+                }
+                _ => false,
+            };
+            if cases.judges(is_excused)
+                && let Err(error) = result
+            {
+                return Err(of_call("ends-go-unnoticed", ask, format_args!("failed: {error}")));
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Whether TCP held up a connection of the caller for as long as a leaving node, or a move, waits for a silent one.
+fn is_overtaken(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
+    all.cluster.stalled(ask.node, ask.asked, ended) >= LINGER
+}
+
+/// Whether a stream, which keeps its run from making room, may have been open while a call waited.
+fn meets_stream(all: &Demands<'_>, ask: &Ask) -> bool {
+    all.cluster.subscriptions().iter().any(|(number, it)| {
+        let over = it.dropped.or(it.ended.as_ref().map(|(at, _)| *at)).unwrap_or(END);
+        all.cluster.asks()[*number].taken.first().is_some_and(|(opened, _)| *opened <= ask.until && ask.asked <= over)
+    })
+}
+
+pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        // A child that moves may get its calls in another order.
+        let joins = all.cluster.history().lives.iter().map(|life| life.from).filter(|from| *from > Time::ZERO);
+        let until = joins.chain(all.leaves.values().copied()).fold(all.calm_until, Time::min);
+        let mut last = BTreeMap::new();
+        for (_, ask, _) in all.calls() {
+            let Some(&(taken, _)) = ask.taken.first() else { continue };
+            if let Some(before) = last.insert((ask.instance, &ask.to), taken)
+                && cases.judges(before.max(taken) >= until)
+                && taken < before
+            {
+                return Err(of_call("order-outlasts-runs", ask, "overtook an earlier one"));
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn kinds_do_not_mix(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        for (_, ask, demand) in all.calls().filter(|(_, ask, _)| all.ambiguous.contains(&ask.to.1)) {
+            let taken_by = ask.taken.first().map(|(_, run)| &all.cluster.journal().runs()[*run].spec.kind);
+            if cases.judges(!all.cluster.are_kinds_types())
+                && let Some(other) = taken_by.filter(|kind| **kind != demand.spec.kind)
+            {
+                let what = format!("for the kind {} was taken by a run of the kind {other}", demand.spec.kind);
+                return Err(of_call("kinds-do-not-mix", ask, what));
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Faults of the store excuse nothing here, except a restore.
+pub(in crate::invariants) fn deletes_are_final(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        let (history, log) = (all.cluster.history(), all.cluster.store_log());
+        for (_, ask, _) in all.calls() {
+            let deletes = all.ends.get(&ask.to.1).into_iter().flatten().filter(|call| {
+                matches!((&call.command, &call.answer), (Command::Delete { .. }, Some((_, Reply::Terminated(Ok(()))))))
+            });
+            let delete = deletes.filter(|call| answered(call) < ask.asked).max_by_key(|call| call.called);
+            let Some((delete, &(taken, run))) = delete.zip(ask.taken.first()) else { continue };
+            let mut loads = log.accesses.iter().filter(|it| it.run == run && it.answered.is_some_and(|at| at <= taken));
+            let Some(AccessResult::Loaded(loaded)) =
+                loads.rfind(|it| matches!(it.result, AccessResult::Loaded(_))).map(|it| it.result)
+            else {
+                continue;
+            };
+            let since = delete.called - evidence.bounds.healing;
+            let has_changed = |from: Time, to: Option<Time>| {
+                [Some(from), to].into_iter().flatten().any(|at| at > since.max(Time::ZERO) && at <= taken)
+            };
+            let is_excused = history.faults_between(since, taken).next().is_some()
+                || history
+                    .lives
+                    .iter()
+                    .any(|life| has_changed(life.from, life.to) || all.cluster.lease_of(life.instance).is_none())
+                || log.may_be_lost(Time::ZERO, taken);
+            if cases.judges(is_excused)
+                && loaded.is_some_and(|save| log.accesses[save].answered.is_some_and(|at| at < delete.called))
+            {
+                return Err(of_call("deletes-are-final", ask, "was taken by a run that has the deleted state"));
+            }
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,188 @@
+//! The runs of on-demand children: why they start and stop, and how many a node has.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use haulout::proto::Time;
+use haulout::{StopReason, StreamError};
+
+use super::{Demands, check, of_call, of_run};
+use crate::checker::history::FaultKind;
+use crate::checker::journal::Run;
+use crate::checker::scope_view::View;
+use crate::checker::store_log::{Effect, StoreFault};
+use crate::checker::verdict::Violation;
+use crate::invariants::commands::desired_state;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// Checks the on-demand runs against the calls, and the others against the commands.
+pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Checked {
+    let mut cases = check(evidence, |all, cases| {
+        let mut calls: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        all.calls().for_each(|(_, ask, demand)| calls.entry(&ask.to.1).or_default().push((ask.asked, &demand.spec)));
+        for (_, run) in all.runs() {
+            cases.judged += 1;
+            if !calls.get(&run.id).into_iter().flatten().any(|(at, spec)| *at <= run.began && **spec == run.spec) {
+                return Err(of_run("runs-are-asked-for", run.began, run, "has a spec that no call has asked for"));
+            }
+        }
+        Ok(())
+    })?;
+    let View { cluster, scope, journal, history } = evidence.view;
+    let journal = match cases.judged {
+        0 => Cow::Borrowed(&**journal),
+        _ => Cow::Owned(journal.filtered(|run| !run.spec.is_on_demand())),
+    };
+    let view = View { cluster, scope: *scope, journal, history: Cow::Borrowed(history) };
+    cases += desired_state::runs_are_asked_for(&Evidence { view: &view, ..*evidence })?;
+    Ok(cases)
+}
+
+/// Returns the runs that got a stop signal, each with the time and the reason.
+fn stops<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Run, Time, &'a StopReason)> {
+    let cluster = all.cluster;
+    all.runs().filter_map(|(entry, run)| Some((run, run.signalled?, cluster.stop_reason(entry)?)))
+}
+
+/// Whether a user had sent a terminate or delete of a child that this run may have been stopped for.
+fn is_commanded(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
+    all.is_being_ended(&run.id, if stopped < all.calm_until { run.began } else { Time::ZERO }, stopped)
+}
+
+pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        for (run, at, reason) in stops(all) {
+            let is_planned = matches!(reason, StopReason::Idle | StopReason::Moved { .. } | StopReason::Leaving { .. });
+            if cases.judges(at >= all.calm_until || is_commanded(all, run, at)) && !is_planned {
+                return Err(of_run("first-calls-agree", at, run, format_args!("was stopped: {reason}")));
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn idle_is_not_terminated(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        for (run, at, reason) in stops(all) {
+            if cases.judges(is_commanded(all, run, at)) && *reason == StopReason::Terminated {
+                return Err(of_run("idle-is-not-terminated", at, run, "was told that it was terminated"));
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        let cluster = all.cluster;
+        let jumps = cluster.history().faults.iter().filter(|fault| matches!(fault.kind, FaultKind::ClockJump(_)));
+        let jumps: Vec<_> = jumps.collect();
+        for (number, ask, _) in all.calls() {
+            let Some(&(taken, entry)) = ask.taken.first() else { continue };
+            let run = &cluster.journal().runs()[entry];
+            let Some(stopped) = run.signalled.filter(|_| cluster.stop_reason(entry) == Some(&StopReason::Idle)) else {
+                continue;
+            };
+            // A run that makes room is stopped before its timeout, which it measures by the clock of its node.
+            let timeout = cluster.idle_timeout_of(&run.spec).filter(|_| all.limit(run).is_none()).unwrap_or_default();
+            let unused = stopped.since(taken).mul_f64(1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6)
+                + Duration::from_micros(1);
+            let has_jumped =
+                jumps.iter().any(|fault| fault.touches(run.node) && (taken..=stopped).contains(&fault.from));
+            let ended = cluster.subscriptions().get(&number).and_then(|it| it.ended.as_ref());
+            let had_stream = matches!(ended, Some((_, Some(StreamError::Stopped(_)))));
+            if cases.judges(has_jumped) && unused < timeout || had_stream {
+                return Err(of_call("idle-runs-are-idle", ask, "did not keep its run from being idle"));
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
+    /// An answer may be on its way when the outage begins.
+    const IN_FLIGHT: Duration = Duration::from_millis(20);
+    check(evidence, |all, cases| {
+        let (history, log) = (all.cluster.history(), all.cluster.store_log());
+        for (run, at, _) in stops(all).filter(|(.., reason)| **reason == StopReason::Idle) {
+            let Some(lease) = all.cluster.lease_of(run.instance) else { continue };
+            let faults = || log.faults_of(run.node, at - lease, at);
+            // The node may then handle an answer long after it was sent.
+            let late = [FaultKind::Paused(run.node), FaultKind::Slow(run.node)];
+            let is_late = faults().any(|fault| fault.effect != Effect::Outage)
+                || history.faults_between(at - lease, at).any(|fault| late.contains(&fault.kind));
+            let is_down = |fault: &StoreFault| fault.from + IN_FLIGHT < at && at < fault.to;
+            if cases.judges(is_late) && faults().any(is_down) {
+                return Err(of_run(
+                    "idle-stops-await-the-store",
+                    at,
+                    run,
+                    "was stopped as idle while the store was down",
+                ));
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Children that have run before may exceed the limit, and those that another child calls may exceed it by an eighth.
+pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        let awaited: BTreeSet<_> =
+            all.calls().filter(|(.., demand)| demand.by.is_some()).map(|(_, ask, _)| &ask.to.1).collect();
+        let mut alive: BTreeMap<_, Vec<&Run>> = BTreeMap::new();
+        for (_, run) in all.runs().filter(|(_, run)| run.epoch.run == 1) {
+            let Some(max) = all.limit(run) else { continue };
+            let others = alive.entry((run.instance, &run.spec.kind)).or_default();
+            others.retain(|other| other.ended.is_none_or(|at| at > run.began));
+            let (count, max) = match awaited.contains(&run.id) {
+                true => (others.len(), max + max.div_ceil(8)),
+                false => (others.iter().filter(|other| !awaited.contains(&other.id)).count(), max),
+            };
+            cases.judged += 1;
+            if count >= max {
+                return Err(of_run(
+                    "nodes-keep-their-limit",
+                    run.began,
+                    run,
+                    format_args!("started beside {count} others"),
+                ));
+            }
+            others.push(run);
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn nothing_is_left(evidence: &Evidence<'_>) -> Checked {
+    let Some(listing) = evidence.converged else { return Ok(Cases::default()) };
+    check(evidence, |all, cases| {
+        let cluster = all.cluster;
+        let violation = |detail: String| Violation::liveness("nothing-is-left", cluster.now(), detail);
+        // Other children have records, claims and placeholders.
+        let are_all_on_demand =
+            listing.is_empty() && evidence.view.journal.runs().iter().all(|run| run.spec.is_on_demand());
+        for child in listing {
+            let mut specs =
+                all.calls().filter(|(_, ask, _)| ask.to.1 == child.id).map(|(.., demand)| &demand.spec).peekable();
+            if specs.peek().is_some() && specs.all(|spec| cluster.idle_timeout_of(spec).is_some()) {
+                return Err(violation(format!("{} is still {}", child.id, child.state)).of(&child.id));
+            }
+        }
+        for &node in evidence.core {
+            cases.judged += 1;
+            let inboxes = cluster.journal().alive().filter(|run| run.node == node).count();
+            let kept = cluster.call_state_len(node);
+            let records =
+                cluster.node(node).and_then(|it| it.measured_scope(cluster.scope())).map_or(0, |it| it.records);
+            if kept != [0, inboxes, 0, 0] || are_all_on_demand && records > cluster.nodes().count() as u64 {
+                return Err(violation(format!(
+                    "it keeps {records} records, and {kept:?} calls, inboxes, replies and streams"
+                ))
+                .on(node));
+            }
+        }
+        Ok(())
+    })
+}

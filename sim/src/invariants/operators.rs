@@ -1,0 +1,237 @@
+//! What nodes tell an operator, compared with where children have really run. A statement is judged only in a cluster that has come to
+//! rest after its last change.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::admin::Verdict;
+use haulout::proto::{Command, InstanceId, Reply, ScopeSetup, Time};
+use haulout::{ChildId, Epoch};
+
+use super::calm::first_fault;
+use super::children::supervision;
+use super::{Cases, Checked, Evidence};
+use crate::NodeIdx;
+use crate::checker::history::{Call, LifeEnd};
+use crate::checker::journal::{Ending, Run};
+use crate::checker::scope_view::View;
+use crate::checker::verdict::Violation;
+use crate::cluster::{Change, Inspection, Planned};
+
+/// How long a change may take that has nothing to wait for.
+pub(crate) const SOON: Duration = Duration::from_secs(5);
+/// How long a change of members may take. It is longer than the waits for a node, and for the place of an older one.
+pub(crate) const SETTLED: Duration = Duration::from_secs(40);
+
+/// Something that may move, start or end children.
+#[derive(Clone, Copy, PartialEq)]
+enum Step<'a> {
+    Joins(InstanceId),
+    Goes,
+    Drain(bool),
+    Restart(&'a ChildId),
+    Other,
+}
+
+impl Step<'_> {
+    fn takes(self) -> Duration {
+        if matches!(self, Step::Joins(_) | Step::Goes) { SETTLED } else { SOON }
+    }
+}
+
+/// The steps of a run, in order.
+struct Steps<'a> {
+    view: &'a View<'a>,
+    all: Vec<(Time, NodeIdx, Step<'a>)>,
+    /// Nothing is judged from then on.
+    end: Time,
+}
+
+impl<'a> Steps<'a> {
+    /// Returns `None` outside the main scope.
+    fn of(evidence: &Evidence<'a>) -> Option<Self> {
+        let view = Some(evidence.view).filter(|view| view.scope == view.cluster.scope())?;
+        let of_command = |call: &'a Call| match &call.command {
+            Command::Leave { .. } => Some(Step::Goes),
+            Command::Drain { is_drained } => Some(Step::Drain(*is_drained)),
+            Command::Restart { id, .. } => Some(Step::Restart(id)),
+            Command::Start { .. } | Command::Update { .. } | Command::Apply { .. } => Some(Step::Other),
+            Command::Terminate { .. } | Command::Delete { .. } => Some(Step::Other),
+            _ => None,
+        };
+        let commands = view.history.calls.iter().filter_map(|call| Some((call.called, call.node, of_command(call)?)));
+        let lives = || view.history.lives.iter();
+        let joins = lives().map(|life| (life.from, life.node, Step::Joins(life.instance)));
+        let crashes = lives().filter(|life| life.end != Some(LifeEnd::Left));
+        let crashes = crashes.filter_map(|life| Some((life.to?, life.node, Step::Goes)));
+        let acts_alone =
+            |run: &&Run| run.spec.is_on_demand() || run.signalled.is_none() && run.ending != Some(Ending::Killed);
+        let ends =
+            view.journal.runs().iter().filter(acts_alone).filter_map(|run| Some((run.ended?, run.node, Step::Other)));
+        let mut all: Vec<_> = commands.chain(joins).chain(crashes).chain(ends).collect();
+        all.sort_by_key(|(at, ..)| *at);
+        Some(Steps { view, all, end: first_fault(view.cluster).min(view.cluster.now()) })
+    }
+
+    /// Whether all steps up to `to` had taken effect by `from`, apart from those that `is_own` selects.
+    fn rest(&self, from: Time, to: Time, is_own: impl Fn(Time, Step<'a>) -> bool) -> bool {
+        let mut earlier = self.all.iter().take_while(|(at, ..)| *at <= to);
+        to < self.end && earlier.all(|&(at, _, step)| at + step.takes() <= from || is_own(at, step))
+    }
+
+    /// Returns the node and the epoch of each child that was running at a time.
+    fn places(&self, at: Time) -> BTreeMap<&'a ChildId, (&'a str, Epoch)> {
+        let runs =
+            self.view.journal.runs().iter().filter(|run| run.began < at && run.ended.is_none_or(|end| end >= at));
+        runs.map(|run| (&run.id, (self.view.cluster.name(run.node), run.epoch))).collect()
+    }
+
+    fn members(&self, at: Time) -> impl Iterator<Item = (&'a str, InstanceId)> {
+        let lives =
+            self.view.history.lives.iter().filter(move |life| life.from <= at && life.to.is_none_or(|to| to > at));
+        lives.map(|life| (self.view.cluster.name(life.node), life.instance))
+    }
+
+    fn setup(&self, instance: InstanceId) -> Option<&'a ScopeSetup> {
+        self.view.history.calls.iter().filter(|call| call.instance == Some(instance)).find_map(|call| {
+            match &call.command {
+                Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(setup),
+                _ => None,
+            }
+        })
+    }
+
+    /// Returns by when a plan must have come true, if its change was made next, and nothing else happened.
+    fn due(&self, plan: &Planned) -> Option<Time> {
+        let &(at, node, step) = self.all.iter().find(|(at, ..)| *at > plan.at)?;
+        let member = |name: &str| self.members(plan.at).find(|(other, _)| *other == name).map(|(_, instance)| instance);
+        let placed_by = |instance| self.setup(instance).map(|it| (&it.kinds, &it.labels, it.weight));
+        let (name, is_planned) = match (&plan.change, step) {
+            (Change::Without(name), _) => (name, matches!(step, Step::Goes | Step::Drain(true))),
+            (Change::With { name, like: Some(like) }, Step::Joins(new)) => {
+                (name, member(like).and_then(placed_by) == placed_by(new))
+            }
+            (Change::With { name, like }, _) => (name, like.is_none() && step == Step::Drain(false)),
+        };
+        let (due, is_alone) = (at + step.takes(), self.all.iter().filter(|(other, ..)| *other == at).count() == 1);
+        let is_made = is_planned && is_alone && self.view.cluster.name(node) == name;
+        (is_made && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
+    }
+
+    /// Returns the inspections of a cluster at rest, and counts the others.
+    fn inspections(&self, cases: &mut Cases) -> Vec<&'a Inspection> {
+        let all = self.view.cluster.operator.inspections.iter();
+        let (judged, excused): (Vec<_>, Vec<_>) = all.partition(|it| self.rest(it.at, it.at, |_, _| false));
+        *cases += Cases::excused(excused.len());
+        judged
+    }
+}
+
+/// Checks the stops of staying children, apart from those of a restart or on a drained node.
+pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
+    let View { cluster, scope, journal, history } = evidence.view;
+    let is_operators = |call: &&Call| matches!(call.command, Command::Drain { .. } | Command::Restart { .. });
+    let commands: Vec<&Call> = history.calls.iter().filter(is_operators).collect();
+    if commands.is_empty() {
+        return supervision::temporary_stays(evidence);
+    }
+    let is_ordered = |run: &Run| {
+        let mut before =
+            commands.iter().filter(|call| call.instance == Some(run.instance) && Some(call.called) <= run.signalled);
+        let drain = before.clone().rfind(|call| matches!(call.command, Command::Drain { .. }));
+        drain.is_some_and(|call| matches!(call.command, Command::Drain { is_drained: true }))
+            || before.any(|call| {
+                call.called >= run.began && matches!(&call.command, Command::Restart { id, .. } if *id == run.id)
+            })
+    };
+    let journal = Cow::Owned(journal.filtered(|run| !is_ordered(run)));
+    let view = View { cluster, scope: *scope, journal, history: Cow::Borrowed(history) };
+    supervision::temporary_stays(&Evidence { view: &view, ..*evidence })
+}
+
+pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
+    let (plans, mut cases) = (&evidence.view.cluster.operator.plans, Cases::default());
+    let Some(steps) = plans.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
+    for plan in plans {
+        let due = steps.due(plan);
+        cases.judges(due.is_none());
+        let Some(due) = due else { continue };
+        let violation = |detail| Violation::safety("plans-come-true", due, detail).on(plan.node);
+        let moves = plan.moves.as_ref().ok_or_else(|| violation(format!("it refused to plan {:?}", plan.change)))?;
+        let nodes = |at| -> BTreeMap<_, _> { steps.places(at).into_iter().map(|(id, (node, _))| (id, node)).collect() };
+        let (mut expected, after) = (nodes(plan.at), nodes(due));
+        for planned in moves {
+            match &planned.to {
+                Some(to) => _ = expected.insert(&planned.id, to),
+                None if steps.members(due).any(|(name, _)| planned.from.as_deref() == Some(name)) => {}
+                None => _ = expected.remove(&planned.id),
+            }
+        }
+        if let Some(id) = expected.keys().chain(after.keys()).find(|id| expected.get(*id) != after.get(*id)) {
+            let (is, said) = (after.get(id), expected.get(id));
+            return Err(violation(format!("{id} runs on {is:?}, but the plan {:?} said {said:?}", plan.change)).of(id));
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let Some(steps) = cluster.operator.inspections.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
+    for inspection in steps.inspections(&mut cases) {
+        for (&node, stuck) in &inspection.drained {
+            cases.judged += 1;
+            let running = steps.places(inspection.at).into_iter().filter(|(_, (name, _))| *name == cluster.name(node));
+            if !running.map(|(id, _)| id).eq(stuck.keys()) || stuck.values().any(Option::is_none) {
+                return Err(
+                    Violation::safety("drains-name-what-stays", inspection.at, format!("it lists {stuck:?}")).on(node)
+                );
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn explanations_are_true(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let Some(steps) = cluster.operator.inspections.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
+    for Inspection { at, node, explained, drained } in steps.inspections(&mut cases) {
+        let places = steps.places(*at);
+        for child in explained {
+            cases.judged += 1;
+            let runs_on = places.get(&child.id).map(|(node, _)| *node);
+            let is_true =
+                match child.candidates.iter().find(|it| matches!(it.verdict, Verdict::Owner | Verdict::Eligible)) {
+                    Some(first) => first.verdict == Verdict::Owner && (child.stays || runs_on == Some(&first.node)),
+                    None => runs_on.is_none_or(|name| drained.keys().any(|node| cluster.name(*node) == name)),
+                };
+            if !is_true || child.candidates.len() != steps.members(*at).count() {
+                let detail = format!("{} runs on {runs_on:?}, but its candidates are {:?}", child.id, child.candidates);
+                return Err(Violation::safety("explanations-are-true", *at, detail).on(*node).of(&child.id));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn restarts_run_again(evidence: &Evidence<'_>) -> Checked {
+    let (mut steps, mut cases) = (None, Cases::default());
+    for call in &evidence.view.history.calls {
+        let Command::Restart { id, .. } = &call.command else { continue };
+        let Some(steps) = steps.get_or_insert_with(|| Steps::of(evidence)) else { break };
+        let (called, due) = (call.called, call.called + SOON);
+        let Some(&(_, epoch)) = steps.places(called).get(id) else { continue };
+        let is_near = |at: Time| at + SOON > called && at <= due;
+        let is_once = steps.all.iter().filter(|(at, _, step)| is_near(*at) && *step == Step::Restart(id)).count() == 1;
+        let is_accepted = matches!(call.answer, Some((_, Reply::Restarting(Ok(())))));
+        let next = steps.places(due).get(id).map(|(_, epoch)| *epoch);
+        if cases.judges(!is_once || !steps.rest(called, due, |_, step| matches!(step, Step::Restart(_))))
+            && next != Some(Epoch { run: epoch.run + u32::from(is_accepted), ..epoch })
+        {
+            let detail = format!("run {epoch} of {id} is followed by {next:?}");
+            return Err(Violation::safety("restarts-run-again", due, detail).on(call.node).of(id));
+        }
+    }
+    Ok(cases)
+}

@@ -1,0 +1,74 @@
+//! Applies the events for on-demand children and of operators.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::ChildId;
+use haulout::proto::{Command, InstanceId};
+
+use crate::NodeIdx;
+use crate::cluster::{Change, Cluster, StreamPlan};
+use crate::scenario::{Action, CALL_TIMEOUT};
+
+/// The drains in progress, by the index of their event.
+#[derive(Default)]
+pub(super) struct Actions {
+    drains: BTreeMap<usize, (NodeIdx, InstanceId)>,
+}
+
+impl Actions {
+    /// Takes a step of the event with this index, counted from 0. Returns when the next one is due, if there is one.
+    pub(super) fn step(
+        &mut self,
+        cluster: &mut Cluster,
+        number: usize,
+        action: &Action,
+        nth: usize,
+    ) -> Option<Duration> {
+        let scope = cluster.scope();
+        match action {
+            Action::Call { id, on, every, within, spec } => {
+                if let Some(node) = cluster.named(on.get(nth)?) {
+                    cluster.ask_on_demand(node, spec.spec(id).ok()?, within.unwrap_or(CALL_TIMEOUT));
+                }
+                return (nth + 1 < on.len()).then_some(*every);
+            }
+            &Action::Subscribe { ref id, ref on, items, large_bytes, finish, pause, lasting, ref spec } => {
+                let plan = StreamPlan { items, large_bytes, is_finished: finish, pause, lifetime: lasting };
+                cluster.subscribe(cluster.named(on)?, spec.spec(id).ok()?, CALL_TIMEOUT, plan);
+            }
+            Action::Delete { id, on } => {
+                _ = cluster.send(cluster.named(on)?, Command::Delete { scope, id: ChildId::new(id).ok()? });
+            }
+            Action::Restart { id } => {
+                let id = ChildId::new(id).ok()?;
+                let node = cluster.journal().of(&id).find(|run| run.scope == scope && run.is_alive())?.node;
+                _ = cluster.send(node, Command::Restart { scope, id });
+            }
+            Action::Drain { node, lasting } if nth == 0 => {
+                let node = cluster.named(node)?;
+                self.drains.insert(number, (node, cluster.instance(node)?));
+                _ = cluster.send(node, Command::Drain { is_drained: true });
+                return *lasting;
+            }
+            Action::Drain { .. } => end_drain(cluster, self.drains.remove(&number)?),
+            Action::Plan { on, with, like, without } => {
+                let with = with.clone().map(|name| Change::With { name, like: like.clone() });
+                cluster.ask_for_plan(cluster.named(on)?, with.or(without.clone().map(Change::Without))?);
+            }
+            Action::Inspect { on } => cluster.inspect(cluster.named(on)?),
+        }
+        None
+    }
+
+    /// Ends every drain.
+    pub(super) fn end_all(&mut self, cluster: &mut Cluster) {
+        std::mem::take(&mut self.drains).into_values().for_each(|drained| end_drain(cluster, drained));
+    }
+}
+
+fn end_drain(cluster: &mut Cluster, (node, instance): (NodeIdx, InstanceId)) {
+    if cluster.instance(node) == Some(instance) {
+        _ = cluster.send(node, Command::Drain { is_drained: false });
+    }
+}

@@ -1,0 +1,160 @@
+//! The events for on-demand children and of operators.
+//!
+//! [`Act`] is released and exhaustive, so it can't gain a variant. In memory, such an event is therefore an [`Act::Errands`] without
+//! users, whose spec carries it. Files show it under its own name.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Act, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
+use crate::cluster::ON_DEMAND_MAX_LABEL;
+
+/// The entry of a node selector that holds an action.
+const CARRIER: &str = "@action";
+
+/// The default timeout of a call.
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An event that is not an [`Act`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) enum Action {
+    /// A user of each node in `on` calls an on-demand child, one after another and `every` apart.
+    Call {
+        id: String,
+        on: Vec<String>,
+        #[serde(default, with = "span", skip_serializing_if = "Duration::is_zero")]
+        every: Duration,
+        #[serde(default, with = "span::option", skip_serializing_if = "Option::is_none")]
+        within: Option<Duration>,
+        #[serde(default)]
+        spec: SpecPlan,
+    },
+    /// A user subscribes to an on-demand child, and drops the stream after `lasting`. See [`StreamPlan`](crate::StreamPlan).
+    Subscribe {
+        id: String,
+        on: String,
+        items: usize,
+        #[serde(default)]
+        large_bytes: usize,
+        #[serde(default)]
+        finish: bool,
+        #[serde(default, with = "span")]
+        pause: Duration,
+        #[serde(with = "span", rename = "for")]
+        lasting: Duration,
+        #[serde(default)]
+        spec: SpecPlan,
+    },
+    /// A user deletes an on-demand child with its saved state.
+    Delete { id: String, on: String },
+    /// An operator restarts a child on the node that runs it.
+    Restart { id: String },
+    /// An operator drains a node.
+    Drain {
+        node: String,
+        #[serde(default, with = "span::option", rename = "for", skip_serializing_if = "Option::is_none")]
+        lasting: Option<Duration>,
+    },
+    /// An operator asks a node which children would move with or without a member.
+    Plan {
+        on: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        with: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        like: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        without: Option<String>,
+    },
+    /// An operator has a node explain every child, and asks each drained node what it still runs.
+    Inspect { on: String },
+}
+
+impl Action {
+    /// The values of `do`.
+    pub(super) const NAMES: [&str; 7] = ["call", "subscribe", "delete", "restart", "drain", "plan", "inspect"];
+
+    pub(crate) fn at(self, at: Duration) -> Timed {
+        Timed::new(at, self.into())
+    }
+
+    /// Returns its child, its nodes and its spec.
+    fn parts(&self) -> (Option<&String>, Vec<&String>, Option<&SpecPlan>) {
+        match self {
+            Action::Call { id, on, spec, .. } => (Some(id), on.iter().collect(), Some(spec)),
+            Action::Subscribe { id, on, spec, .. } => (Some(id), vec![on], Some(spec)),
+            Action::Delete { id, on } => (Some(id), vec![on], None),
+            Action::Restart { id } => (Some(id), Vec::new(), None),
+            Action::Drain { node: on, .. } | Action::Inspect { on } => (None, vec![on], None),
+            Action::Plan { on, with, like, without } => {
+                (None, [with, like, without].into_iter().flatten().chain([on]).collect(), None)
+            }
+        }
+    }
+
+    pub(super) fn check(&self) -> Result<(), ScenarioError> {
+        match (self, self.parts()) {
+            (Action::Plan { with, like, without, .. }, _)
+                if with.is_some() == without.is_some() || like.is_some() && with.is_none() =>
+            {
+                Err(ScenarioError("a plan needs either `without`, or `with` and optionally `like`".into()))
+            }
+            (_, (Some(id), _, spec)) => {
+                let spec = spec.cloned().unwrap_or_default().spec(id)?;
+                spec.into_on_demand().map(drop).map_err(|error| ScenarioError(error.to_string()))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl From<Action> for Act {
+    fn from(action: Action) -> Act {
+        let (id, on, spec) = action.parts();
+        let text = toml::to_string(&action).expect("an action is a table");
+        let mut carrier = SpecPlan { node_selector: [(CARRIER.into(), text)].into(), ..SpecPlan::default() };
+        spec.into_iter().for_each(|spec| carrier.kind.clone_from(&spec.kind));
+        let (id, on) = (id.cloned().unwrap_or_default(), on.into_iter().cloned().collect());
+        Act::Errands { id, on, users: 0, count: 0, spec: carrier }
+    }
+}
+
+impl Act {
+    /// Returns the action that it carries, as TOML.
+    pub(super) fn action_text(&self) -> Option<&str> {
+        let Act::Errands { spec, .. } = self else { return None };
+        spec.node_selector.get(CARRIER).map(String::as_str)
+    }
+
+    /// Returns the action that it carries.
+    pub(crate) fn action(&self) -> Option<Action> {
+        toml::from_str(self.action_text()?).ok()
+    }
+
+    /// Whether it is about an on-demand child.
+    pub(crate) fn is_on_demand(&self) -> bool {
+        let name = self.action_text().and_then(|text| text.split('"').nth(1));
+        matches!(name, Some("call" | "subscribe" | "delete"))
+    }
+}
+
+impl Scenario {
+    /// Rejects an id that is used both on demand and in commands, because each has its own invariants.
+    pub(super) fn check_on_demand(&self, nodes: &[NodePlan]) -> Result<(), ScenarioError> {
+        let mut limits = nodes.iter().filter_map(|node| node.labels.get(ON_DEMAND_MAX_LABEL));
+        if let Some(wrong) = limits.find(|max| !max.parse().is_ok_and(|max: usize| max > 0)) {
+            return Err(ScenarioError(format!("{ON_DEMAND_MAX_LABEL} must be a positive number, not {wrong}")));
+        }
+        let (on_demand, others): (Vec<_>, Vec<_>) = self.events.iter().partition(|timed| timed.act.is_on_demand());
+        let ids: BTreeSet<&str> = on_demand.iter().filter_map(|timed| timed.act.child()).collect();
+        match others
+            .into_iter()
+            .find(|timed| timed.scope.is_empty() && timed.act.child().is_some_and(|id| ids.contains(id)))
+        {
+            Some(timed) => Err(ScenarioError("other events use this child on demand".into()).at(timed)),
+            None => Ok(()),
+        }
+    }
+}
