@@ -111,6 +111,8 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
 
 /// Rules that uphold a promise, but that neither random runs nor a scenario depend on, with what is missing. These are gaps in the tests.
 pub(super) const UNCOVERED: &[(Rule, &str)] = &[
+    (Rule::FailedChildrenTakeNoRoom, "needs failing children to fill a node for a whole call, which is rare"),
+    (Rule::AwaitedStartsExceedLimit, "needs callers to fill the node of the child that they call, which is rare"),
     (Rule::LastRunLeaves, "needs a child that moves to a 0.1.0 node and back before the next sync, which is rare"),
     (
         Rule::UnmergedAsksCount,
