@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use foca::{Member, State};
+use foca::{Identity as _, Member, State};
 
 use super::set_hashes::identity_hash;
 use super::{Membership, Presence};
@@ -42,22 +42,28 @@ impl Membership {
         room: usize,
         stats: &mut Stats,
     ) {
-        let (updates, newcomers) = self.updates_from(from, table, room);
+        let (updates, newcomers, is_complete) = self.updates_from(from, table, room);
         stats.refused_newcomers += u64::from(newcomers > room);
         self.capacity.take(newcomers.min(room));
         self.apply(now, updates.into_iter(), stats);
-        if newcomers <= room && !self.is_muted(now) {
+        if is_complete && !self.is_muted(now) {
             self.sets.note_set(hash_of(table));
         }
     }
 
-    /// Returns the entries of a table that change something here, with at most `room` unknown members, and the number of all unknown ones.
-    /// Filtering first is cheaper: tables are almost always nearly equal, and foca searches linearly for each entry.
-    fn updates_from(&mut self, from: InstanceId, table: &[TableEntry], room: usize) -> (Vec<Member<Identity>>, usize) {
+    /// Returns the entries of a table that change something here, with at most `room` unknown members, the number of all unknown ones,
+    /// and whether no live member was left out. Filtering first is cheaper: tables are almost always nearly equal, and foca searches
+    /// linearly for each entry.
+    fn updates_from(
+        &mut self,
+        from: InstanceId,
+        table: &[TableEntry],
+        room: usize,
+    ) -> (Vec<Member<Identity>>, usize, bool) {
         let me = self.me();
         let held: OrdMap<SocketAddr, &Member<Identity>> =
             self.foca.iter_membership_state().map(|member| (member.id().addr, member)).collect();
-        let (mut updates, mut newcomers) = (Vec::new(), 0);
+        let (mut updates, mut newcomers, mut is_complete) = (Vec::new(), 0, true);
         for entry in table {
             let reported = Member::new(entry.identity, entry.incarnation, entry.state.into());
             let held = held.get(&entry.identity.addr).copied();
@@ -65,11 +71,16 @@ impl Membership {
                 continue;
             }
             let is_active = self.active.get(&entry.identity.instance) == Some(&entry.identity);
+            let is_down = entry.state == TableState::Down;
+            if held.is_some()
+                && (is_active || !is_down)
+                && let Some(member) = self.reported_dead(from, &entry.identity, is_down)
+            {
+                self.death_reports.insert(member);
+                is_complete &= is_down;
+                continue;
+            }
             let is_update = match entry.state {
-                TableState::Down if is_active && self.is_death_report(from, &entry.identity) => {
-                    self.death_reports.insert(entry.identity);
-                    false
-                }
                 TableState::Down => is_active,
                 // Only this node sets its own incarnation, but it must refute a suspicion.
                 TableState::Suspect if entry.identity == me => true,
@@ -81,7 +92,15 @@ impl Membership {
                 updates.push(reported);
             }
         }
-        (updates, newcomers)
+        (updates, newcomers, is_complete && newcomers <= room)
+    }
+
+    /// Adds a node that the member `from` has named, unless it would displace another.
+    pub(crate) fn add_named(&mut self, now: Time, from: InstanceId, identity: Identity, stats: &mut Stats) {
+        match self.reported_dead(from, &identity, false) {
+            Some(member) => _ = self.death_reports.insert(member),
+            None => _ = self.ensure_active(now, identity, stats),
+        }
     }
 
     /// Adds an unknown node that has spoken or was vouched for, if there is room. Returns its status.
@@ -105,21 +124,30 @@ impl Membership {
         postcard::take_from_bytes::<foca::Header<Identity>>(packet).ok().map(|(header, _)| header.src)
     }
 
-    /// Whether `from` reports the death of another active member. A report about itself is a leave.
-    fn is_death_report(&self, from: InstanceId, who: &Identity) -> bool {
-        let is_active = self.active.get(&who.instance) == Some(who);
-        is_active && who.instance != from && !self.rules.lacks(Rule::ObituariesAreChecked)
+    /// Returns the active member that would be down if `from` were right about `who`. A report of its own death is a leave.
+    ///
+    /// Another instance at a member's address implies that member's death too. Identities don't show which of the two is newer, so a node
+    /// that has missed a restart would otherwise bring the old instance back.
+    fn reported_dead(&self, from: InstanceId, who: &Identity, is_down: bool) -> Option<Identity> {
+        if who.instance == from || self.rules.lacks(Rule::ObituariesAreChecked) {
+            return None;
+        }
+        match self.active.get(&who.instance) {
+            Some(active) => Some(*active).filter(|active| is_down && active == who),
+            None => self.active.values().copied().find(|it| it.addr == who.addr && who.win_addr_conflict(it)),
+        }
     }
 
     /// Sets the death reports in a packet aside. Returns the number of members in it that are not active here, and of those reports.
     pub(super) fn read_updates(&mut self, from: InstanceId, updates: &[u8]) -> (usize, usize) {
         let (mut newcomers, mut death_reports) = (0, 0);
         for (update, _) in each(updates) {
-            if update.state() != State::Down {
-                newcomers += usize::from(!self.active.contains_key(&update.id().instance));
-            } else if self.is_death_report(from, update.id()) {
+            let is_down = update.state() == State::Down;
+            if let Some(member) = self.reported_dead(from, update.id(), is_down) {
                 death_reports += 1;
-                self.death_reports.insert(*update.id());
+                self.death_reports.insert(member);
+            } else if !is_down {
+                newcomers += usize::from(!self.active.contains_key(&update.id().instance));
             }
         }
         (newcomers, death_reports)
@@ -128,7 +156,7 @@ impl Membership {
     /// Copies a packet without the death reports, which must be verified first.
     pub(super) fn strip_death_reports(&self, from: InstanceId, packet: &[u8], updates: &[u8], left: &mut Vec<u8>) {
         let is_left =
-            |update: &Member<Identity>| update.state() != State::Down || !self.is_death_report(from, update.id());
+            |update: &Member<Identity>| self.reported_dead(from, update.id(), update.state() == State::Down).is_none();
         left.clear();
         left.extend_from_slice(&packet[..packet.len() - updates.len()]);
         let kept = each(updates).filter(|(update, _)| is_left(update));
@@ -150,7 +178,7 @@ impl From<TableState> for State {
 
 /// Whether an inactive identity is unknown, given the member that is stored for its address.
 pub(super) fn is_unknown_beside(identity: &Identity, held: Option<&Member<Identity>>) -> bool {
-    held.is_none_or(|held| held.id() != identity && foca::Identity::win_addr_conflict(identity, held.id()))
+    held.is_none_or(|held| held.id() != identity && identity.win_addr_conflict(held.id()))
 }
 
 /// Returns the hash of the active members of a table. Each instance counts once, as in [`Membership::active`].
@@ -203,13 +231,31 @@ mod tests {
         let mut table: Vec<TableEntry> = (2..102).map(|number| entry(number, TableState::Alive)).collect();
         membership.merge_table(Time::ZERO, InstanceId::new(2), &table, &mut stats);
         assert_eq!(membership.active().len(), 100);
-        assert_eq!(membership.updates_from(InstanceId::new(2), &table, 9), (Vec::new(), 0));
+        assert_eq!(membership.updates_from(InstanceId::new(2), &table, 9), (Vec::new(), 0, true));
         table[10].state = TableState::Suspect;
         table[20].state = TableState::Down;
         table.push(entry(200, TableState::Alive));
-        let (updates, newcomers) = membership.updates_from(table[20].identity.instance, &table, 9);
+        let (updates, newcomers, _) = membership.updates_from(table[20].identity.instance, &table, 9);
         let expected = [table[10], table[20], table[100]].map(|entry| entry.identity);
         assert_eq!((updates.iter().map(|member| *member.id()).collect::<Vec<_>>(), newcomers), (expected.to_vec(), 1));
+    }
+
+    /// Goal: what a third node says about another instance at a member's address does not remove that member. Method: an instance that
+    /// would win the address is named in a table and in an answer, and then speaks itself.
+    #[test]
+    fn another_instance_at_the_address_of_a_member_is_a_death_report() {
+        let (mut membership, mut stats) = (membership(), Stats::default());
+        let (from, member) = (InstanceId::new(9), entry(2, TableState::Alive));
+        let other = Identity { instance: InstanceId::new(3), bump: 1, ..member.identity };
+        let table = [TableEntry { identity: other, ..member }];
+        membership.merge_table(Time::ZERO, from, &[member], &mut stats);
+        membership.merge_table(Time::ZERO, from, &table, &mut stats);
+        assert_eq!(membership.poll_death_report(), Some(member.identity));
+        membership.add_named(Time::ZERO, from, other, &mut stats);
+        assert_eq!(membership.poll_death_report(), Some(member.identity));
+        assert!(membership.is_active(member.identity) && !membership.knows_all(set(&table)));
+        membership.merge_table(Time::ZERO, other.instance, &table, &mut stats);
+        assert!(membership.is_active(other) && !membership.is_active(member.identity));
     }
 
     /// Goal: the set of a table counts as known only when all its members were added. Method: a table of three with room for two, merged

@@ -7,7 +7,7 @@ use haulout::proto::{Command, InstanceId, ScopeSetup, Time};
 use haulout::{Event, MemberInfo};
 
 use crate::NodeIdx;
-use crate::checker::history::{Fault, FaultKind};
+use crate::checker::history::FaultKind;
 use crate::checker::verdict::Violation;
 use crate::invariants::facts::{Facts, Report};
 use crate::invariants::{Cases, Checked, Evidence};
@@ -172,10 +172,7 @@ fn deaths_are_real(facts: &Facts<'_>) -> Checked {
         let is_over = life.to.is_some_and(|to| to <= *at) || leaves.get(instance).is_some_and(|left| left <= at);
         let since = *at - facts.bounds.reach;
         let touched = facts.muted(life.node, since, *at) || facts.muted(*node, since, *at);
-        // A node that has been paused since before this instance began meets it only now, and still knows the previous one.
-        let spans_start = |fault: &Fault| matches!(fault.kind, FaultKind::Paused(_)) && fault.from <= life.from;
-        let is_news = life.from >= since || facts.history.faults_between(since, *at).any(spans_start);
-        let succeeds = is_news && inherited(facts, life.node, life.from) > 0;
+        let succeeds = life.from >= since && inherited(facts, life.node, life.from) > 0;
         if cases.judges(!is_over && (touched || succeeds)) && !is_over {
             let detail = format!("{name} ({instance}) was declared down, but no fault affected it or the observer");
             return Err(Violation::safety("no-false-alarm", *at, detail).on(*node));
