@@ -73,6 +73,7 @@ pub(crate) struct SyncState {
     last_pull: Option<Time>,
     /// When this node last had everything that another member had: their roots were equal, or a pull began that was then completed.
     synced: Time,
+    settled: Time,
     /// This node's root at the last comparison, and when it was found to have changed.
     compared: (u64, Time),
     /// How many claims had changed by then, and until when a batch is assumed to continue.
@@ -96,6 +97,14 @@ impl SyncState {
     /// Whether this node is still catching up after it was declared down. Until it has, no child is restarted in place.
     pub(super) fn is_resyncing(&self) -> bool {
         !self.resync.is_empty()
+    }
+
+    /// Whether this node may lack a child that was started without its permission, while it was joining. The member that it pulled from
+    /// may not have had the record yet.
+    pub(super) fn may_lack_early_starts(&self) -> bool {
+        /// The time in which a record reaches all members, with a TCP retransmission or two.
+        const SPREADS_WITHIN: Duration = Duration::from_secs(2);
+        !self.has_synced_after(self.settled + SPREADS_WITHIN)
     }
 
     /// Whether this node has caught up with another member after this time.

@@ -343,6 +343,7 @@ pub enum Rule {
     /// A call whose on-demand child has ended before it took the request starts the child again.
     EndedChildIsStartedAgain,
     /// A member that was asked for a version that it has not merged permits no start against its own on-demand version, and writes none.
+    /// A node that has just joined searches before it writes one.
     UnmergedAsksCount,
     /// A run is not idle while a caller waits for a reply or a stream.
     OpenRepliesPreventIdle,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use haulout::proto::rpc::WINDOW_BYTES;
 use haulout::proto::{Rule, Rules};
 use haulout::{CallError, ChildSpec, Outcome, StopReason, StreamError, Undelivered};
-use haulout_sim::{Cluster, NodeIdx, Options, Passage, Plan, Range, STORE, StorePath, StreamPlan, Subscription};
+use haulout_sim::{Cluster, Link, NodeIdx, Options, Passage, Plan, Range, STORE, StorePath, StreamPlan, Subscription};
 
 use crate::support::*;
 
@@ -82,6 +82,28 @@ fn a_member_that_has_missed_the_record_does_not_start_the_child_again() {
         cluster.ask_on_demand(A, large("a"), secs(5));
         cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id(), B));
         cluster.ask_on_demand(C, large("c"), secs(5));
+        cluster.heal();
+        cluster.run_for(secs(6));
+        all_succeed(&cluster).and(is_never_stopped_as(&cluster, &StopReason::Updated))
+    });
+}
+
+/// Goal: the first call on a new node does not replace a run. Method: c misses the record, and is the first to answer d, which joins.
+#[test]
+fn a_node_that_joins_during_a_start_does_not_start_the_child_again() {
+    needs(Rule::UnmergedAsksCount, |rules| {
+        let mut cluster = with(rules, secs(60), |_| {});
+        let id = id_owned(&["a", "b", "c", "d"], &[(3, "b"), (4, "b")]);
+        let large = |filling: &str| ChildSpec::raw(id.as_str(), "kind", filling.repeat(3_000)).expect("a spec");
+        cluster.cut(A, C);
+        cluster.ask_on_demand(A, large("a"), secs(5));
+        cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
+        let d = cluster.add_node("d");
+        for from in [A, B] {
+            cluster.set_link_between(from, d, Some(Link { delay: Range::millis(10, 10), ..Link::default() }));
+        }
+        cluster.ask_on_demand(d, large("d"), secs(5));
+        cluster.run_for(millis(500));
         cluster.heal();
         cluster.run_for(secs(6));
         all_succeed(&cluster).and(is_never_stopped_as(&cluster, &StopReason::Updated))

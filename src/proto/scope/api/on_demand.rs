@@ -2,6 +2,7 @@
 //!
 //! Racing calls write concurrent versions, and the start round finds the winner before anything runs. That needs every member that has
 //! permitted a start to know of that version when its own call comes, so versions that were asked for and not merged are remembered.
+//! A node that has just joined was not asked for earlier starts, so it searches the other members before it writes.
 
 use std::sync::Arc;
 
@@ -70,9 +71,20 @@ impl Api<'_> {
             return self.look_up(cx, request, key, not);
         }
         let is_expected = self.state.unmerged.0.get(&key).is_some_and(|version| !self.table.has_seen(*version));
-        if is_expected && !cx.lacks(Rule::UnmergedAsksCount) {
-            return self.search(cx, request, key, Purpose::Lookup(not));
+        let may_exist = is_expected || self.sync.may_lack_early_starts() && self.table.live(&key).is_none();
+        if may_exist && !cx.lacks(Rule::UnmergedAsksCount) {
+            return self.search(cx, request, key, Purpose::Start(spec.clone(), not));
         }
+        self.write_on_demand(cx, request, (key, not), spec);
+    }
+
+    pub(super) fn write_on_demand(
+        &mut self,
+        cx: &mut Context,
+        request: RequestId,
+        (key, not): (ChildKey, Option<Epoch>),
+        spec: &Spec,
+    ) {
         match self.checked(cx, &key, spec) {
             Ok(spec) => {
                 cx.count().starts_on_demand += 1;

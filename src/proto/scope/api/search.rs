@@ -1,5 +1,6 @@
 //! Asks other members for a child that this node does not know, before a command is answered with `NotFound`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Api;
@@ -10,7 +11,7 @@ use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::delivery::{Acks, Notice};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, InstanceId, Reply, RequestId, Wakeup};
-use crate::spec::ChildSpec;
+use crate::spec::{ChildSpec, Spec};
 
 /// How many likely owners are asked in a large cluster, for a command that changes nothing.
 const LIKELY_OWNERS: usize = 3;
@@ -27,10 +28,17 @@ pub(super) struct Search {
 /// The command that continues if the child is found.
 #[derive(Debug)]
 pub(super) enum Purpose {
-    Terminate { replicated: usize },
-    Update { spec: Box<ChildSpec>, replicated: usize },
+    Terminate {
+        replicated: usize,
+    },
+    Update {
+        spec: Box<ChildSpec>,
+        replicated: usize,
+    },
     Wait,
     Lookup(Option<Epoch>),
+    /// A lookup that starts the child on demand if it is not found.
+    Start(Arc<Spec>, Option<Epoch>),
 }
 
 impl Purpose {
@@ -43,7 +51,7 @@ impl Purpose {
             Purpose::Terminate { .. } => Reply::Terminated(Err(TerminateError::NotFound)),
             Purpose::Update { .. } => Reply::Updated(Err(UpdateError::NotFound)),
             Purpose::Wait => Reply::Running(Err(WaitError::NotFound)),
-            Purpose::Lookup(_) => Reply::Found(Err(Undelivered::NotFound)),
+            Purpose::Lookup(_) | Purpose::Start(..) => Reply::Found(Err(Undelivered::NotFound)),
         }
     }
 }
@@ -116,12 +124,12 @@ impl Api<'_> {
         let is_removed = self.table.has_seen(dot);
         let Some(search) = self.state.searches.get_mut(&token) else { return true };
         let notice = match search.purpose {
-            Purpose::Wait | Purpose::Lookup(_) if is_removed => return false,
+            Purpose::Wait | Purpose::Lookup(_) | Purpose::Start(..) if is_removed => return false,
             // The child is gone only when its removal has reached that member too.
             _ if is_removed => Notice::Reply(search.request, Box::new(search.purpose.not_found())),
             Purpose::Terminate { replicated } => Notice::Terminated { request: search.request, replicated },
             // The open pull will bring it.
-            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) => {
+            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) | Purpose::Start(..) => {
                 search.acks.reject(from);
                 return true;
             }
@@ -137,11 +145,14 @@ impl Api<'_> {
         let Some(Search { request, key, purpose, .. }) = self.state.searches.remove(&token) else { return };
         self.state.unmerged.forget(&key);
         match purpose {
+            Purpose::Start(spec, not) if self.needs_start(&key, &spec) => {
+                self.write_on_demand(cx, request, (key, not), &spec)
+            }
             _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
             Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),
             Purpose::Update { spec, replicated } => self.update_child(cx, request, *spec, replicated),
             Purpose::Wait => self.wait_until_running(cx, request, key),
-            Purpose::Lookup(not) => self.look_up(cx, request, key, not),
+            Purpose::Lookup(not) | Purpose::Start(_, not) => self.look_up(cx, request, key, not),
         }
     }
 }

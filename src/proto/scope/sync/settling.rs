@@ -198,6 +198,9 @@ impl Syncer<'_> {
     /// Ends the wait. Returns `false` if this node had settled before.
     pub(crate) fn end_settling(&mut self, cx: &Context) -> bool {
         let was_settling = self.state.settling.take().is_some();
+        if was_settling {
+            self.state.settled = cx.now();
+        }
         if was_settling && !cx.is_small() {
             // The other settled members need not be pulled from any more.
             self.state.queue.clear();
