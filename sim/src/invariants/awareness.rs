@@ -57,18 +57,26 @@ impl<'a> Awareness<'a> {
             || self.may_be_applied_twice(earlier, later)
     }
 
-    /// Whether two nodes that were apart applied a list with this child, and a list without it ended the earlier run. The version of the
-    /// other node may have the same logical clock.
+    /// Whether the two runs may come from applies on two nodes that were apart, whose versions may have the same logical clock. A list
+    /// without the child must have ended the version of the earlier run, and missed that of the later one.
     fn may_be_applied_twice(&self, earlier: &Run, later: &Run) -> bool {
         let lists = |set: &ChildSet| set.children().iter().any(|it| *it.id() == later.id && *it.spec() == *later.spec);
+        let Some(stopped) = earlier.signalled else { return false };
+        let were_apart = |one: &Call, other: &Call| {
+            let (from, to) = (one.called.min(other.called), one.called.max(other.called));
+            one.node != other.node && self.facts.kept_apart([one.node, other.node], from, to)
+        };
         applied(self.facts.history).values().any(|applies| {
-            let before = || applies.iter().filter(|(_, call)| call.called <= later.began);
-            let makers = || before().filter(|(set, _)| lists(set)).map(|(_, call)| *call);
-            let were_apart = |one: &Call, other: &Call| {
-                one.node != other.node && self.facts.kept_apart([one.node, other.node], one.called, other.called)
+            let makers = |by: Time| {
+                applies.iter().filter(move |(set, call)| call.called <= by && lists(set)).map(|(_, call)| *call)
             };
-            before().any(|(set, call)| set.lacks(&later.id) && earlier.signalled.is_some_and(|at| call.called <= at))
-                && makers().any(|one| makers().any(|other| one.called <= other.called && were_apart(one, other)))
+            let removals = || applies.iter().filter(|(set, _)| set.lacks(&later.id)).map(|(_, call)| *call);
+            makers(earlier.began).any(|first| {
+                let ends_first = |removal: &&Call| (first.called..=stopped).contains(&removal.called);
+                makers(later.began).filter(|second| were_apart(first, second)).any(|second| {
+                    removals().filter(ends_first).any(|it| it.called <= second.called || were_apart(second, it))
+                })
+            })
         })
     }
 

@@ -25,6 +25,8 @@ pub(in crate::cluster) struct Processor {
     sharers: BTreeSet<NodeIdx>,
     /// The cost of an input. `None` while there is no contention and no backlog.
     cost: Option<Duration>,
+    /// When the input that has the processor is done.
+    next_turn: Time,
     waiting: VecDeque<(NodeIdx, u32, Input)>,
     /// The number of waiting inputs of each node.
     owed: BTreeMap<NodeIdx, usize>,
@@ -115,6 +117,10 @@ impl Cluster {
         if needed == 0 || part <= 0.0 {
             self.processor.cost = self.processor.cost.map(|_| ENOUGH);
             self.processor.sharers = shared;
+            // An input that began under contention may have cost minutes, and now finishes at full speed.
+            if !is_idle && self.processor.next_turn > self.now + ENOUGH {
+                self.schedule_turn(ENOUGH);
+            }
             return;
         }
         for &node in sharers {
@@ -124,8 +130,13 @@ impl Cluster {
         let cost = Duration::from_secs(MEASURED).div_f64(needed as f64 * part);
         self.processor.cost = Some(cost);
         if is_idle {
-            self.queue.push(self.now + cost, Scheduled::Turn);
+            self.schedule_turn(cost);
         }
+    }
+
+    fn schedule_turn(&mut self, after: Duration) {
+        self.processor.next_turn = self.now + after;
+        self.queue.push(self.now + after, Scheduled::Turn);
     }
 
     /// Queues an input for the processor.
@@ -139,11 +150,14 @@ impl Cluster {
 
     /// Processes the next waiting input.
     pub(in crate::cluster) fn processor_turns(&mut self) {
+        if self.now != self.processor.next_turn {
+            return;
+        }
         let next = self.processor.pop();
         self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
         if let Some(cost) = self.processor.cost {
             let weight = next.as_ref().map_or(1, |(.., input)| weight(&self.observer, input));
-            self.queue.push(self.now + cost * weight, Scheduled::Turn);
+            self.schedule_turn(cost * weight);
         }
         let Some((at, boot, input)) = next else { return };
         let slot = &mut self.slots[at.0];
@@ -181,6 +195,20 @@ mod tests {
         cluster.run_for(Duration::from_secs(60));
         let answers = [started, again].map(|call| format!("{:?}", cluster.wait(call)));
         assert_eq!(answers, ["Started(Ok(true))", "Started(Ok(false))"]);
+    }
+
+    /// Goal: contention has no effect after its end. Method: it ends during an input that costs many minutes.
+    #[test]
+    fn a_node_is_fast_again_when_contention_ends() {
+        let mut cluster = Cluster::new(Options::seeded(1));
+        let node = cluster.add_node("a");
+        cluster.run_for(Duration::from_secs(5));
+        cluster.share_processor(&[node], 0.000_01);
+        cluster.start(node, ChildSpec::raw("x", "kind", "").expect("a spec"));
+        assert!(cluster.processor.owes(node));
+        cluster.share_processor(&[node], 0.0);
+        cluster.run_for(Duration::from_millis(10));
+        assert!(!cluster.processor.owes(node));
     }
 
     /// Goal: a node counts as slow as long as anything slows it. Method: it is slow for two reasons at once.

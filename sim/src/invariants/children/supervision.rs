@@ -64,11 +64,11 @@ impl Intensity {
         if may_restart { Duration::ZERO } else { doubled }
     }
 
-    fn note(&mut self, ended: Time, gap: Duration, backoff_min: Duration) {
-        if gap < backoff_min {
-            self.at_once.push_back(ended);
-        } else {
+    fn note(&mut self, ended: Time, has_backed_off: bool) {
+        if has_backed_off {
             self.pauses += 1;
+        } else {
+            self.at_once.push_back(ended);
         }
     }
 }
@@ -79,6 +79,12 @@ impl Intensity {
 fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i32) -> Checked {
     let mut cases = Cases::default();
     let backoff = (facts.bounds.backoff_min, facts.bounds.backoff_max);
+    let mut backoffs: BTreeMap<(InstanceId, &ChildId), Vec<Time>> = BTreeMap::new();
+    for report in &facts.reports {
+        if let Event::ChildBackoff { id, .. } = report.event {
+            backoffs.entry((report.by, id)).or_default().push(report.at);
+        }
+    }
     let mut last: BTreeMap<(InstanceId, &ChildId), (&Run, Intensity)> = BTreeMap::new();
     for run in facts.journal.runs() {
         let key = (run.instance, &run.id);
@@ -117,12 +123,12 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 );
                 return Err(Violation::safety("restart-intensity", run.began, detail).on(run.node).of(&run.id));
             }
-            let may_be_held = facts.bounds.are_starts_held || run.spec.is_exclusive();
             if is_fresh {
                 intensity = Intensity::default();
-            } else if gap < backoff.0 || !(may_be_held || facts.touched(run.node, ended, run.began)) {
-                // A restart that waits for the start budget, for its lock or for a slow node looks like a backoff.
-                intensity.note(ended, gap, backoff.0);
+            } else {
+                // A long gap alone proves no backoff: a restart also waits for the start budget, for its lock or for a slow node.
+                let mut reported = backoffs.get(&key).into_iter().flatten();
+                intensity.note(ended, gap >= backoff.0 && reported.any(|at| (ended..=run.began).contains(at)));
             }
         }
         last.insert(key, (run, intensity));

@@ -8,6 +8,7 @@ use haulout::{ChildId, Restart, Spec};
 
 use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{by_child, startup_specs};
+use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Longer than all members must agree on a list before it takes effect, including the intervals between checks.
@@ -31,6 +32,25 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
     setups.map(|setup| setup.children.iter().map(|child| (child.id(), child.spec())).collect()).collect()
 }
 
+/// Whether nodes whose list lacks a child stopped it while a node of 0.1.0 was hidden from them. When that node is gone, nobody can
+/// tell this from a terminate.
+fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
+    let view = evidence.view;
+    let Some((run, stopped)) = view.journal.of(id).last().and_then(|run| Some((run, run.signalled?))) else {
+        return false;
+    };
+    let lacks_it = view.history.calls.iter().filter(|call| call.instance == Some(run.instance)).any(|call| {
+        matches!(&call.command, Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)
+            if haulout::proto::ScopeId::of(&setup.name) == view.scope && setup.children.iter().all(|it| it.id() != id))
+    });
+    let facts = Facts::of(view, evidence.bounds);
+    let mut old = view.history.lives.iter().filter(|life| view.cluster.is_first_release(life.instance));
+    lacks_it
+        && old.any(|life| {
+            life.to.is_none_or(|to| to > stopped) && facts.view(run.instance, life.instance, stopped) != Some(true)
+        })
+}
+
 pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
     let (view, now) = (evidence.view, evidence.view.cluster.now());
@@ -47,7 +67,11 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
     let broken =
         |id: &ChildId, what: &str| Err(Violation::safety("lists-are-followed", now, format!("{id} {what}")).of(id));
     for (id, spec) in lists.iter().flatten() {
-        if !listing.contains(id) && !is_users(id) && spec.restart == Restart::Permanent {
+        if !listing.contains(id)
+            && !is_users(id)
+            && spec.restart == Restart::Permanent
+            && !was_removed_early(evidence, id)
+        {
             return broken(id, "is listed by a member but does not run");
         }
     }

@@ -1,17 +1,22 @@
 //! Synthetic runs that fail, are stopped, or start again.
 
+use haulout::proto::ChildSet;
 use haulout::{ChildSpec, Outcome, Restart};
 
 use super::*;
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Fixture, at, spec};
+use crate::invariants::testing::{Fixture, at, scope, spec};
 
 /// Creates failing runs on node 0, from their start and end in seconds.
 fn failing(child: &ChildSpec, runs: &[(u64, u64)]) -> Fixture {
     let mut fixture = Fixture::new(2);
     for &(from, to) in runs {
         fixture.run_of(child, 0, (1, 0), (from, to), Outcome::Error("tired".into()));
+    }
+    for pair in runs.windows(2).filter(|pair| pair[1].0 > pair[0].1) {
+        let delay = Duration::from_secs(pair[1].0 - pair[0].1);
+        fixture.report(0, pair[0].1, Event::ChildBackoff { id: child.id().clone(), delay });
     }
     fixture
 }
@@ -36,6 +41,11 @@ fn restarts_beyond_the_limit_wait_and_each_time_longer() {
         let judged = restarts_are_rare_or_late(&fixture.down(0, 1, seen).facts(), |_| 0).is_ok();
         assert_eq!(judged, excuses, "it may have been another node's for a moment: at {seen}");
     }
+    let mut slow = failing(&spec("x"), &[(10, 11)]);
+    for run in [(15, 16), (16, 17)] {
+        slow.run_of(&spec("x"), 0, (1, 0), run, Outcome::Error("tired".into()));
+    }
+    assert!(restarts_are_rare_or_late(&slow.facts(), |_| 0).is_ok(), "a slow restart is not a backoff");
     let mut never = spec("y").max_restarts(0, Duration::from_secs(5));
     assert!(restarts_are_rare_or_late(&failing(&never, &[(10, 11), (11, 12)]).facts(), |_| 0).is_err());
     let hurried = failing(&never, &[(10, 11), (13, 14)]);
@@ -187,4 +197,25 @@ fn a_temporary_run_that_is_stopped_for_no_reason_is_found() {
     let mut twice = stopped();
     twice.run_of(&child, 1, (1, 1), (15, 0), Outcome::Success);
     assert!(staying_runs_are_not_moved(&twice.facts()).is_ok(), "one of two yields");
+}
+
+/// Goal: two applies excuse a repeated epoch only if each run can come from one of them. Method: nodes 0 and 2 apply a list with the
+/// child while they are cut off. A list without it ends the first run.
+#[test]
+fn two_applies_excuse_only_runs_that_can_come_from_both() {
+    let is_excused = |second_apply: u64| {
+        let mut fixture = Fixture::new(3);
+        fixture.all_meet().cut(0, 2, 90, 130);
+        for (node, called, revision, children) in [(0, 120, 1, 1), (2, second_apply, 1, 1), (0, 110, 2, 0)] {
+            let set = ChildSet::new("set", revision, vec![spec("x"); children]).expect("a set");
+            fixture.call(node, called, Command::Apply { scope: scope(), set }, None);
+        }
+        let Command::Apply { set, .. } = &fixture.history.calls[0].command else { unreachable!() };
+        let child = set.children()[0].clone();
+        fixture.run_of(&child, 0, (1, 1), (100, 111), Outcome::Stopped);
+        fixture.run_of(&child, 1, (1, 1), (500, 0), Outcome::Stopped);
+        no_rerun(&fixture.facts(), Wrong::Epoch).is_ok()
+    };
+    assert!(is_excused(99), "the earlier run is from the apply on node 2, and the later one from that on node 0");
+    assert!(!is_excused(121), "both applies came after the earlier run");
 }
