@@ -54,9 +54,6 @@ use request_hold::RequestHold;
 use scopes::Scopes;
 use start_slots::StartSlots;
 
-/// How often writers that have long been down are pruned from the replicated state.
-const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
-
 /// One node as a deterministic state machine.
 ///
 /// Inputs are the `handle_*` methods and [`command`](Self::command). After an input, or a batch of inputs whose messages should be sent
@@ -113,7 +110,6 @@ impl Node {
         // The jitter keeps nodes that start together from staying in lockstep.
         let jitter = config.sync_interval.mul_f64(0.5 + cx.fraction() / 2.0);
         cx.set_timer(jitter, Wakeup::Sync, Timer::Sync);
-        cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Timer::Prune);
         let jitter = config.profile.pulse_period().mul_f64(cx.fraction());
         cx.set_timer(jitter, Wakeup::Membership, Timer::Heartbeat);
         Ok(Node {

@@ -277,7 +277,7 @@ metrics_table! {
     removed_unheld,
     /// Starts through this node that lost to a concurrent start of the same id with a different spec.
     starts_lost,
-    /// Instances that have been down for a long time and whose writes this node has forgotten.
+    /// Always 0, because nodes forget no writes. Kept for existing dashboards.
     seen_pruned,
     /// Starts, updates and terminations sent again because a member had not acknowledged them.
     directs_retried,

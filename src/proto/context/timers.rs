@@ -34,8 +34,6 @@ pub(crate) enum Timer {
     DeathReport(InstanceId),
     /// Check the progress of the leave.
     Leave,
-    /// Prune the writers that have long been down.
-    Prune,
     /// Continue the visits to seeds.
     Visit,
     /// Repeat the UDP check of the node that wants to join over this connection.

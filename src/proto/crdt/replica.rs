@@ -421,7 +421,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         dropped
     }
 
-    /// R6: forgets the seen dots of these writers, which are dead and have no records left.
+    /// Forgets the seen dots of these writers, which R6 forbids. Only for the mutant of that rule.
     pub fn prune(&mut self, writers: &[InstanceId]) {
         for &writer in writers {
             self.seen.forget(writer);

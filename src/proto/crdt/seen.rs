@@ -22,7 +22,7 @@ const LEVEL_MAX: usize = 64 / BITS as usize;
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
     root: Arc<Node>,
-    /// The number of changes so far, which orders writers by arrival.
+    /// The number of changes so far.
     changes: u64,
 }
 
@@ -51,8 +51,6 @@ impl Default for Below {
 struct Entry {
     writer: InstanceId,
     ranges: Ranges,
-    /// The value of `changes` when the writer was added, so that the oldest can be forgotten first.
-    arrival: u64,
 }
 
 /// Returns the position of a writer in the trie.
@@ -77,14 +75,14 @@ impl Node {
         entries.binary_search_by_key(&writer, |entry| entry.writer).ok().map(|at| &entries[at])
     }
 
-    /// Changes the ranges of a writer. A new writer gets `arrival`, and a writer without ranges is removed.
-    fn change(&mut self, level: usize, writer: InstanceId, arrival: u64, change: impl FnOnce(&mut Ranges)) {
+    /// Changes the ranges of a writer. A writer without ranges is removed.
+    fn change(&mut self, level: usize, writer: InstanceId, change: impl FnOnce(&mut Ranges)) {
         let (sum, writers) = (self.sum, self.writers);
         match &mut self.below {
             Below::Inner(nodes) => {
                 let node = Arc::make_mut(&mut nodes[branch(level, position(writer))]);
                 let (below, count) = (node.sum, node.writers);
-                node.change(level + 1, writer, arrival, change);
+                node.change(level + 1, writer, change);
                 self.sum = sum.wrapping_sub(below).wrapping_add(node.sum);
                 self.writers = writers - count + node.writers;
             }
@@ -93,7 +91,7 @@ impl Node {
                 let at = found.unwrap_or_else(|at| {
                     // There are many leaves, and new writers are rare.
                     entries.reserve_exact(1);
-                    entries.insert(at, Entry { writer, ranges: Ranges::default(), arrival });
+                    entries.insert(at, Entry { writer, ranges: Ranges::default() });
                     at
                 });
                 let ranges = &mut entries[at].ranges;
@@ -218,17 +216,12 @@ impl Seen {
 
     fn change(&mut self, writer: InstanceId, change: impl FnOnce(&mut Ranges)) {
         self.changes += 1;
-        Arc::make_mut(&mut self.root).change(0, writer, self.changes, change);
+        Arc::make_mut(&mut self.root).change(0, writer, change);
     }
 
     /// Returns the highest seen serial number of a writer, or 0.
     pub fn last(&self, writer: InstanceId) -> u64 {
         self.of(writer).and_then(Ranges::last).unwrap_or(0)
-    }
-
-    /// Returns a number that is lower the earlier the writer was first seen, or 0 for an unknown writer.
-    pub fn arrival(&self, writer: InstanceId) -> u64 {
-        self.find(writer).map_or(0, |entry| entry.arrival)
     }
 
     /// Returns all writers, in an order that is the same on all nodes that know the same writers.

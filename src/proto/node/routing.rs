@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::scope_messages::Envelope;
-use super::{Node, PRUNE_INTERVAL, scopes};
+use super::{Node, scopes};
 use crate::proto::admission::member_tables::{self, MemberSet};
 use crate::proto::admission::{SeedReply, status};
 use crate::proto::compat::greeting_packets;
@@ -19,7 +19,7 @@ use crate::proto::transport::packer;
 use crate::proto::transport::packet::{Binding, Codec, Packet, Refused};
 use crate::proto::wire::delta::DELTA_TAG;
 use crate::proto::wire::{FRAME_BYTES_TARGET, Members, Message, Purpose, Refusal, Roots};
-use crate::proto::{ConnId, Identity, Output, Rule, ScopeId, StreamEvent, Time, Wakeup};
+use crate::proto::{ConnId, Identity, Output, Rule, ScopeId, StreamEvent, Time};
 
 /// The longest payload that this node relays: a message about a child with the longest spec, and its headers.
 const RELAY_BYTES_MAX: usize = 2 * FRAME_BYTES_TARGET;
@@ -402,7 +402,7 @@ impl Node {
         }
         if !cx.membership().knows_all(hash) {
             for identity in members.recent.into_iter().take(RECENT_MAX) {
-                cx.update_members(|members, now, stats| members.ensure_active(now, identity, stats));
+                cx.update_members(|members, now, stats| members.add_named(now, from.instance, identity, stats));
             }
             self.apply_membership();
         }
@@ -446,10 +446,6 @@ impl Node {
             Timer::Gossip => packer::gossip(cx),
             Timer::Sweep => self.sweep(),
             Timer::Sync => self.sync(),
-            Timer::Prune => {
-                self.scopes.values_mut().for_each(|scope| scope.prune(cx));
-                cx.set_timer(PRUNE_INTERVAL, Wakeup::Sync, Timer::Prune);
-            }
             Timer::Visit => self.joiner.handle_timer(cx),
             Timer::PendingJoin(conn) => {
                 if self.pending_joins.handle_timer(cx, conn) {

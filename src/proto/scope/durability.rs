@@ -50,6 +50,8 @@ pub(crate) struct DurabilityState {
     backfill: Backfill,
     status: Status,
     closing: Option<Closing>,
+    /// How many children were checked for locks that a restore has brought back.
+    locks_checked: usize,
     /// When the earliest timer fires.
     timer: Option<Time>,
 }
@@ -64,6 +66,7 @@ impl DurabilityState {
             backfill: Backfill::new(),
             status: Status::new(setup.id),
             closing: None,
+            locks_checked: 0,
             timer: None,
         }
     }

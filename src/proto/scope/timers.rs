@@ -67,16 +67,10 @@ impl Scope {
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
         self.runner().continue_trials();
+        self.durability().into_iter().for_each(|mut it| it.release_restored_locks(cx));
         self.reconcile_dirty(cx);
         self.runner().audit(cx);
         self.reconcile_dirty(cx);
         self.syncer().check(cx);
-    }
-
-    /// Forgets writers that are long dead. A store never does, and a node that did could not tell that its rows are outdated.
-    pub(crate) fn prune(&mut self, cx: &mut Context) {
-        if !self.table.has_store() {
-            self.table.prune(cx, self.declarations.startup().writers());
-        }
     }
 }

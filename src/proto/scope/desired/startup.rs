@@ -100,10 +100,6 @@ impl StartupList {
         self.hash
     }
 
-    pub(crate) fn writers(&self) -> impl Iterator<Item = InstanceId> {
-        self.entries.values().map(Entry::writer)
-    }
-
     /// The number of live children that this list would start again after a restart.
     pub(crate) fn restored_len(&self, table: &Table) -> usize {
         let is_live = |(key, entry): &(&ChildKey, &Entry)| {

@@ -8,7 +8,7 @@ use super::closing::CloseStep;
 use crate::error::StoreError;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
-use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{ChildKey, Claim};
 use crate::proto::scope::store::unexpected;
 use crate::proto::scope::table::WaitingFor;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
@@ -248,6 +248,23 @@ impl Durability<'_> {
         }
         if self.sync.is_settled() && self.state.status.compares() {
             self.state.comparisons.note_checksums(cx, (checksum, self.table.desired().checksum()));
+        }
+    }
+
+    /// Releases the locks that other members wait for, and that only the store believes this node to hold. A restore brings released
+    /// locks back, and goes unnoticed if the answer to the next renewal is lost. Each call checks the next few children.
+    pub(crate) fn release_restored_locks(&mut self, cx: &Context) {
+        const CHECKED_MAX: usize = 1_024;
+        let first = if self.state.locks_checked < self.table.records_len() { self.state.locks_checked } else { 0 };
+        self.state.locks_checked = first + CHECKED_MAX;
+        let is_mine =
+            |claim: &Claim| claim.last_error.as_ref().is_some_and(|it| Claim::lock_holder(it) == Some(cx.name()));
+        for (key, entry) in self.table.iter_from(first).take(CHECKED_MAX) {
+            if entry.record().is_some_and(|record| record.value.spec.is_exclusive())
+                && self.table.foreign_claims(key).any(|(_, claim)| is_mine(claim))
+            {
+                self.store.locks.release_unknown(cx.now(), key);
+            }
         }
     }
 

@@ -102,6 +102,13 @@ impl Locks {
         }
     }
 
+    /// Releases a lock that this node does not know that it holds.
+    pub(crate) fn release_unknown(&mut self, now: Time, key: &ChildKey) {
+        if self.step(key).is_none() {
+            self.set(now, key, Step::Unwanted);
+        }
+    }
+
     /// Whether every lock that was asked for has been released.
     pub(crate) fn is_empty(&self) -> bool {
         self.locks.is_empty()

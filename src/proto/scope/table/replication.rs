@@ -12,9 +12,6 @@ use crate::proto::wire::{Ask, ScopeMessage};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::status::Event;
 
-/// How many dead writers without a record are remembered.
-const DEAD_WRITERS_MAX: usize = 65_536;
-
 /// What a span has changed: the records that it removed, and the keys that it wrote with the records that they had before.
 type SpanChanges<K, V> = (Vec<(K, Record<V>)>, Vec<(K, Option<Record<V>>)>);
 
@@ -238,21 +235,6 @@ impl Table {
         }
         let is_void = |writer| down.contains(&writer) && !cx.lacks(Rule::DownVoidsClaims);
         self.owned.forget_writers(&mut self.storage, is_void)
-    }
-
-    /// R6: forgets the oldest dead writers that have no record left, as far as there are too many. Those in `kept` are not dead.
-    pub(crate) fn prune(&mut self, cx: &mut Context, kept: impl Iterator<Item = InstanceId>) {
-        if self.desired.seen().len() <= DEAD_WRITERS_MAX {
-            return;
-        }
-        let with_records = self.iter().filter_map(|(_, entry)| Some(entry.record()?.dot.writer));
-        let kept: OrdSet<InstanceId> = with_records.chain(kept).chain([self.me]).collect();
-        let mut dead = self.desired.seen().writers();
-        dead.retain(|writer| !kept.contains(writer) && cx.membership().identity_of(*writer).is_none());
-        dead.sort_unstable_by_key(|writer| self.desired.seen().arrival(*writer));
-        let excess = dead.len().saturating_sub(DEAD_WRITERS_MAX);
-        cx.count().seen_pruned += excess as u64;
-        self.desired.prune(&dead[..excess]);
     }
 
     /// R7: counts and reports a write under this node's instance id that this node has not made.
