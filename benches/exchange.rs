@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use haulout::proto::crdt::replica::Record;
 use haulout::proto::crdt::{ChildKey, Desired};
-use haulout::proto::transport::packet::{Codec, DATAGRAM_BYTES_MAX, seal_plaintext};
+use haulout::proto::packet::{Codec, DATAGRAM_BYTES_MAX, seal_plaintext};
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Dot, Identity, InstanceId, ScopeId};
 use haulout::{ChildId, ChildSpec, Config, Security, Spec};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use haulout::proto::crdt::replica::Record;
 use haulout::proto::crdt::{BucketMap, ChildKey, Desired, Replica};
+use haulout::proto::packet::{Binding, Codec, Refused, Sender, TAG_BYTES};
 use haulout::proto::placement::{Candidate, beats, owner};
-use haulout::proto::transport::packet::{Binding, Codec, Refused, Sender, TAG_BYTES};
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Dot, InstanceId, Node, Rules, Stats};
 use haulout::{ChildId, ChildSpec, Key, Security, Spec};

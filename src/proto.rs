@@ -4,6 +4,9 @@
 //! runtime drives it in production and the simulator drives it in tests. The same inputs must give the same outputs, so no code in this
 //! module iterates over a `HashMap`.
 //!
+//! Each module uses only those before it: `base`, `simulation`, `crdt`, `placement`, `wire`, `packet`, `stats`, `store`, `io`, `membership`,
+//! `transport`, `rpc`, `admission`, `context`, `endpoint`, `compat`, `joining`, `detector`, `scope`, `node`.
+//!
 //! The module is public for the simulator and the benchmarks. It is not part of the crate's stable interface.
 #![doc(hidden)]
 
@@ -13,9 +16,12 @@ mod compat;
 mod context;
 pub mod crdt;
 mod detector;
+mod endpoint;
 mod io;
+mod joining;
 mod membership;
 mod node;
+pub mod packet;
 pub mod placement;
 pub mod rpc;
 mod scope;
@@ -30,13 +36,14 @@ pub mod wire;
 pub use crate::spec::{ChildSet, Revision};
 pub use admission::Lookup;
 pub use base::fanout::Fanout;
-pub use base::ids::{Dot, Epoch, Identity, InstanceId, ScopeId};
+pub use base::ids::{Dot, Epoch, Identity, InstanceId, RequestId, RunId, ScopeId};
 pub use base::run_table::RunTable;
 pub use base::time::Time;
+pub use base::timer::Wakeup;
 pub use context::NodeParams;
 pub use io::*;
 pub use node::{Node, Size, Unknown};
-pub use scope::OtherKinds;
+pub use rpc::OtherKinds;
 #[cfg(feature = "simulation")]
 pub use simulation::nearest;
 pub use simulation::{FaultSites, Rule, Rules, Site};

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use foca::{Header, Member, Message, State};
-use haulout::proto::transport::packet::{Binding, CHECKSUM_BYTES, Codec, DATAGRAM_BYTES_MAX, Sender, seal_plaintext};
+use haulout::proto::packet::{Binding, CHECKSUM_BYTES, Codec, DATAGRAM_BYTES_MAX, Sender, seal_plaintext};
 use haulout::proto::{Identity, InstanceId};
 use haulout::{Config, Key};
 use serde::Serialize;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{InstanceId, Time};
 use haulout::{ChildSpec, Config};

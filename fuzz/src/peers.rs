@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use haulout::Key;
 use haulout::proto::ConnId;
-use haulout::proto::transport::packet::{Binding, Codec, Sender, Turn, seal_plaintext};
+use haulout::proto::packet::{Binding, Codec, Sender, Turn, seal_plaintext};
 use haulout::proto::wire::Message;
 
 use crate::script::identity;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use haulout::proto::transport::packet::DATAGRAM_BYTES_MAX;
+use haulout::proto::packet::DATAGRAM_BYTES_MAX;
 use haulout::proto::{
     ChildEvent, Command, ConnId, Identity, Node, NodeParams, Output, RequestId, RunId, ScopeId, ScopeSetup,
     StreamEvent, Time,

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::{ChildEvent, ConnId, InstanceId, Node, Output, Reply, RunId, ScopeId, Stats, StreamEvent, Time};
 use haulout::{Event, Key, MemberInfo, Security, Shutdown, Standing, StopReason};
 

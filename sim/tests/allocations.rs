@@ -1,7 +1,7 @@
 //! Bounds the memory that input from the network can make a decoder allocate. This is a separate test binary because the counting allocator
 //! is global.
 
-use haulout::proto::transport::packet::{Binding, Codec, seal_plaintext};
+use haulout::proto::packet::{Binding, Codec, seal_plaintext};
 use haulout::proto::wire::Message;
 use haulout::proto::{Identity, InstanceId};
 use peak_alloc::PeakAlloc;

@@ -1,4 +1,4 @@
-//! Pre-shared keys and their text form. `proto::transport::packet` encrypts with them.
+//! Pre-shared keys and their text form. `proto::packet` encrypts with them.
 
 use std::fmt;
 use std::str::FromStr;

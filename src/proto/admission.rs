@@ -1,6 +1,5 @@
 //! Admission to the cluster. This file decides, from the replies of the seeds, whether this node is admitted and what it does next. It
-//! sends nothing; [`joining`] carries its steps out. The other modules admit senders as members, exchange member tables and report the join
-//! status.
+//! sends nothing; [`joining`](super::joining) carries its steps out.
 //!
 //! Before a node joins, it *visits* its seeds: it asks each whether it would be accepted, and tests that UDP passes both ways. Joining
 //! untested would hurt the cluster, because every member asks this node before every start and would wait for its answer.
@@ -9,18 +8,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::compat::greeting::Greeting;
+use self::greeting::Greeting;
 use super::{ConnId, Identity, InstanceId, Rule, Rules, ScopeId, Time};
 use crate::config::Config;
 use crate::proto::base::ordered::OrdMap;
 use crate::status::Standing;
 
+pub(crate) mod greeting;
 mod ip_versions;
-pub(crate) mod joining;
-pub(crate) mod member_gate;
-pub(crate) mod member_tables;
-pub(crate) mod status;
-pub(crate) mod udp_check;
 
 use ip_versions::IpVersions;
 
@@ -149,7 +144,7 @@ pub(crate) struct Steps {
     pub(crate) visit: Vec<SocketAddr>,
     /// The identity that this node must give up before it joins.
     pub(crate) gone: Option<Identity>,
-    /// The members to which this node presents itself, to get a [greeting](super::compat::greeting).
+    /// The members to which this node presents itself, to get a [greeting](super::admission::greeting).
     pub(crate) present: Vec<Identity>,
 }
 

@@ -11,6 +11,5 @@ pub(crate) mod round_trip;
 pub(crate) mod run_table;
 pub(crate) mod silence;
 pub(crate) mod start_budget;
-pub(crate) mod subcommands;
 pub(crate) mod time;
 pub(crate) mod timer;

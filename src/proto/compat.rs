@@ -5,7 +5,7 @@
 //!
 //! | file | item | version | purpose |
 //! |---|---|---|---|
-//! | `admission.rs` | `calls_back`, `Steps::present`, `Steps::gone` | 0.1.0 | drives the [`greeting`] |
+//! | `admission/greeting.rs`, `admission.rs` | everything; `calls_back`, `Steps::present`, `Steps::gone` | 0.1.0 | checks UDP by a greeting |
 //! | `context.rs` | `supports_deltas`, `capabilities` | both | lets a simulated node act as one of them |
 //! | `crdt/capabilities.rs` | `CAN`, `Capability::LABELLED`, `Capabilities::V0_1_1` | 0.1.1 | one label per capability instead of a bit set |
 //! | `crdt/capabilities.rs` | `Capabilities::knows_options` | 0.1.0 | keeps children with options away from it |
@@ -16,9 +16,9 @@
 //! | `scope/placement/`, `scope/roster*` | the checks of `knows_options` | 0.1.0 | uses no child options and no places with it |
 //! | `scope/roster/member.rs` | `encoding_of` | both | chooses the encoding of arguments |
 //! | `scope/state/` | `Format::Whole`, `epoch_in_transit`, `handle_whole_state` | 0.1.1 | sends and receives a state in one message |
-//! | `transport/handshake.rs` | the absence of the extra message | 0.1.0 | accepts its shorter first frame |
+//! | `endpoint/handshake.rs` | the absence of the extra message | 0.1.0 | accepts its shorter first frame |
 //! | `wire.rs` | `ScopeMessage::State`, `ScopeMessage::StateHeld` | 0.1.1 | a state in one message |
-//! | `wire/refusal_hint.rs` | the `None` of `is_settled` | 0.1.0 | hints of five bytes |
+//! | `packet/refusal_hint.rs` | the `None` of `is_settled` | 0.1.0 | hints of five bytes |
 //! | `wire/values.rs` | `to_plain` (also used for raw replies) | 0.1.1 | removes the marks of an extended value |
 //! | `transport/outbox.rs` | `Outbox::readers` | 0.1.0 | sends it no deltas |
 //! | `transport/state_transfer/outgoing.rs` | `Transfer::is_whole` | 0.1.1 | sends a state in one message |
@@ -27,7 +27,6 @@
 //! | `../spec/argument_forms.rs` | `Encoding::Plain`, `Encoding::Named`, `Forms::reduced` | both | the forms of arguments that they read |
 //! | `../runtime/rpc/client_requests.rs` | `SentSpec` | 0.1.1 | a client's spec in a format that it reads |
 
-pub(crate) mod greeting;
 pub(crate) mod greeting_packets;
 mod implied_capabilities;
 pub(crate) mod pending_joins;

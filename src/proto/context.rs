@@ -5,6 +5,7 @@
 mod clock;
 mod members;
 mod network;
+mod subcommands;
 mod timers;
 
 use std::collections::VecDeque;
@@ -18,16 +19,16 @@ use rand_core::{Rng, SeedableRng};
 use self::clock::Clock;
 use self::members::Members;
 use self::network::Network;
+use self::subcommands::Subcommands;
 pub(crate) use self::timers::{ScopeTimer, Timer};
 use super::admission::Admission;
 use super::base::fanout::Fanout;
 use super::base::log_throttle::LogThrottle;
 use super::base::start_budget::StartBudget;
-use super::base::subcommands::Subcommands;
 use super::crdt::Capabilities;
 use super::membership::Membership;
+use super::packet::{Codec, Sender};
 use super::simulation::Sites;
-use super::transport::packet::{Codec, Sender};
 use super::{
     FaultSites, Identity, InstanceId, Output, Reply, RequestId, Rule, Rules, RunId, STATE_TIMEOUT, ScopeId, Site,
     Stats, Time,

@@ -11,9 +11,9 @@ use crate::error::{
     ApplyError, JoinScopeError, LeaveError, LoadError, SaveError, SetKeyringError, StartError, TerminateError,
     Undelivered, UpdateError, WaitError,
 };
-use crate::proto::rpc::Ciphers;
+use crate::proto::packet::call_encryption::Ciphers;
 use crate::proto::store::{StoreRequest, StoreSetup};
-use crate::proto::{Epoch, InstanceId, ScopeId, Time};
+use crate::proto::{Epoch, InstanceId, RequestId, RunId, ScopeId, Time};
 use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 use crate::status::{ChildInfo, ChildStatus, Event, Location, Outcome, Standing, Which};
@@ -58,14 +58,6 @@ impl ConnId {
         self.0 >> 63 == 1
     }
 }
-
-/// The id of one run of a child, unique within this node's instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RunId(pub u64);
-
-/// The id of a command, chosen by the caller. Each command gets exactly one [`Output::Reply`] unless it is cancelled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RequestId(pub u64);
 
 /// An event on a connection.
 #[derive(Clone, Copy, Debug)]
@@ -533,29 +525,4 @@ pub struct StartChild {
     pub token: Option<u64>,
     /// The node whose lock this start had to wait for.
     pub waited_for: Option<Arc<str>>,
-}
-
-/// Why the state machine wants to be called at its deadline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Wakeup {
-    /// A SWIM timer.
-    Swim,
-    /// Announce, join, or notify suspected members.
-    Membership,
-    /// Repeat a request for a start permission, or a direct message.
-    Ask,
-    /// Gossip records.
-    Gossip,
-    /// Periodic reconciliation and anti-entropy.
-    Sync,
-    /// A child's backoff ends.
-    Backoff,
-    /// A scope may settle.
-    Settle,
-    /// An exchange or a connection is overdue.
-    Stream,
-    /// A leave, a search or another command is overdue.
-    Call,
-    /// A request to the store is due or overdue, or a lease runs out.
-    Store,
 }

@@ -7,11 +7,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::admission::joining::Joiner;
-use super::admission::member_gate::MemberGate;
-use super::admission::member_tables::MemberTables;
-use super::admission::status::{self, StatusReporter};
-use super::admission::udp_check::UdpResponder;
 use super::compat::pending_joins::PendingJoins;
 use super::context::{Context, NodeParams, Timer};
 use super::crdt::{Capability, ChildKey};
@@ -19,11 +14,17 @@ use super::detector::crashes::CrashDetector;
 use super::detector::death_reports::DeathVerifier;
 use super::detector::silence::SilenceDetector;
 use super::detector::watchers::Watchers;
+use super::endpoint::auth::{self, Auth};
+use super::endpoint::packer::Packer;
+use super::endpoint::udp_check::UdpResponder;
+use super::joining::Joiner;
+use super::joining::member_gate::MemberGate;
+use super::joining::member_tables::MemberTables;
+use super::joining::status::{self, StatusReporter};
+use super::rpc::OtherKinds;
 use super::rpc::{MarkState, RunMark};
-use super::scope::{OtherKinds, Scope};
+use super::scope::Scope;
 use super::store;
-use super::transport::auth::{self, Auth};
-use super::transport::packer::Packer;
 use super::wire::Message;
 use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Output, Page, Reply, RequestId, Rule, RunId,

@@ -10,7 +10,6 @@
 
 mod connections;
 mod draining;
-mod encryption;
 mod framing;
 mod idle;
 mod inboxes;
@@ -29,15 +28,15 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::crdt::Capabilities;
-use super::{ConnId, Epoch, InstanceId, OtherKinds, Rules, RunId, ScopeId, Stats, Time};
+pub use super::packet::call_encryption::{Ciphers, Decryptor, Encryptor, Malformed};
+use super::{ConnId, Epoch, InstanceId, Rules, RunId, ScopeId, Stats, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::spec::{Kind, Spec};
 use connections::{Connection, Connections, LocalMessage};
 pub use draining::LINGER;
-pub use encryption::{Ciphers, Decryptor, Encryptor};
-pub use framing::{Incoming, MESSAGE_BYTES_MAX, Malformed};
+pub use framing::{Incoming, MESSAGE_BYTES_MAX};
 use inboxes::Inboxes;
-pub use inboxes::{ReplyAddress, Taken};
+pub use inboxes::{OtherKinds, ReplyAddress, Taken};
 use lanes::Lanes;
 pub use messages::{
     Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,

@@ -64,7 +64,6 @@ use delivery::{Delivery, DeliveryState};
 use desired::{Declarations, Writer};
 use durability::{Durability, DurabilityState};
 use placement::Placement;
-pub use roster::OtherKinds;
 use roster::Roster;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};

@@ -1,9 +1,8 @@
-//! The messages that nodes exchange, and their size limits. The packets that carry them are in [`packet`](super::transport::packet).
+//! The messages that nodes exchange, and their size limits. The packets that carry them are in [`packet`](super::packet).
 //!
 //! Messages are encoded with postcard. Messages about a scope follow a [`Message::Scope`] that names it.
 
 pub(crate) mod delta;
-pub(crate) mod refusal_hint;
 pub(crate) mod state_chunks;
 pub mod values;
 

@@ -1,4 +1,5 @@
 //! The documentation agrees with the code.
 
+mod layers;
 mod operations;
 mod pages;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::wire::{Exchange, Message, ScopeMessage};
 use haulout::proto::{InstanceId, ScopeId, Time};
 

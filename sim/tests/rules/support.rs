@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Reply, Rule, Rules, placement};
 use haulout::{ChildId, ChildInfo, ChildSpec, Config};

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use haulout::proto::Output;
 use haulout::proto::crdt::{ClaimState, Owned};
-use haulout::proto::transport::packet::{Binding, Codec, Sender, seal_plaintext};
+use haulout::proto::packet::{Binding, Codec, Sender, seal_plaintext};
 use haulout::proto::wire::{
     Exchange, Fate, Message, Purpose, Refusal, ScopeMessage, Status, TableState, Verdict, WIRE_VERSION,
 };

@@ -139,3 +139,11 @@ impl fmt::Display for Epoch {
         write!(f, "{}.{}", self.birth, self.run)
     }
 }
+
+/// The id of one run of a child, unique within this node's instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RunId(pub u64);
+
+/// The id of a command, chosen by the caller. Each command gets exactly one reply unless it is cancelled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RequestId(pub u64);

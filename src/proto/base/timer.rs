@@ -2,7 +2,32 @@
 
 use std::collections::BTreeMap;
 
-use crate::proto::{Time, Wakeup};
+use super::time::Time;
+
+/// Why the state machine wants to be called at its deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Wakeup {
+    /// A SWIM timer.
+    Swim,
+    /// Announce, join, or notify suspected members.
+    Membership,
+    /// Repeat a request for a start permission, or a direct message.
+    Ask,
+    /// Gossip records.
+    Gossip,
+    /// Periodic reconciliation and anti-entropy.
+    Sync,
+    /// A child's backoff ends.
+    Backoff,
+    /// A scope may settle.
+    Settle,
+    /// An exchange or a connection is overdue.
+    Stream,
+    /// A leave, a search or another command is overdue.
+    Call,
+    /// A request to the store is due or overdue, or a lease runs out.
+    Store,
+}
 
 /// A queue of timers with payloads of type `T`.
 #[derive(Debug)]

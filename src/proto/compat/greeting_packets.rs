@@ -2,7 +2,7 @@
 
 use crate::proto::context::Context;
 use crate::proto::membership::Membership;
-use crate::proto::transport::packet::Packet;
+use crate::proto::packet::Packet;
 use crate::proto::wire::{Message, TableEntry, TableState};
 use crate::proto::{Identity, Rule};
 

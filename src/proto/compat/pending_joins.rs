@@ -6,10 +6,11 @@
 use std::time::Duration;
 
 use crate::logging::line;
-use crate::proto::admission::{ASK_AGAIN, udp_check};
+use crate::proto::admission::ASK_AGAIN;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, Notice, Timer};
-use crate::proto::transport::handshake::Request;
+use crate::proto::endpoint::handshake::Request;
+use crate::proto::endpoint::udp_check;
 use crate::proto::{ConnId, Rule, Time, Wakeup};
 
 /// How long the node has to answer a datagram. It abandons its connection after five seconds.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::{Context, NodeParams, Timer};
 use crate::config::Limits;
+use crate::proto::packet::Codec;
 use crate::proto::transport::links::{Connections, Ended, IDLE_TIMEOUT, Links};
 use crate::proto::transport::outbox::{Gossip, Outbox};
-use crate::proto::transport::packet::Codec;
 use crate::proto::transport::request_pacing::{RequestPacer, TURN};
 use crate::proto::transport::transmits::Transmits;
 use crate::proto::wire::{Exchange, Message, ScopeMessage, encode_sender};

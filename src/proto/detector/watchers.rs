@@ -8,8 +8,8 @@ use std::time::Duration;
 use crate::proto::base::hash::fmix64;
 use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Membership;
+use crate::proto::packet::Packet;
 use crate::proto::transport::links::Ended;
-use crate::proto::transport::packet::Packet;
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Identity, InstanceId, Time, Wakeup};
 

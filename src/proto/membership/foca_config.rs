@@ -6,7 +6,7 @@ use std::time::Duration;
 use foca::PeriodicParams;
 
 use crate::config::Profile;
-use crate::proto::transport::packet::SWIM_BYTES_MAX;
+use crate::proto::packet::SWIM_BYTES_MAX;
 
 /// Down members must be remembered for longer than any packet or partition can plausibly last.
 pub(super) const REMOVE_DOWN_AFTER: Duration = Duration::from_secs(24 * 3600);

@@ -1,8 +1,8 @@
 //! Delivers incoming messages to their scope, expands deltas, and answers for scopes that this node has not joined.
 
 use super::scopes::Scopes;
-use crate::proto::admission::member_tables::{MemberSet, MemberTables};
 use crate::proto::context::Context;
+use crate::proto::joining::member_tables::{MemberSet, MemberTables};
 use crate::proto::membership::RECENT_MAX;
 use crate::proto::wire::delta::{DELTA_TAG, Delta};
 use crate::proto::wire::{Answer, Ask, Exchange, Fate, Message, ScopeMessage, Status, Verdict, encode};

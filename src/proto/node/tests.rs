@@ -2,8 +2,8 @@ use std::time::Duration;
 
 use crate::proto::ScopeId;
 use crate::proto::crdt::ChildKey;
+use crate::proto::packet::seal_plaintext;
 use crate::proto::testing::Nodes;
-use crate::proto::transport::packet::seal_plaintext;
 use crate::proto::wire::{Ask, Delta, Message, ScopeMessage, encode};
 use crate::proto::{Command, ScopeSetup};
 use crate::spec::ChildId;

@@ -13,6 +13,7 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::Malformed;
 use super::messages::{CallNo, Target};
 use crate::proto::base::ordered::OrdMap;
 
@@ -28,10 +29,6 @@ const FIRST_BYTES: usize = 512;
 const LARGE_MAX: usize = 8;
 const HEAD_BYTES: usize = 8;
 const LENGTH_BYTES: usize = 4;
-
-/// The error for an invalid frame, which ends the connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Malformed;
 
 /// A sequence of messages that keep their order.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,8 +15,11 @@ use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::BucketMap;
-use crate::proto::{ConnId, OtherKinds, Rule, Rules, ScopeId, Time};
+use crate::proto::{ConnId, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
+
+/// For each kind, the kinds that some member registers beside it as another type. Kinds without any are left out.
+pub type OtherKinds = OrdMap<Kind, Arc<[Kind]>>;
 
 /// The most children for which one connection's requests are being returned. This bounds a peer that never acknowledges returns.
 pub(super) const RETURNING_MAX: usize = 1 << 20;

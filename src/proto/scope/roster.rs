@@ -21,7 +21,6 @@ mod succession;
 
 use departures::Departures;
 use kinds::Kinds;
-pub use kinds::OtherKinds;
 pub(crate) use member::{Member, by_name, encoding_of, is_staying};
 use succession::Succession;
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use crate::proto::transport::packet::{Binding, Codec};
+use crate::proto::packet::{Binding, Codec};
 use crate::proto::wire::{Message, encode_sender};
 use crate::proto::{Identity, Stats, Transmit};
 

@@ -6,9 +6,9 @@ use bytes::BytesMut;
 
 use crate::config::Security;
 use crate::proto::crdt::Capabilities;
+use crate::proto::packet::refusal_hint::RefusalHint;
+use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
 use crate::proto::rpc::Ciphers;
-use crate::proto::transport::packet::{Binding, Codec, Sender, StreamNonce, Turn};
-use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
 use crate::runtime::BoxError;

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::{Check, Finding, Outcome};
 use crate::config::Config;
 use crate::error::StartNodeError;
-use crate::proto::transport::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
+use crate::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
 use crate::proto::wire::{Message, encode_sender};
 use crate::proto::{Identity, InstanceId};
 use crate::runtime::clock::{self, Clock};

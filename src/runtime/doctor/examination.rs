@@ -9,9 +9,9 @@ use tokio::time::timeout;
 use super::endpoint::{Endpoint, QUESTION_BYTES_MIN};
 use super::responder::Request;
 use super::{Check, Finding, Outcome};
+use crate::proto::packet::refusal_hint::RefusalHint;
+use crate::proto::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
 use crate::proto::placement;
-use crate::proto::transport::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
-use crate::proto::wire::refusal_hint::RefusalHint;
 use crate::proto::wire::{Hello, Message, Purpose, TableState, Welcome};
 use crate::runtime::net::framed::FramedConnection;
 

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 use super::Finding;
 use super::endpoint::Endpoint;
 use super::examination::examine;
-use crate::proto::transport::packet::{Binding, Turn};
-use crate::proto::wire::refusal_hint::RefusalHint;
+use crate::proto::packet::refusal_hint::RefusalHint;
+use crate::proto::packet::{Binding, Turn};
 use crate::proto::wire::{Message, Purpose, Welcome};
 use crate::runtime::net::framed::FramedConnection;
 

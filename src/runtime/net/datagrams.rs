@@ -13,7 +13,7 @@ use tokio::net::UdpSocket;
 
 use crate::logging::line;
 use crate::proto::Time;
-use crate::proto::transport::packet::DATAGRAM_BYTES_MAX;
+use crate::proto::packet::DATAGRAM_BYTES_MAX;
 
 /// The largest datagram that overtakes. An encrypted suspicion between IPv6 addresses has about 130 bytes.
 const SMALL_BYTES_MAX: usize = 192;

@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use haulout::proto::transport::packet::{Codec, seal_plaintext};
+use haulout::proto::packet::{Codec, seal_plaintext};
 use haulout::proto::wire::{Hello, Message, Purpose};
 use haulout::proto::{Identity, InstanceId, placement};
 use haulout::{Config, Profile};

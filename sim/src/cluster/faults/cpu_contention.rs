@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use haulout::proto::Time;
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::wire::Message;
 
 use crate::NodeIdx;

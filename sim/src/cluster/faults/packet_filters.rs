@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::wire::{Message, ScopeMessage};
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use haulout::Config;
 use haulout::proto::crdt::ChildKey;
-use haulout::proto::transport::packet::{Codec, seal_plaintext};
+use haulout::proto::packet::{Codec, seal_plaintext};
 use haulout::proto::wire::{Exchange, Message, ScopeMessage};
 use haulout::proto::{Command, Dot, Identity, InstanceId, Rule, Rules};
 use haulout_sim::{Cluster, Options, Treatment};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use haulout::proto::transport::packet::Codec;
+use haulout::proto::packet::Codec;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Fanout, Reply};
 use haulout::{Restart, StartError, UpdateError};

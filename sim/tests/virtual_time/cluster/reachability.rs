@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use haulout::proto::transport::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Sender};
+use haulout::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Sender};
 use haulout::proto::wire::{Hello, Message, Purpose, Welcome};
 use haulout::proto::{Identity, InstanceId, Output, ScopeId, StreamEvent, placement};
 use haulout::{Key, Security};

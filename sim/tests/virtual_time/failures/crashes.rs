@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::transport::packet::{Codec, seal_plaintext};
+use haulout::proto::packet::{Codec, seal_plaintext};
 use haulout::proto::wire::Message;
 use haulout::proto::{FaultSites, Identity, Reply, Site};
 use haulout::{ChildSpec, Config, Event, Limits, Profile};

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use haulout::proto::transport::packet::{Codec, seal_plaintext};
+use haulout::proto::packet::{Codec, seal_plaintext};
 use haulout::proto::wire::{Hello, Message, Purpose};
 use haulout::proto::{ConnId, Identity, InstanceId, Output, ScopeId, StreamEvent, placement};
 use proptest::collection::vec;

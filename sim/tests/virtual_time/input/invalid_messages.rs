@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use haulout::proto::transport::packet::{Binding, CHECKSUM_BYTES, Codec, seal_plaintext};
+use haulout::proto::packet::{Binding, CHECKSUM_BYTES, Codec, seal_plaintext};
 use haulout::proto::wire::{Hello, Message, Purpose, TableEntry, TableState};
 use haulout::proto::{HALF_OPEN_MAX, Identity, InstanceId, Reply, Stats, StreamEvent, placement};
 use haulout::{Config, Event, RefusalReason, Security, Unavailable};

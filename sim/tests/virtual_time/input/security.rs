@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use haulout::proto::transport::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Sender};
+use haulout::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Sender};
 use haulout::proto::wire::Message;
 use haulout::proto::{Command, Identity, InstanceId, Reply};
 use haulout::{Config, Event, Key, RefusalReason, Security, SetKeyringError};

@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use super::Member;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::rpc::OtherKinds;
 use crate::spec::Kind;
-
-/// For each kind, the kinds that some member registers beside it as another type. Kinds without any are left out.
-pub type OtherKinds = OrdMap<Kind, Arc<[Kind]>>;
 
 /// See the module.
 #[derive(Debug, Default)]

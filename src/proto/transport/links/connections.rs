@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Ended, HANDSHAKE_TIMEOUT, Link, Links, Stage, put};
-use crate::proto::transport::packet::{Binding, Codec, StreamNonce};
+use crate::proto::packet::{Binding, Codec, StreamNonce};
 use crate::proto::wire::Purpose;
 use crate::proto::{ConnId, Identity, InstanceId, Output, Stats, Time};
 use crate::status::RefusalReason;

@@ -2,7 +2,7 @@ use std::net::SocketAddr;
 
 use super::*;
 use crate::config::key::Key;
-use crate::proto::transport::packet::{Refused, Sender};
+use crate::proto::packet::{Refused, Sender};
 use crate::proto::{Identity, Stats};
 
 const CONN: ConnId = ConnId(1);

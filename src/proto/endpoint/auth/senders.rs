@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::transport::packet::{Sender, Stamp};
+use crate::proto::packet::{Sender, Stamp};
 use crate::proto::{InstanceId, Time};
 
 /// How many counters below a sender's highest are remembered. A sender has one counter for all receivers, so each of a hundred members sees

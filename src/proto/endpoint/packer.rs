@@ -1,9 +1,9 @@
 //! Packs outgoing messages into datagrams and frames: SWIM packets with piggybacked data, batches, and gossip.
 
-use super::outbox::{Batch, Item, Turn};
-use super::packet::{DATAGRAM_BYTES_MAX, OPEN_BYTES_MAX};
 use crate::proto::context::Context;
+use crate::proto::packet::{DATAGRAM_BYTES_MAX, OPEN_BYTES_MAX};
 use crate::proto::stats::traffic::Topic;
+use crate::proto::transport::outbox::{Batch, Item, Turn};
 use crate::proto::wire::{FRAME_BYTES_TARGET, Message, Roots, ScopeMessage, encode, encode_sender};
 use crate::proto::{InstanceId, Rule, ScopeId, Site, Stats};
 

@@ -20,7 +20,9 @@
 //!
 //! The SWIM part is foca's datagram, and is used only on UDP. The sender and the messages are postcard, and may be absent.
 
+pub(crate) mod call_encryption;
 mod encryption;
+pub(crate) mod refusal_hint;
 
 use std::fmt;
 use std::sync::Arc;

@@ -9,8 +9,11 @@ use chacha20poly1305::aead::inout::InOutBuf;
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
 use twox_hash::XxHash3_64;
 
-use super::Malformed;
-use crate::proto::transport::packet::{CHECKSUM_BYTES, StreamKey, TAG_BYTES};
+use super::{CHECKSUM_BYTES, StreamKey, TAG_BYTES};
+
+/// The error for an invalid frame, which ends the connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Malformed;
 
 /// The ciphers for both directions at one end of a connection.
 #[derive(Clone, Debug)]
@@ -108,7 +111,7 @@ mod tests {
     use super::*;
     use crate::config::key::Key;
     use crate::proto::InstanceId;
-    use crate::proto::transport::packet::{Codec, Sender};
+    use crate::proto::packet::{Codec, Sender};
 
     fn ends(nonces: ([u8; 16], [u8; 16])) -> [Ciphers; 2] {
         let codec = Codec::keyed("c", &[Key::new([7; 32])], Sender { instance: InstanceId::new(1), salt: [0; 8] });

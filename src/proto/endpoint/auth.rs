@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::packet::{Packet, Refused, Stamp};
-use super::source_limits::SourceLimits;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
 use crate::logging::line;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::{Context, NOTICES_MAX};
 use crate::proto::membership::Membership;
+use crate::proto::packet::{Packet, Refused, Stamp};
+use crate::proto::transport::source_limits::SourceLimits;
 use crate::proto::wire::Message;
 use crate::proto::{InstanceId, Rule};
 use crate::status::{Event, RefusalReason};

@@ -6,12 +6,12 @@
 use std::net::SocketAddr;
 
 use super::auth::Auth;
-use super::packet::{Codec, Packet, Refused, Stamp, StreamNonce};
 use crate::logging::line;
 use crate::proto::context::{Context, Notice};
 use crate::proto::crdt::Capabilities;
-use crate::proto::rpc::Ciphers;
-use crate::proto::wire::refusal_hint::RefusalHint;
+use crate::proto::packet::call_encryption::Ciphers;
+use crate::proto::packet::refusal_hint::RefusalHint;
+use crate::proto::packet::{Codec, Packet, Refused, Stamp, StreamNonce};
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, TableEntry, Welcome, encode_sender};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Stats, placement};
 

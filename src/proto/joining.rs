@@ -1,13 +1,19 @@
-//! Joining the cluster: resolves and visits the seeds, and carries out the steps that [`Admission`](super::Admission) decides.
+//! Joining the cluster: resolves and visits the seeds, and carries out the steps that [`Admission`](super::admission::Admission)
+//! decides. The other modules admit senders as members, exchange member tables and report the join status.
+
+pub(crate) mod member_gate;
+pub(crate) mod member_tables;
+pub(crate) mod status;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{ASK_AGAIN, SeedReply, udp_check};
+use crate::proto::admission::{ASK_AGAIN, SeedReply};
 use crate::proto::compat::greeting_packets;
 use crate::proto::context::{Context, Timer};
-use crate::proto::transport::auth::Auth;
-use crate::proto::transport::handshake::Acceptance;
+use crate::proto::endpoint::auth::Auth;
+use crate::proto::endpoint::handshake::Acceptance;
+use crate::proto::endpoint::udp_check;
 use crate::proto::wire::{TableEntry, TableState};
 use crate::proto::{ConnId, Output, Rule, ScopeId, Time, Wakeup};
 

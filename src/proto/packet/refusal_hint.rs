@@ -4,8 +4,8 @@
 //! which 0.1.0 ignores, says whether the refusing node has settled. Hints are not authenticated, so they cause only a log line and an
 //! event.
 
-use super::{WIRE_VERSION, WIRE_VERSION_MIN};
-use crate::proto::transport::packet::Refused;
+use super::Refused;
+use crate::proto::wire::{WIRE_VERSION, WIRE_VERSION_MIN};
 
 const LEAD: [u8; 2] = [b'h', 0];
 

@@ -1,0 +1,57 @@
+//! The modules of the state machine depend on each other one way, in the order that its documentation gives.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Returns the files of a module, without those of its tests.
+fn files(module: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(module).into_iter().flatten().map(|entry| entry.expect("an entry").path());
+    let below = entries.filter(|path| path.is_file() && !path.ends_with("tests.rs") && !path.ends_with("testing.rs"));
+    below.flat_map(|file| files(&file.with_extension(""))).chain([module.with_extension("rs")]).collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|word| !word.is_empty())
+}
+
+/// Returns the names that some code takes directly from the module with this path.
+fn names_from<'a>(code: &'a str, path: &'a str) -> impl Iterator<Item = &'a str> {
+    code.split(path).skip(1).flat_map(|rest| {
+        let list = rest.strip_prefix('{').map(|list| list.split('}').next().unwrap_or_default());
+        list.unwrap_or(rest)
+            .split(',')
+            .take(if list.is_some() { usize::MAX } else { 1 })
+            .filter_map(|it| words(it).next())
+    })
+}
+
+#[test]
+fn each_module_of_the_state_machine_uses_only_earlier_ones() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/proto");
+    let read = |path: &Path| fs::read_to_string(path).expect("a source file");
+    let (index, io) = (read(&root.with_extension("rs")), read(&root.join("io.rs")));
+    let listed = index.split("only those before it:").nth(1).and_then(|rest| rest.split('.').next());
+    let order: Vec<&str> = words(listed.expect("the order")).collect();
+    let modules = index.lines().filter_map(|line| line.split("mod ").nth(1)?.strip_suffix(';'));
+    assert_eq!(modules.filter(|module| !order.contains(module)).collect::<Vec<_>>(), [""; 0], "not in the order");
+    let rank = |name: &str| {
+        let exports = index.lines().filter_map(|line| line.strip_prefix("pub use "));
+        let exporter = exports.filter(|it| words(it).any(|word| word == name)).find_map(|it| words(it).next());
+        let is_of_io = ["struct", "enum", "const"]
+            .iter()
+            .any(|item| names_from(&io, &format!("pub {item} ")).any(|it| it == name));
+        let module = if order.contains(&name) { name } else { exporter.or(is_of_io.then_some("io"))? };
+        order.iter().position(|it| *it == module)
+    };
+    for (own, module) in order.iter().enumerate() {
+        for file in files(&root.join(module)) {
+            let text = read(&file);
+            let lines = text.lines().take_while(|line| *line != "mod tests {");
+            let code: String = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+            let up = "super::".repeat(file.strip_prefix(&root).expect("below it").components().count());
+            for name in names_from(&code, "crate::proto::").chain(names_from(&code, &up)) {
+                assert!(rank(name).is_none_or(|used| used <= own), "{} uses {name}", file.display());
+            }
+        }
+    }
+}
