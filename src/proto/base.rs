@@ -1,5 +1,6 @@
 //! Protocol-independent building blocks: ids, time, timers, limits and small containers.
 
+pub(crate) mod backoff;
 pub(crate) mod fanout;
 pub(crate) mod hash;
 pub(crate) mod ids;

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::proto::base::backoff::Backoff;
 use crate::proto::base::hash::fmix64;
 use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Membership;
@@ -20,8 +21,7 @@ pub(super) const WATCHERS: usize = 3;
 const CHOICE_DELAY: Duration = Duration::from_millis(200);
 /// The backoff after a watcher was unreachable, had no room or was soon lost again. It doubles up to the maximum, so a port that is
 /// never reachable costs almost nothing.
-const RETRY_MIN: Duration = Duration::from_secs(5);
-const RETRY_MAX: Duration = Duration::from_secs(300);
+const RETRY: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(300) };
 /// A connection that stayed open this long does not count as a failure.
 const STABLE_AFTER: Duration = Duration::from_secs(30);
 
@@ -44,7 +44,7 @@ impl Watchers {
     /// Chooses again after the backoff. All failures of one choice count as one.
     fn choose_later(&mut self, cx: &mut Context) {
         if self.next_choice.is_none() {
-            let after = RETRY_MIN.saturating_mul(1 << self.failures.min(16)).min(RETRY_MAX);
+            let after = RETRY.nth(self.failures);
             self.failures = self.failures.saturating_add(1);
             self.choose_within(cx, after);
         }

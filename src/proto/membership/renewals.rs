@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Change;
 use crate::config::Profile;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::{Rule, Rules, Time};
 
 /// The renewals within [`WINDOW`] that false suspicions can explain. More mean that another live process uses this address.
@@ -13,8 +14,7 @@ const RENEWALS_MAX: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
 /// How long this node is then muted before it tries again. The time doubles up to the maximum, so a conflict that has ended keeps the node
 /// out for about as long again, and one that lasts disturbs the other process once a minute.
-const PAUSE_FIRST: Duration = Duration::from_secs(5);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(60) };
 
 /// The recent identity changes of this node.
 #[derive(Debug, Default)]
@@ -60,8 +60,8 @@ impl Renewals {
         }
         if self.recent.len() > RENEWALS_MAX {
             self.recent.clear();
-            let is_same = self.muted_until.is_some_and(|until| now.since(until) < PAUSE_MAX);
-            self.pause = if is_same { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_FIRST };
+            let is_same = self.muted_until.is_some_and(|until| now.since(until) < PAUSE.max);
+            self.pause = if is_same { PAUSE.after(self.pause) } else { PAUSE.min };
             self.muted_until = Some(now + self.pause);
             Change::AddressConflict
         } else if may_be_down && !is_for_predecessor {

@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use super::{Lane, Lanes, Route};
 use crate::error::Undelivered;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::rpc::messages::kind_hash;
 use crate::proto::rpc::{CallNo, CallOutput, Connections, Outputs, Target};
 use crate::proto::{Epoch, InstanceId, Rule, Time};
 use crate::spec::Spec;
 
-/// The first delay before looking up a child again that was not where it was expected. It doubles each time.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// The longest such delay.
-const PAUSE_MAX: Duration = Duration::from_millis(64);
+/// The delay before looking up a child again that was not where it was expected.
+const PAUSE: Backoff = Backoff { min: Duration::from_millis(1), max: Duration::from_millis(64) };
 /// After this many lookups without a reply, about 1 s, a lane stops waiting for the child's previous node.
 const PREVIOUS_HOST_TRIES: u32 = 21;
 
@@ -42,7 +41,7 @@ impl<C> Lanes<C> {
         lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)) };
         // It is normal that an on-demand child has ended since its last call.
         let pause = match lane.tries.checked_sub(1 + u32::from(start.is_some())) {
-            Some(doubled) => (PAUSE_MIN * (1 << doubled.min(16))).min(PAUSE_MAX),
+            Some(doubled) => PAUSE.nth(doubled),
             None => Duration::ZERO,
         };
         if start.is_some() {

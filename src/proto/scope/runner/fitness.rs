@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::Runner;
 use super::supervision::start_error;
 use crate::logging::line;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
@@ -33,8 +34,7 @@ const PROBES_MAX: usize = 3;
 /// on other members fail too within this time.
 const PROVEN_GRACE: Duration = Duration::from_secs(30);
 /// The first and the longest pause between two trial starts of a kind that is broken here.
-const TRIAL_PAUSE_MIN: Duration = Duration::from_secs(5);
-const TRIAL_PAUSE_MAX: Duration = Duration::from_secs(60);
+const TRIAL_PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(60) };
 /// How long it is cached whether other members run a kind. Finding out may walk the whole table.
 const CACHED_FOR: Duration = Duration::from_secs(5);
 /// How many children are remembered as having failed elsewhere too. Further ones are treated as healthy.
@@ -163,7 +163,7 @@ impl Runner<'_> {
             && let Cause::Starts { next_trial, pause } = &mut broken.cause
             && cx.now() >= *next_trial
         {
-            (*next_trial, *pause) = (cx.now() + *pause, (*pause * 2).min(TRIAL_PAUSE_MAX));
+            (*next_trial, *pause) = (cx.now() + *pause, TRIAL_PAUSE.after(*pause));
         }
         course
     }
@@ -415,7 +415,7 @@ impl Runner<'_> {
                 "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
             )
         );
-        let cause = Cause::Starts { next_trial: cx.now() + TRIAL_PAUSE_MIN, pause: TRIAL_PAUSE_MIN * 2 };
+        let cause = Cause::Starts { next_trial: cx.now() + TRIAL_PAUSE.min, pause: TRIAL_PAUSE.nth(1) };
         self.mark_broken(cx, kind, Broken { error, cause });
     }
 

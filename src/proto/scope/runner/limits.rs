@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::Runner;
 use crate::logging::line;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
@@ -21,8 +22,7 @@ use crate::spec::Kind;
 use crate::status::reasons::StartReason;
 
 /// The first and the longest pause before idle children are looked for again. It doubles while none is found.
-const RETRY_MIN: Duration = Duration::from_millis(1);
-const RETRY_MAX: Duration = Duration::from_millis(512);
+const RETRY: Backoff = Backoff { min: Duration::from_millis(1), max: Duration::from_millis(512) };
 /// After this wait for room, the reason is published. An idle child usually makes room sooner.
 const PUBLISH_AFTER: Duration = Duration::from_millis(50);
 /// After this wait a child is removed. A call that still waits starts it again.
@@ -108,7 +108,7 @@ impl Runner<'_> {
         let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room.is_none()) else { return false };
         // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
         let (must_wait, may_search) =
-            (is_new && limit.count >= limit.max, limit.retry <= 4 * RETRY_MIN || limit.timer.is_none());
+            (is_new && limit.count >= limit.max, limit.retry <= RETRY.nth(2) || limit.timer.is_none());
         if must_wait {
             run.started = cx.now();
             limit.waiting.insert((run.started, key.clone()));
@@ -178,7 +178,7 @@ impl Runner<'_> {
             limit.awaited.clear();
             return (limit.retry, limit.is_held) = (Duration::ZERO, false);
         }
-        let (scope, delay, count) = (self.table.scope(), limit.retry.max(RETRY_MIN), limit.excess());
+        let (scope, delay, count) = (self.table.scope(), limit.retry.max(RETRY.min), limit.excess());
         if limit.timer.is_none_or(|due| cx.now() + delay < due) {
             limit.timer = Some(cx.now() + delay);
             cx.set_scope_timer(scope, delay, Wakeup::Call, ScopeTimer::Limit(kind.clone()));
@@ -209,7 +209,7 @@ impl Runner<'_> {
         if limit.timer.take_if(|due| *due <= cx.now()).is_none() {
             return;
         }
-        limit.retry = (limit.retry * 2).clamp(RETRY_MIN, RETRY_MAX);
+        limit.retry = RETRY.after(limit.retry);
         let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
         for (since, key) in slow.cloned().collect::<Vec<_>>() {
             if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key) {

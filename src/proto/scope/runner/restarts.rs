@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Runner;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState};
@@ -86,7 +87,7 @@ impl Runner<'_> {
         let fraction = cx.fraction();
         let Some(run) = self.table.run_mut(key) else { return };
         let backoffs = &mut run.history().backoffs;
-        let doubled = cx.config().backoff_min.saturating_mul(1 << (*backoffs).min(20)).min(cx.config().backoff_max);
+        let doubled = Backoff { min: cx.config().backoff_min, max: cx.config().backoff_max }.nth(*backoffs);
         // A jitter of 25 % keeps children that failed together from restarting together.
         let delay = doubled.mul_f64(0.75 + fraction / 2.0);
         *backoffs = backoffs.saturating_add(1);

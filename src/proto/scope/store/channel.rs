@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::error::StoreError;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::context::Context;
 use crate::proto::store::{Operation, StoreRequest};
 use crate::proto::{Output, Rule, ScopeId, Time};
@@ -11,9 +12,8 @@ use crate::proto::{Output, Rule, ScopeId, Time};
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a timeout may be doubled for a slow database.
 const DOUBLINGS_MAX: u32 = 2;
-/// The delay before the first retry. It doubles with each failure.
-const RETRY_MIN: Duration = Duration::from_millis(10);
-const RETRY_MAX: Duration = Duration::from_millis(250);
+/// The delay before a retry.
+const RETRY: Backoff = Backoff { min: Duration::from_millis(10), max: Duration::from_millis(250) };
 /// A failure that no request has followed for this long says nothing about the store any more.
 const FAILURE_AGE_MAX: Duration = Duration::from_secs(1);
 
@@ -122,7 +122,7 @@ impl Channel {
             }
             Err(error) => {
                 cx.count().store_failures += 1;
-                self.ready_at = cx.now() + (RETRY_MIN * (1 << self.failures.min(8))).min(RETRY_MAX);
+                self.ready_at = cx.now() + RETRY.nth(self.failures);
                 self.failures = self.failures.saturating_add(1);
                 self.timeouts = self.timeouts.saturating_add(u32::from(error == StoreError::Timeout));
                 self.failing = Some((self.failing.take().map_or(sent, |(since, _)| since), error));
@@ -138,7 +138,7 @@ impl Channel {
 
     /// Delays the next request, because it could not make progress now.
     pub(crate) fn pause(&mut self, now: Time) {
-        self.ready_at = now + RETRY_MIN;
+        self.ready_at = now + RETRY.min;
     }
 
     /// Returns the ticket of a request that has timed out.

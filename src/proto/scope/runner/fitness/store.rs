@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::{Broken, Cause, Course};
 use crate::error::StoreError;
 use crate::logging::line;
+use crate::proto::base::backoff::Backoff;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Runner, RunnerState};
@@ -18,8 +19,7 @@ use crate::status::reasons::StopReason;
 /// How long this node must fail while another works. In an outage of the database, the others notice and say so within this time.
 const GRACE: Duration = Duration::from_secs(6);
 /// For how long its requests must succeed before it takes children again: the first time, and after many relapses.
-const HEALTHY_MIN: Duration = Duration::from_secs(5);
-const HEALTHY_MAX: Duration = Duration::from_secs(320);
+const HEALTHY: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(320) };
 /// A failure this long after a recovery is not a relapse.
 const RELAPSE_WITHIN: Duration = Duration::from_secs(600);
 /// How often the store is probed during the healthy period.
@@ -122,7 +122,7 @@ impl Runner<'_> {
             // A request from before the other member was known to work may have failed in an outage that is over.
             (Standing::Suspect(since), Some((error, sent))) if now.since(*since) >= GRACE && sent >= *since => {
                 let relapse = fitness.recovered.filter(|(_, at)| now.since(*at) < RELAPSE_WITHIN);
-                let period = relapse.map_or(HEALTHY_MIN, |(period, _)| (period * 2).min(HEALTHY_MAX));
+                let period = relapse.map_or(HEALTHY.min, |(period, _)| HEALTHY.after(period));
                 fitness.standing = Standing::Unfit { error: error.clone(), healthy_since: None, period };
                 line!(
                     SCOPE,
