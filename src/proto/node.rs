@@ -509,7 +509,7 @@ impl Node {
 
     /// Returns the kind of a child's run on this node.
     pub fn own_kind(&self, scope: ScopeId, id: &ChildId) -> Option<Kind> {
-        Some(self.scopes.get(&scope)?.table().run(&ChildKey::new(id.clone()))?.spec.kind.clone())
+        Some(self.scopes.get(&scope)?.table().run(&ChildKey::new(id.clone()))?.spec().kind.clone())
     }
 
     /// Returns the status of a scope's store, or `None` if it has none.

@@ -227,7 +227,7 @@ impl Leaving {
         let runs =
             scopes.values().flat_map(|scope| scope.table().runs().map(|(key, run)| ((scope.id(), key.clone()), run)));
         self.draining =
-            runs.map(|(key, run)| (key, Drained { epoch: run.epoch, stage: run.spec.leave_stage() })).collect();
+            runs.map(|(key, run)| (key, Drained { epoch: run.epoch(), stage: run.spec().leave_stage() })).collect();
         if !cx.lacks(Rule::LeaveInStages) {
             self.stages = Stages::new(self.draining.values().map(|run| run.stage));
         }

@@ -95,7 +95,7 @@ impl States {
         if !table.live(key).is_some_and(|new| keeps_state(old, new)) {
             self.forget(key);
             if let Some(run) = table.run_mut(key) {
-                run.discards_state = true;
+                run.discard_state();
             }
         }
     }
@@ -171,8 +171,8 @@ impl Transfers<'_> {
         let is_only =
             run.phase() == Phase::Running && run.duplicate_since().is_none() && !self.table.is_claimed_elsewhere(key);
         if is_only
-            && (record.dot, record.birth) == (run.version, run.epoch.birth)
-            && !self.is_last_run(cx, key, run.epoch)
+            && (record.dot, record.birth) == (run.version(), run.epoch().birth)
+            && !self.is_last_run(cx, key, run.epoch())
             && !cx.lacks(Rule::SurvivorHasNewestState)
             && let Some(run) = self.table.run_mut(key)
         {
@@ -184,12 +184,12 @@ impl Transfers<'_> {
     pub(super) fn hold_state(&mut self, cx: &mut Context, key: &ChildKey, state: Bytes) {
         self.note_survivor(cx, key);
         let Some(run) = self.table.run(key) else { return };
-        self.states.sizes.note(&run.spec.kind, state.len());
+        self.states.sizes.note(&run.spec().kind, state.len());
         self.states.routes.release(key);
-        if !run.discards_state {
+        if !run.discards_state() {
             // Above the runs that it has outlived, whose states may still be held somewhere.
-            let outlived = run.history.as_ref().and_then(|history| history.outlived_run);
-            let epoch = Epoch { run: outlived.map_or(run.epoch.run, |last| last.saturating_add(1)), ..run.epoch };
+            let outlived = run.past().and_then(|history| history.outlived_run);
+            let epoch = Epoch { run: outlived.map_or(run.epoch().run, |last| last.saturating_add(1)), ..run.epoch() };
             self.states.hold(key, epoch, Content::State(state), None);
             self.count_run(key, epoch);
             self.drop_outdated_state(cx, key);
@@ -198,23 +198,23 @@ impl Transfers<'_> {
 
     /// Records that a run ends without the state that it should have handed over. A start that fails passes on what it was given.
     pub(super) fn hold_missing_state(&mut self, key: &ChildKey, missing: Missing) {
-        if let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Starting && !run.discards_state)
+        if let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Starting && !run.discards_state())
             && !self.states.held.contains_key(key)
         {
-            self.states.hold(key, run.epoch, Content::Missing(missing), None);
+            self.states.hold(key, run.epoch(), Content::Missing(missing), None);
         }
     }
 
     /// Drops the state of a run that could not decode it and is about to fail.
     pub(super) fn drop_unreadable_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
-        if run.discards_state || cx.lacks(Rule::UnreadableStateIsDropped) {
+        if run.discards_state() || cx.lacks(Rule::UnreadableStateIsDropped) {
             return;
         }
         // Only a state that is dropped now earns a free retry, so a child can't loop on it.
         let had_state = self.states.held.get(key).is_some_and(|held| matches!(held.content, Content::State(_)));
         run.history().has_dropped_state = had_state && run.phase() == Phase::Starting;
-        self.states.hold(key, run.epoch, Content::Missing(Missing::Counted), None);
+        self.states.hold(key, run.epoch(), Content::Missing(Missing::Counted), None);
         cx.count().states_lost += 1;
         line!(
             SCOPE,
@@ -261,8 +261,7 @@ impl Transfers<'_> {
             StartReason::Restarted { .. } | StartReason::Updated => false,
         };
         let Some(run) = self.table.run_mut(key) else { return StateStatus::Unknown };
-        run.may_lack_state |= is_unknown;
-        if run.may_lack_state { StateStatus::Unknown } else { StateStatus::NoState }
+        if run.note_unknown_state(is_unknown) { StateStatus::Unknown } else { StateStatus::NoState }
     }
 
     /// Drops what this node has of a child's state if there has been a later run.

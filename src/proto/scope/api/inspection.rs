@@ -135,7 +135,7 @@ impl Listing<'_> {
             let run = self.0.table.run(key)?;
             let reason = match entry.child()?.owner() {
                 _ if run.phase() == Phase::Stopping => None,
-                _ if run.spec.restart == Restart::Temporary => Some("it is temporary, and runs until it ends".into()),
+                _ if run.spec().restart == Restart::Temporary => Some("it is temporary, and runs until it ends".into()),
                 None => Some("no other member can run it".into()),
                 Some(_) => None,
             };

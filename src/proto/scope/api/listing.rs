@@ -79,7 +79,7 @@ impl Listing<'_> {
         let (record, child) = (entry.live(), entry.child()?);
         let spec = match (record, child.local()) {
             (Some(record), _) => &record.value.spec,
-            (None, Local::Active(run)) => &run.spec,
+            (None, Local::Active(run)) => run.spec(),
             (None, Local::Idle(_) | Local::Waiting(_)) => return None,
         };
         let state = match (claim, child.owner()) {

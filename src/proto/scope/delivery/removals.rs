@@ -369,8 +369,8 @@ impl Delivery<'_> {
     /// Records that another run may have removed this version as idle, so that a run here does not take that for a terminate.
     pub(crate) fn note_maybe_idle(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
         let is_current = self.table.record(key).is_none_or(|record| record.dot == dot);
-        if let Some(run) = self.table.run_mut(key).filter(|run| is_current && run.may_idle) {
-            run.may_have_ended_elsewhere = !cx.lacks(Rule::IdleIsNoTerminate);
+        if let Some(run) = self.table.run_mut(key).filter(|_| is_current && !cx.lacks(Rule::IdleIsNoTerminate)) {
+            run.note_ambiguous_removal();
         }
     }
 

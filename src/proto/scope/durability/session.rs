@@ -99,7 +99,7 @@ impl Durability<'_> {
         if !expire.is_empty() {
             locks.hurry(cx.now());
         }
-        let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version);
+        let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version());
         let must_wait = |key: &ChildKey| journal.contains(key) && !cx.lacks(Rule::ReleaseAwaitsCommit);
         // An acquisition waits for the counter, which may be what holds up the last renewal.
         let is_at_risk = lease.is_at_risk(cx.now());

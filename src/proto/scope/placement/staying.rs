@@ -41,13 +41,13 @@ impl Owners<'_> {
     /// Whether a run on this node is stopped when the owner asks for the child.
     pub(crate) fn may_move(self, key: &ChildKey, run: &Run, is_draining: bool) -> bool {
         let (me, rules) = (self.table.me(), self.placement.rules);
-        if run.spec.restart == Restart::Temporary {
+        if run.spec().restart == Restart::Temporary {
             return rules.lacks(Rule::TemporaryStays);
         }
         let yields = |(claimer, claim): (InstanceId, &Claim)| {
-            run.phase() == Phase::Running && (claim.epoch, claimer) < (run.epoch, me)
+            run.phase() == Phase::Running && (claim.epoch, claimer) < (run.epoch(), me)
         };
-        !run.spec.stays()
+        !run.spec().stays()
             || rules.lacks(Rule::StayingStays)
             || is_draining
             || !self.roster.may_own(self.table, key, me)

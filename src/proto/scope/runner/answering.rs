@@ -49,7 +49,7 @@ impl Runner<'_> {
         }
         let stops = !is_postponed && is_owner && self.owners().may_move(key, run, cx.is_draining());
         if let Some(run) = self.table.run_mut(key).filter(|_| is_postponed || stops) {
-            run.asker = Some(Box::new(asker.clone()));
+            run.set_asker(asker);
         }
         let runs_there = self.table.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
         if !stops || !runs_there && self.defers_move(cx, key, asker.instance) {
@@ -75,9 +75,9 @@ impl Runner<'_> {
     fn defers_move(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
         let cannot_load = |run: &Run| {
             self.roster.get(to).is_some_and(Member::is_store_failing)
-                && self.roster.kinds().uses_store(&run.spec.kind)
+                && self.roster.kinds().uses_store(&run.spec().kind)
                 // That member is about to decline the child if there is a better one.
-                && (!cx.is_draining() || self.owners().next_with_store(key, &run.spec, run.version).is_some())
+                && (!cx.is_draining() || self.owners().next_with_store(key, run.spec(), run.version()).is_some())
         };
         self.table.run(key).is_some_and(cannot_load) && !cx.lacks(Rule::MovesAwaitStore)
             || self.waits_for_turn(cx, key, Purpose::Move(cx.now()))
@@ -86,7 +86,7 @@ impl Runner<'_> {
 
     /// Continues the move of a child that has waited for its turn.
     pub(super) fn yield_to_asker(&mut self, cx: &mut Context, key: &ChildKey) {
-        if let Some(asker) = self.table.run(key).and_then(|run| run.asker.clone()) {
+        if let Some(asker) = self.table.run(key).and_then(|run| run.asker().cloned()) {
             self.yield_run(cx, key, &asker);
         }
     }

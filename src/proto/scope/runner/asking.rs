@@ -35,7 +35,7 @@ impl Runner<'_> {
         let mut round = Round::new(number, version);
         round.suspended = suspended;
         if let Some(run) = &mut round.suspended {
-            (round.predecessor, round.downtime) = (run.predecessor, std::mem::take(&mut run.downtime));
+            (round.predecessor, round.downtime) = (run.predecessor(), std::mem::take(run.downtime_mut()));
         }
         let mut is_queued = false;
         if let Some(void) = self.table.round_mut(key) {
@@ -290,7 +290,7 @@ impl Runner<'_> {
             SilentMember { name, addr: member.addr, instance: member.instance }
         });
 
-        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch: run.epoch, silent: silent.collect() };
+        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch: run.epoch(), silent: silent.collect() };
         cx.count().starts_without_answer += 1;
         cx.event(self.table.scope(), event);
     }

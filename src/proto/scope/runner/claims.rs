@@ -46,21 +46,21 @@ impl Runner<'_> {
             WaitingFor::Lock(holder) => Claim::lock_held_by(holder),
             WaitingFor::Room => Claim::WAITING_FOR_ROOM.to_owned(),
         });
-        let wait = wait.or_else(|| self.is_waiting_for_save(run.id).then(|| Claim::WAITING_FOR_SAVE.to_owned()));
+        let wait = wait.or_else(|| self.is_waiting_for_save(run.id()).then(|| Claim::WAITING_FOR_SAVE.to_owned()));
         // Other members would take the end of such a claim for the end of a run.
         if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;
         }
         let claim = Claim {
             state,
-            version: run.version,
-            epoch: run.epoch,
+            version: run.version(),
+            epoch: run.epoch(),
             since_ms: cx.wall_ms(),
-            restarts: run.restarts,
+            restarts: run.restarts(),
             last_error: wait.or_else(|| run.last_error().map(ToString::to_string)).map(Arc::new),
         };
-        let caller = (state == ClaimState::Running && run.spec.is_on_demand()).then_some(run.version.writer);
-        let waiting = run.predecessor.or(caller).and_then(|instance| cx.membership().identity_of(instance));
+        let caller = (state == ClaimState::Running && run.spec().is_on_demand()).then_some(run.version().writer);
+        let waiting = run.predecessor().or(caller).and_then(|instance| cx.membership().identity_of(instance));
         let (scope, is_delayed) = (self.table.scope(), self.may_delay(cx, key, state));
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));

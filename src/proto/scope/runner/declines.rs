@@ -53,7 +53,7 @@ impl Runner<'_> {
         }
         self.write_claim(cx, key, ClaimState::Declined);
         if let Some(mut run) = self.table.take_run(key, cx.budget_mut()) {
-            let _ = self.state.downtimes.end(&mut run.downtime, cx.now());
+            let _ = self.state.downtimes.end(run.downtime_mut(), cx.now());
             self.release_in_store(cx, key);
             self.release_room(cx, key, &run);
         }

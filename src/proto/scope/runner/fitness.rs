@@ -270,7 +270,7 @@ impl Runner<'_> {
     /// Records a failed start, and declines the child if another member should try it. Returns whether it has.
     pub(super) fn decline_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let Some(run) = self.table.run_mut(key) else { return false };
-        let (spec, version, restarts) = (run.spec.clone(), run.version, run.restarts);
+        let (spec, version, restarts) = (run.spec().clone(), run.version(), run.restarts());
         let history = run.history();
         history.failed_starts = history.failed_starts.saturating_add(1);
         // With more failures than restarts, it has never been up here.
@@ -363,7 +363,7 @@ impl Runner<'_> {
         if !was_broken || failed.is_none() {
             let unstable = self.table.unstable().into_iter();
             let is_failing =
-                |key: &ChildKey| self.table.run(key).is_some_and(|it| it.spec.kind == *kind && it.is_failing());
+                |key: &ChildKey| self.table.run(key).is_some_and(|it| it.spec().kind == *kind && it.is_failing());
             failing.extend(unstable.filter(is_failing));
         }
         if !was_broken {
@@ -374,9 +374,9 @@ impl Runner<'_> {
 
     /// Declines a child that has no run at the moment and whose kind is broken, if it has somewhere to go. Returns whether it has.
     fn decline_of_broken(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.spec.restart != Restart::Temporary);
-        let Some(run) = run.filter(|run| self.has_fitter_owner(key, &run.spec, run.version)) else { return false };
-        let broken = self.state.fitness.kinds.get(&run.spec.kind).and_then(|health| health.broken.as_ref());
+        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
+        let Some(run) = run.filter(|run| self.has_fitter_owner(key, run.spec(), run.version())) else { return false };
+        let broken = self.state.fitness.kinds.get(&run.spec().kind).and_then(|health| health.broken.as_ref());
         self.decline_failing(cx, key, broken.filter(|it| it.cause == Cause::Store).map(|it| it.error.clone()));
         true
     }
@@ -443,6 +443,6 @@ impl Runner<'_> {
     /// Whether a child waits for its next start here, and none of its kind has been up here.
     pub(super) fn would_fail_again(&self, key: &ChildKey) -> bool {
         let run = self.table.run(key).filter(|run| run.phase().is_waiting());
-        run.is_some_and(|run| !self.state.fitness.is_proven(&run.spec.kind))
+        run.is_some_and(|run| !self.state.fitness.is_proven(&run.spec().kind))
     }
 }

@@ -26,7 +26,7 @@ impl Runner<'_> {
 
     /// Whether a run may remove its child: it is of the current version, and is the only run.
     pub(super) fn may_remove(&self, cx: &Context, key: &ChildKey) -> bool {
-        let version = self.table.run(key).map(|run| run.version);
+        let version = self.table.run(key).map(|run| run.version());
         self.table.live(key).is_some_and(|record| Some(record.dot) == version)
             && self.is_up_to_date(cx)
             && (!self.table.is_claimed_elsewhere(key) || cx.lacks(Rule::StaleRunsRemoveNothing))
@@ -35,7 +35,7 @@ impl Runner<'_> {
     /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
     pub(super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
         let run = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key));
-        if let Some(epoch) = run.map(|run| run.epoch)
+        if let Some(epoch) = run.map(|run| run.epoch())
             && !self.waits_for_turn(cx, key, Purpose::Idle(timeout))
         {
             self.reserve_window(cx, key);
@@ -46,8 +46,10 @@ impl Runner<'_> {
     /// Stops a run whose inbox was closed because it is idle.
     pub(crate) fn stop_idle(&mut self, cx: &mut Context, key: &ChildKey, epoch: Epoch) {
         let is_up = |phase| matches!(phase, Phase::Starting | Phase::Running);
-        let Some(run) = self.table.run_mut(key).filter(|run| run.epoch == epoch && is_up(run.phase())) else { return };
-        run.is_stopped_as_idle = true;
+        let Some(run) = self.table.run_mut(key).filter(|run| run.epoch() == epoch && is_up(run.phase())) else {
+            return;
+        };
+        run.note_idle_stop();
         self.state.limits.note_stopping(run);
         cx.count().stops_idle += 1;
         self.stop_to_save(cx, key, StopReason::Idle);
@@ -64,8 +66,8 @@ impl Runner<'_> {
     /// Removes an on-demand child that keeps failing, and so would never become idle. Returns whether it has.
     pub(super) fn remove_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let keeps_failing = self.table.run(key).is_some_and(|run| {
-            let backoffs = run.history.as_ref().map_or(0, |history| history.backoffs);
-            backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec.is_on_demand()
+            let backoffs = run.past().map_or(0, |history| history.backoffs);
+            backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec().is_on_demand()
         });
         let is_removed = keeps_failing && self.remove_unused(cx, key);
         cx.count().removed_failing += u64::from(is_removed);

@@ -21,15 +21,15 @@ impl Runner<'_> {
 
     /// Whether this node is leaving and keeps a child running until its stage begins. Not if another member runs it too.
     pub(super) fn waits_for_stage(&self, cx: &Context, key: &ChildKey) -> bool {
-        let is_later = |run: &Run| !run.phase().is_waiting() && run.spec.leave_stage() > cx.leave_stage();
+        let is_later = |run: &Run| !run.phase().is_waiting() && run.spec().leave_stage() > cx.leave_stage();
         cx.is_draining() && self.table.run(key).is_some_and(is_later) && !self.table.is_claimed_elsewhere(key)
     }
 
     /// Stops the children of the stage that has begun, as far as they have been asked for.
     pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
-        let is_asked = |run: &Run| run.asker.is_some() && run.phase() != Phase::Stopping;
-        for key in self.runs_where(|run| is_asked(run) && run.spec.leave_stage() <= cx.leave_stage()) {
-            let Some(asker) = self.table.run_mut(&key).and_then(|run| run.asker.take()) else { continue };
+        let is_asked = |run: &Run| run.asker().is_some() && run.phase() != Phase::Stopping;
+        for key in self.runs_where(|run| is_asked(run) && run.spec().leave_stage() <= cx.leave_stage()) {
+            let Some(asker) = self.table.run_mut(&key).and_then(Run::take_asker) else { continue };
             if self.yield_run(cx, &key, &asker) == Verdict::Free {
                 self.answer(cx, &key, &asker, Verdict::Free);
             }
@@ -44,7 +44,7 @@ impl Runner<'_> {
         stages: &RangeInclusive<i8>,
         expects_member: bool,
     ) -> usize {
-        let left = self.runs_where(|run| stages.contains(&run.spec.leave_stage()));
+        let left = self.runs_where(|run| stages.contains(&run.spec().leave_stage()));
         for key in &left {
             if !expects_member && self.table.owner(key).is_none() {
                 self.stop_for_leave(cx, key);
@@ -55,11 +55,11 @@ impl Runner<'_> {
 
     /// Stops all children, the lowest stage first. Returns how long the slowest may take once it neither waits for its turn nor saves.
     pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
-        let mut keys: Vec<_> = self.table.runs().map(|(key, run)| (run.spec.leave_stage(), key.clone())).collect();
+        let mut keys: Vec<_> = self.table.runs().map(|(key, run)| (run.spec().leave_stage(), key.clone())).collect();
         keys.sort_by_key(|(stage, _)| *stage);
         let mut longest = Duration::ZERO;
         for (_, key) in keys {
-            longest = longest.max(match self.table.run(&key).map(|run| run.spec.shutdown) {
+            longest = longest.max(match self.table.run(&key).map(|run| run.spec().shutdown) {
                 Some(Shutdown::Timeout(timeout)) => timeout,
                 Some(Shutdown::Brutal) | None => Duration::ZERO,
                 Some(Shutdown::Infinity) => Duration::from_secs(365 * 24 * 3600),

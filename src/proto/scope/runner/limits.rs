@@ -89,7 +89,7 @@ impl Limits {
 
     /// Records that a run is being stopped as idle.
     pub(super) fn note_stopping(&mut self, run: &Run) {
-        if let Some(limit) = self.0.get_mut(&run.spec.kind).filter(|_| run.room.is_some()) {
+        if let Some(limit) = self.0.get_mut(&run.spec().kind).filter(|_| run.room().is_some()) {
             (limit.stopping, limit.retry) = (limit.stopping + 1, Duration::ZERO);
         }
     }
@@ -102,22 +102,23 @@ impl Runner<'_> {
             return false;
         }
         let is_new = self.table.record(key).is_some_and(|record| !has_run(record));
-        let Some(run) = self.table.run_mut(key).filter(|run| run.spec.is_on_demand()) else { return false };
-        let is_new = is_new || run.history.as_ref().is_some_and(|history| history.backoffs > 0);
-        let kind = run.spec.kind.clone();
-        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room.is_none()) else { return false };
+        let Some(run) = self.table.run_mut(key).filter(|run| run.spec().is_on_demand()) else { return false };
+        let is_new = is_new || run.past().is_some_and(|history| history.backoffs > 0);
+        let kind = run.spec().kind.clone();
+        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room().is_none()) else { return false };
         // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
         let (must_wait, may_search) =
             (is_new && limit.count >= limit.max, limit.retry <= RETRY.nth(2) || limit.timer.is_none());
         if must_wait {
-            run.started = cx.now();
-            limit.waiting.insert((run.started, key.clone()));
+            run.begin_wait_for_room(cx.now());
+            limit.waiting.insert((run.started(), key.clone()));
             self.begin_wait(cx, key, reason, Wait::Room);
             if self.waiters.demand().follows(key) {
                 self.table.mark(key);
             }
         } else {
-            (run.room, limit.count) = (Some(1), limit.count + 1);
+            run.set_room(Some(1));
+            limit.count += 1;
         }
         if may_search {
             self.evict(cx, &kind);
@@ -127,24 +128,24 @@ impl Runner<'_> {
 
     /// Frees the room of a run that has ended, and starts the child that has waited longest.
     pub(super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
-        let Some(limit) = self.state.limits.0.get_mut(&run.spec.kind) else { return };
-        if run.room.is_none() {
-            if limit.waiting.remove(&(run.started, key.clone())) {
+        let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return };
+        if run.room().is_none() {
+            if limit.waiting.remove(&(run.started(), key.clone())) {
                 limit.awaited.retain(|(_, _, awaited)| awaited != key);
             }
             return;
         }
         limit.count -= 1;
-        limit.stopping -= usize::from(run.is_stopped_as_idle);
-        self.admit_waiting(cx, &run.spec.kind);
+        limit.stopping -= usize::from(run.is_stopped_as_idle());
+        self.admit_waiting(cx, &run.spec().kind);
     }
 
     /// Frees the room of a child that has begun to back off.
     pub(super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
-        let run = self.table.run_mut(key).filter(|run| run.room.is_some());
+        let run = self.table.run_mut(key).filter(|run| run.room().is_some());
         let Some(run) = run.filter(|_| !cx.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
-        let kind = run.spec.kind.clone();
-        run.room = None;
+        let kind = run.spec().kind.clone();
+        run.set_room(None);
         self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.count -= 1);
         self.admit_waiting(cx, &kind);
     }
@@ -154,9 +155,9 @@ impl Runner<'_> {
         let run = self.table.run(key).filter(|run| run.lacks_room());
         let Some(run) = run.filter(|_| !cx.lacks(Rule::AwaitedStartsExceedLimit)) else { return };
         let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 1);
-        if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec.kind)) {
-            limit.awaited.insert((Reverse(level), run.started, key.clone()));
-            self.admit_waiting(cx, &run.spec.kind.clone());
+        if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec().kind)) {
+            limit.awaited.insert((Reverse(level), run.started(), key.clone()));
+            self.admit_waiting(cx, &run.spec().kind.clone());
         }
     }
 
@@ -166,7 +167,8 @@ impl Runner<'_> {
             && let Some((next, level)) = limit.admit_next()
             && let Some(run) = self.table.run_mut(&next)
         {
-            (run.room, limit.count) = (Some(level), limit.count + 1);
+            run.set_room(Some(level));
+            limit.count += 1;
             self.resume(cx, &next);
         }
     }

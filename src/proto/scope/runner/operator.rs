@@ -60,7 +60,7 @@ impl Runner<'_> {
     /// The reason why it would not start again, or has no run here.
     pub(crate) fn restart_on_request(&mut self, cx: &mut Context, key: &ChildKey) -> Result<(), &'static str> {
         let run = self.table.run(key).ok_or("it has just left its node: try again")?;
-        if run.spec.restart == Restart::Temporary {
+        if run.spec().restart == Restart::Temporary {
             return Err("it is temporary, so it would not run again: terminate it, and start it anew");
         } else if run.start_wait().is_some() {
             return Err("it has no run to restart, because it waits for its lock or for room");

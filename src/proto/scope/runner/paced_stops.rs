@@ -112,8 +112,8 @@ impl Runner<'_> {
 
     /// Returns the size of the state that a run may save when it stops, or `None` if it has not loaded.
     fn state_bytes(&self, run: &Run) -> Option<usize> {
-        let known = self.store.as_ref()?.saves.state_bytes(run.id)?;
-        Some(match self.state.paced_stops.sizes.get(&run.spec.kind) {
+        let known = self.store.as_ref()?.saves.state_bytes(run.id())?;
+        Some(match self.state.paced_stops.sizes.get(&run.spec().kind) {
             Some(0) => 0,
             usual => known.max(usual.copied().unwrap_or(FIRST_GUESS)),
         })
@@ -124,11 +124,11 @@ impl Runner<'_> {
         let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
         let Some(run) = run.filter(|_| self.store.is_some() && !self.state.paced_stops.is_forced) else { return false };
         // An idle child also needs the store to start again.
-        let is_exempt = self.state_bytes(run).is_none() || cx.is_draining() && run.spec.shutdown == Shutdown::Brutal;
+        let is_exempt = self.state_bytes(run).is_none() || cx.is_draining() && run.spec().shutdown == Shutdown::Brutal;
         if is_exempt && !matches!(purpose, Purpose::Idle(_)) {
             return false;
         }
-        let run = run.id;
+        let run = run.id();
         if self.is_turn(cx, purpose) {
             self.state.paced_stops.queued.remove(&run);
             return false;
@@ -152,8 +152,8 @@ impl Runner<'_> {
     /// Counts a run that is about to be stopped, or has been.
     pub(super) fn reserve_window(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some((run, bytes)) = self.table.run(key).and_then(|run| Some((run, self.state_bytes(run)?))) {
-            self.state.paced_stops.sizes.entry(run.spec.kind.clone()).or_insert(bytes);
-            self.state.paced_stops.window.insert(run.id, bytes, Some(cx.now() + RESERVED_FOR));
+            self.state.paced_stops.sizes.entry(run.spec().kind.clone()).or_insert(bytes);
+            self.state.paced_stops.window.insert(run.id(), bytes, Some(cx.now() + RESERVED_FOR));
             self.set_stops_timer(cx);
         }
     }

@@ -54,7 +54,7 @@ impl Runner<'_> {
     /// Decides what should happen to a child. This is the only place that does, and it changes nothing.
     fn decide(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> Action {
         let (record, run) = match (record, child.local()) {
-            (None, Local::Active(run)) if run.may_have_ended_elsewhere => {
+            (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
                 return Action::Stop(StopReason::Superseded { by: None });
             }
             (None, Local::Active(_)) => return Action::Stop(StopReason::Terminated),
@@ -65,7 +65,7 @@ impl Runner<'_> {
         };
         let (spec, is_owner) = (&record.value.spec, child.owner() == Some(self.table.me()));
         match (run, child.local()) {
-            (Some(run), _) if !spec.is_same(&run.spec) && !cx.lacks(Rule::UpdateEndsRun) => {
+            (Some(run), _) if !spec.is_same(run.spec()) && !cx.lacks(Rule::UpdateEndsRun) => {
                 Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
             }
             (Some(run), _) if run.phase() == Phase::Stopping && self.is_save_outdated(key, run) => {
@@ -75,7 +75,7 @@ impl Runner<'_> {
             (Some(_), _) if !is_owner && cx.lacks(Rule::StopOnlyWhenAsked) => {
                 Action::Stop(StopReason::Superseded { by: None })
             }
-            (Some(run), _) if run.version != record.dot => Action::Adopt(record.dot),
+            (Some(run), _) if run.version() != record.dot => Action::Adopt(record.dot),
             (Some(_), _) => Action::Run,
             // It is reconciled again when the check has ended.
             (_, Local::Idle(_)) if self.state.argument_checks.contains(key) => Action::Wait,
@@ -145,10 +145,7 @@ impl Runner<'_> {
             Action::StartRecorded => self.start_run(cx, key, Vec::new()),
             Action::Stop(reason) => self.stop_run(cx, key, reason),
             Action::Adopt(version) => {
-                self.table
-                    .run_mut(key)
-                    .into_iter()
-                    .for_each(|run| (run.version, run.discards_state) = (version, false));
+                self.table.run_mut(key).into_iter().for_each(|run| run.adopt(version));
                 self.reassert_claim(cx, key);
                 self.table.mark(key);
             }
@@ -175,7 +172,7 @@ impl Runner<'_> {
     fn resolve_duplicate(&mut self, cx: &mut Context, key: &ChildKey) {
         let since_ms = self.table.foreign_claims(key).map(|(_, claim)| claim.since_ms).min();
         let Some(since_ms) = since_ms else {
-            if let Some(history) = self.table.run_mut(key).and_then(|run| run.history.as_mut()) {
+            if let Some(history) = self.table.run_mut(key).and_then(|run| run.past_mut()) {
                 history.duplicate_since = None;
             }
             return;
@@ -185,11 +182,11 @@ impl Runner<'_> {
         if run.duplicate_since().is_none() {
             cx.count().claim_conflicts += u64::from(is_owner);
             let ago = Duration::from_millis(cx.wall_ms().saturating_sub(since_ms));
-            run.history().duplicate_since = Some((cx.now() - ago).max(run.started));
+            run.history().duplicate_since = Some((cx.now() - ago).max(run.started()));
         }
         // A temporary child is not challenged, so its lock stays with the node that runs it.
-        let waits_in_vain = run.spec.restart == Restart::Temporary && run.start_wait().is_some();
-        let (phase, restart, mine) = (run.phase(), run.spec.restart, (run.epoch, self.table.me()));
+        let waits_in_vain = run.spec().restart == Restart::Temporary && run.start_wait().is_some();
+        let (phase, restart, mine) = (run.phase(), run.spec().restart, (run.epoch(), self.table.me()));
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
         let later = running().find(is_later).map(|(instance, _)| instance);

@@ -22,7 +22,7 @@ impl Runner<'_> {
             return;
         }
         let Some(run) = self.table.run_mut(key) else { return };
-        let (window, max_restarts, started) = (run.spec.max_restart_window, run.spec.max_restarts, run.started);
+        let (window, max_restarts, started) = (run.spec().max_restart_window, run.spec().max_restarts, run.started());
         let history = run.history();
         while history.recent.front().is_some_and(|restart| cx.now().since(*restart) > window) {
             history.recent.pop_front();
@@ -36,7 +36,7 @@ impl Runner<'_> {
             return self.back_off(cx, key);
         }
         history.recent.push_back(cx.now());
-        run.attempt = Attempt::First;
+        run.set_attempt(Attempt::First);
         self.launch_again(cx, key);
     }
 
@@ -58,7 +58,7 @@ impl Runner<'_> {
             return;
         }
         let Some(run) = self.table.run_mut(key) else { return };
-        let has_slot = match run.attempt {
+        let has_slot = match run.attempt() {
             Attempt::First => cx.budget().may_take(),
             Attempt::Retry => cx.budget().may_retry(!self.state.ask_queue.is_empty()),
         };
@@ -70,9 +70,9 @@ impl Runner<'_> {
                 }
                 return;
             }
-            run.restarts += 1;
+            run.count_restart();
             cx.count().restarts += 1;
-            let last_exit = run.history.as_ref().and_then(|history| history.last_exit.clone());
+            let last_exit = run.past().and_then(|history| history.last_exit.clone());
             let reason = last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after });
             return self.launch(cx, key, reason, None);
         }
@@ -91,8 +91,8 @@ impl Runner<'_> {
         // A jitter of 25 % keeps children that failed together from restarting together.
         let delay = doubled.mul_f64(0.75 + fraction / 2.0);
         *backoffs = backoffs.saturating_add(1);
-        run.attempt = if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry };
-        let timer = ScopeTimer::Backoff(key.clone(), run.id);
+        run.set_attempt(if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry });
+        let timer = ScopeTimer::Backoff(key.clone(), run.id());
         cx.count().backoffs += 1;
         self.table.set_phase(key, Phase::Waiting(Wait::Backoff), cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
@@ -103,7 +103,7 @@ impl Runner<'_> {
 
     /// Continues with the start that follows the run `of`, unless it has happened or is queued for room or for a slot.
     pub(crate) fn end_backoff(&mut self, cx: &mut Context, key: &ChildKey, of: RunId) {
-        let run = self.table.run(key).filter(|run| run.id == of && run.phase().is_waiting());
+        let run = self.table.run(key).filter(|run| run.id() == of && run.phase().is_waiting());
         if run.is_none_or(|run| run.lacks_room() || run.phase() == Phase::Waiting(Wait::Slot)) {
             return;
         }

@@ -63,7 +63,7 @@ impl Runner<'_> {
         let (was_queued, attempt) = if let Some(round) = self.table.round_mut(key) {
             (std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited, Attempt::First)
         } else if let Some(run) = self.table.run(key) {
-            let before = (run.phase() == Phase::Waiting(Wait::Slot), run.attempt);
+            let before = (run.phase() == Phase::Waiting(Wait::Slot), run.attempt());
             self.table.set_phase(key, Phase::Waiting(Wait::Slot), cx.budget_mut());
             before
         } else {
@@ -117,7 +117,7 @@ impl Runner<'_> {
     }
 
     fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(id) = self.table.run(key).map(|run| run.id) else { return };
+        let Some(id) = self.table.run(key).map(|run| run.id()) else { return };
         self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
         self.end_backoff(cx, key, id);
     }

@@ -80,9 +80,9 @@ impl Runner<'_> {
             return;
         };
 
-        let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(&run.spec));
+        let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(run.spec()));
         if is_wanted && (self.table.is_owner(key) || self.may_be_runner(key)) {
-            self.end_backoff(cx, key, run.id);
+            self.end_backoff(cx, key, run.id());
         } else {
             self.end_run(cx, key);
         }

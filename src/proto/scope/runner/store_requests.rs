@@ -60,7 +60,7 @@ impl Runner<'_> {
 
     /// L6: stops an exclusive child within the time that is left of the lease.
     pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
-        let shutdown = match self.table.run(key).map(|run| run.spec.shutdown) {
+        let shutdown = match self.table.run(key).map(|run| run.spec().shutdown) {
             // It is asking for permission again, and its grant is about to be void.
             None => {
                 self.stop_waiting(cx, key);
@@ -87,19 +87,20 @@ impl Runner<'_> {
     pub(super) fn restarts_after_superseded(&mut self, cx: &Context, key: &ChildKey) -> bool {
         let spec = self.table.live(key).map(|record| record.value.spec.clone()).filter(|_| self.table.is_owner(key));
         let Some(run) = self.table.run_mut(key) else { return false };
-        let Some(history) = run.history.as_mut().filter(|history| history.is_superseded) else { return false };
+        let has_lasted = cx.now().since(run.started()) > run.spec().max_restart_window;
+        let Some(history) = run.past_mut().filter(|history| history.is_superseded) else { return false };
         (history.is_superseded, history.last_exit) = (false, Some(Outcome::Stopped));
-        if cx.now().since(run.started) > run.spec.max_restart_window {
+        if has_lasted {
             history.backoffs = 0;
         }
-        run.asker.is_none() && spec.is_some_and(|spec| spec.is_same(&run.spec) && spec.restart != Restart::Temporary)
+        run.asker().is_none() && spec.is_some_and(|spec| spec.is_same(run.spec()) && spec.restart != Restart::Temporary)
     }
 
     /// Passes a load of a run to the store.
     pub(super) fn request_load(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) {
-        let active = self.table.run(key).filter(|active| active.id == run);
-        let active = active.filter(|run| !run.spec.inits_first() || run.phase() != Phase::Starting);
-        let Some((store, Run { spec, .. })) = self.store.as_mut().zip(active) else {
+        let active = self.table.run(key).filter(|active| active.id() == run);
+        let active = active.filter(|run| !run.spec().inits_first() || run.phase() != Phase::Starting);
+        let Some((store, spec)) = self.store.as_mut().zip(active.map(Run::spec)) else {
             let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
             return cx.output(Output::Loaded { run, result: Err(error) });
         };
@@ -142,7 +143,7 @@ impl Runner<'_> {
     /// S6: removes an on-demand child whose id has the state of another kind. Its callers try to start it again, and learn why they can't.
     fn remove_other_kind(&mut self, cx: &mut Context, key: &ChildKey) {
         self.stop_run(cx, key, StopReason::Superseded { by: None });
-        if self.table.live(key).map(|record| record.dot) == self.table.run(key).map(|run| run.version) {
+        if self.table.live(key).map(|record| record.dot) == self.table.run(key).map(|run| run.version()) {
             self.writer().remove(cx, key, Some(Notice::Idle));
         }
     }

@@ -39,12 +39,9 @@ impl Runner<'_> {
         let Some(round) = self.table.round_mut(key) else { return };
         let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
         let mut run = round.suspended.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
-        (run.predecessor, run.downtime) = (round.predecessor, std::mem::take(&mut round.downtime));
-        run.start_wait_mut().into_iter().for_each(|wait| wait.previous = round.previous.or(wait.previous));
-        self.state.downtimes.begin(&mut run.downtime, cx.now());
         // A leaving node waits to hear of the run that has its state.
-        run.predecessor = run.predecessor.or_else(|| self.states.source(key));
-        run.may_lack_state |= !silent.is_empty();
+        run.take_over(round, self.states.source(key), !silent.is_empty());
+        self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
         self.launch(cx, key, self.reason_after_wait(key).unwrap_or(reason), Some(Permission { until, silent }));
     }
@@ -81,20 +78,16 @@ impl Runner<'_> {
             return;
         }
         let Some(record) = self.table.record(key) else { return };
-        let (version, birth, last) = (record.dot, record.birth, record.value.run);
+        let (version, last) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
         let prepared = self.take_prepared(cx, key, version);
         let Some(run) = self.table.run_mut(key) else { return };
-        (run.id, run.version, run.started) = (prepared.unwrap_or_else(|| cx.next_run()), version, cx.now());
         let waited_for = run.start_wait().and_then(|wait| match &wait.published {
             Some(WaitingFor::Lock(holder)) => Some(holder.clone()),
             _ => None,
         });
-        run.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
-        // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
-        let last = if run.epoch.birth == birth { last.max(run.epoch.run) } else { last };
-        let rises = !cx.lacks(Rule::RestartRaisesEpoch) || run.restarts == 0;
-        run.epoch = Epoch { birth, run: last.saturating_add(u32::from(rises)) };
-        let (id, spec, epoch, run) = (key.id().clone(), run.spec.clone(), run.epoch, run.id);
+        let id = prepared.unwrap_or_else(|| cx.next_run());
+        run.launch(id, version, last, cx.now(), !cx.lacks(Rule::RestartRaisesEpoch));
+        let (id, spec, epoch, run) = (key.id().clone(), run.spec().clone(), run.epoch(), run.id());
         let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
         self.table.raise_run(key, epoch.run);
         self.state.runs.insert(run, key.clone());
@@ -129,10 +122,14 @@ impl Runner<'_> {
         self.transfers().note_survivor(cx, key);
         let Some(run) = self.table.run(key) else { return };
         match run.phase() {
-            Phase::Stopping => self.end_save_wait(cx, run.id),
+            Phase::Stopping => self.end_save_wait(cx, run.id()),
             Phase::Waiting(_) => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
-                cx.output(Output::StopChild { run: run.id, shutdown: shutdown.unwrap_or(run.spec.shutdown), reason });
+                cx.output(Output::StopChild {
+                    run: run.id(),
+                    shutdown: shutdown.unwrap_or(run.spec().shutdown),
+                    reason,
+                });
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.release_in_store(cx, key);
                 }
@@ -149,19 +146,23 @@ impl Runner<'_> {
         self.release_claim(cx, key);
         self.release_in_store(cx, key);
         if was_stopped {
-            self.table.set_previous_run(key, run.version, PreviousRun { node: self.table.me(), end: RunEnd::Stopped });
+            self.table.set_previous_run(
+                key,
+                run.version(),
+                PreviousRun { node: self.table.me(), end: RunEnd::Stopped },
+            );
         }
         if let Some(lasted) = run.duplicate_since().map(|since| cx.now().since(since)) {
             cx.count().duplicates_resolved += 1;
             cx.count().duplicate_nanos += nanos(lasted);
             cx.event(self.table.scope(), Event::DuplicateResolved { id: key.id().clone(), lasted });
         }
-        self.end_downtime(cx, key, &mut run.downtime);
+        self.end_downtime(cx, key, run.downtime_mut());
         self.release_room(cx, key, &run);
         self.reconcile(cx, key);
-        if let Some(asker) = run.asker.filter(|_| self.table.is_idle(key)) {
+        if let Some(asker) = run.take_asker().filter(|_| self.table.is_idle(key)) {
             self.answer(cx, key, &asker, Verdict::Free);
-            if self.transfers().note_stopped(key, &run.spec.kind, asker.instance) {
+            if self.transfers().note_stopped(key, &run.spec().kind, asker.instance) {
                 self.resume_stops(cx, asker.instance);
             }
         }
@@ -196,7 +197,7 @@ impl Runner<'_> {
             ChildEvent::StateUnsaved => self.transfers().hold_missing_state(key, Missing::Unsaved),
             ChildEvent::UsesState => self.transfers().note_stateful(key),
             ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
-            ChildEvent::MayIdle => self.table.run_mut(key).into_iter().for_each(|run| run.may_idle = true),
+            ChildEvent::MayIdle => self.table.run_mut(key).into_iter().for_each(Run::note_idle_timeout),
             ChildEvent::Idle(timeout) => self.handle_idle(cx, key, timeout),
             ChildEvent::Started => self.run_started(cx, key),
             ChildEvent::Declined(error) => {
@@ -214,14 +215,14 @@ impl Runner<'_> {
     fn run_started(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run_mut(key) else { return };
         // Even if it was told to stop meanwhile, it has run, so the state that it was given is outdated.
-        run.may_lack_state = false;
+        run.note_up();
         self.states.forget(key);
         if run.phase() != Phase::Starting {
             return;
         }
-        cx.count().orphan_nanos += nanos(self.state.downtimes.end(&mut run.downtime, cx.now()));
-        let (epoch, spec) = (run.epoch, run.spec.clone());
-        run.history.iter_mut().for_each(|history| history.failed_starts = 0);
+        cx.count().orphan_nanos += nanos(self.state.downtimes.end(run.downtime_mut(), cx.now()));
+        let (epoch, spec) = (run.epoch(), run.spec().clone());
+        run.past_mut().into_iter().for_each(|history| history.failed_starts = 0);
         self.table.set_phase(key, Phase::Running, cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
         self.write_claim(cx, key, ClaimState::Running);
@@ -244,11 +245,11 @@ impl Runner<'_> {
     fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
         let scope = self.table.scope();
         let Some(run) = self.table.run_mut(key) else { return };
-        let (id, phase, epoch, restart) = (key.id(), run.phase(), run.epoch, run.spec.restart);
+        let (id, phase, epoch, restart) = (key.id(), run.phase(), run.epoch(), run.spec().restart);
         if let Some(error) = outcome.error() {
             run.history().last_error = Some(error.clone());
         }
-        let has_dropped_state = run.history.as_mut().is_some_and(|it| std::mem::take(&mut it.has_dropped_state));
+        let has_dropped_state = run.past_mut().is_some_and(|it| std::mem::take(&mut it.has_dropped_state));
         let is_done = match restart {
             _ if cx.lacks(Rule::CompletedIsDone) => false,
             Restart::Permanent => false,
@@ -256,7 +257,7 @@ impl Runner<'_> {
             Restart::Temporary => true,
         };
         if phase != Phase::Stopping {
-            self.state.downtimes.begin(&mut run.downtime, cx.now());
+            self.state.downtimes.begin(run.downtime_mut(), cx.now());
             if !is_done {
                 run.history().last_exit = Some(outcome.clone());
             }
@@ -278,7 +279,7 @@ impl Runner<'_> {
         let has_finished = is_done && outcome == Outcome::Success;
         let may_restart = !has_finished || cx.lacks(Rule::SupersededJobsComplete);
         match phase {
-            Phase::Stopping if run.is_stopped_as_idle => self.end_idle(cx, key),
+            Phase::Stopping if run.is_stopped_as_idle() => self.end_idle(cx, key),
             Phase::Stopping if may_restart && self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
             Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
@@ -291,8 +292,8 @@ impl Runner<'_> {
     /// Removes a child that is done, so that no node starts it again.
     fn complete(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
         let Some(run) = self.table.run(key) else { return };
-        if self.table.record(key).is_some_and(|record| record.value.spec.is_same(&run.spec)) {
-            self.waiters.outcomes().note(key, run.epoch, outcome.clone());
+        if self.table.record(key).is_some_and(|record| record.value.spec.is_same(run.spec())) {
+            self.waiters.outcomes().note(key, run.epoch(), outcome.clone());
             let event = Event::ChildCompleted { id: key.id().clone(), outcome };
             self.writer().remove(cx, key, Some(Notice::Event(Box::new(event))));
         }
@@ -304,12 +305,12 @@ impl Runner<'_> {
     /// Temporary children stay, because no member starts them a second time. So do children for which no other member is eligible. A
     /// member that had declined a child may have withdrawn that meanwhile.
     pub(crate) fn stop_taken_over(&mut self, cx: &mut Context, since: Time) {
-        let is_stale = |run: &Run| run.phase() != Phase::Stopping && run.spec.restart != Restart::Temporary;
-        let has_other = |run: &Run| self.roster.eligible_others(&run.spec).next().is_some();
+        let is_stale = |run: &Run| run.phase() != Phase::Stopping && run.spec().restart != Restart::Temporary;
+        let has_other = |run: &Run| self.roster.eligible_others(run.spec()).next().is_some();
         let stale = self.table.runs().filter(|(_, run)| is_stale(run) && has_other(run));
         for key in stale.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             if let Some(run) = self.table.run_mut(&key) {
-                let since = since.max(run.started);
+                let since = since.max(run.started());
                 run.history().duplicate_since.get_or_insert(since);
             }
             cx.count().stops_after_pause += 1;

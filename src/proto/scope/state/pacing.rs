@@ -89,7 +89,7 @@ impl Transfers<'_> {
 
     /// Whether a child that is to move to a member keeps running for now. If not, room is reserved for its state.
     pub(crate) fn defers_stop(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
-        let expected = self.table.run(key).and_then(|run| self.states.sizes.expected(&run.spec.kind));
+        let expected = self.table.run(key).and_then(|run| self.states.sizes.expected(&run.spec().kind));
         let Some(bytes) = expected.filter(|_| !cx.lacks(Rule::StopsArePaced)) else { return false };
         let route = self.states.routes.to(cx, to);
         let has_room = route.has_room(cx);
@@ -117,7 +117,7 @@ impl Transfers<'_> {
             let (key, asked) = route.stops.deferred.pop_first()?;
             let is_wanted = cx.now().since(asked) < cx.config().profile.ask_ttl() && self.table.owner(&key) == Some(to);
             let run = self.table.run(&key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
-            if let Some(asker) = run.and_then(|run| run.asker.as_deref()).filter(|it| is_wanted && it.instance == to) {
+            if let Some(asker) = run.and_then(|run| run.asker()).filter(|it| is_wanted && it.instance == to) {
                 return Some((key, asker.clone()));
             }
         }

@@ -135,7 +135,7 @@ impl Journal {
             entry.versions.dedup();
             let removed =
                 entry.versions.iter().copied().filter(|it| Some(*it) != held && table.has_seen(*it)).collect();
-            let runs_here = self.runners.contains_key(&key) && table.run(&key).map(|run| run.version) == held;
+            let runs_here = self.runners.contains_key(&key) && table.run(&key).map(|run| run.version()) == held;
             bytes += record.as_ref().map_or(0, |record| record.value.spec.payload_bytes());
             changes.push(Change { key: key.clone(), removed, record, runs_here });
             self.sent.push(Sent { key, held, runs_here, entry });

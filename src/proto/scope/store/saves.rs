@@ -282,7 +282,7 @@ impl Saves {
             let Action::Load(other_kinds) = &pending.action else { continue };
             let basis = match user.token {
                 Some(token) => Basis::Token { token, number: pending.number },
-                None => Basis::First { run: pending.run, version: Some(run.version) },
+                None => Basis::First { run: pending.run, version: Some(run.version()) },
             };
             loads.push(Load { key: pending.key.clone(), basis, other_kinds: other_kinds.clone() });
             self.lanes[lane].batch.push(pending);
@@ -303,7 +303,7 @@ impl Saves {
             user.bytes = state.as_ref().map_or(0, Bytes::len);
             bytes += user.bytes;
             let run = if user.has_kind || state.is_none() { None } else { table.run(&pending.key) };
-            let kind = run.map(|run| run.spec.kind.clone());
+            let kind = run.map(|run| run.spec().kind.clone());
             saves.push(Save { key: pending.key.clone(), token, number: pending.number, state, kind });
             self.lanes[lane].batch.push(pending);
         }

@@ -45,7 +45,7 @@ impl Child {
         match &self.local {
             Local::Idle(_) => None,
             Local::Waiting(round) => Some(&round.downtime),
-            Local::Active(run) => Some(&run.downtime),
+            Local::Active(run) => Some(run.downtime()),
         }
     }
 
@@ -314,13 +314,13 @@ impl Table {
 
     /// Whether this run has been told to stop and has not ended.
     pub(crate) fn is_stopping(&self, key: &ChildKey, run: RunId) -> bool {
-        self.run(key).is_some_and(|it| it.id == run && it.phase() == Phase::Stopping)
+        self.run(key).is_some_and(|it| it.id() == run && it.phase() == Phase::Stopping)
     }
 
     /// Returns the stopping run that has been unstable for longest.
     pub(crate) fn first_stopping(&self) -> Option<(ChildKey, RunId)> {
         let mut runs = self.counts.listed.iter().filter_map(|key| Some((key, self.run(key)?)));
-        runs.find(|(_, run)| run.phase() == Phase::Stopping).map(|(key, run)| (key.clone(), run.id))
+        runs.find(|(_, run)| run.phase() == Phase::Stopping).map(|(key, run)| (key.clone(), run.id()))
     }
 
     /// Returns the unstable children, in the order in which they became unstable.

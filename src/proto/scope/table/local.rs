@@ -103,35 +103,34 @@ pub(crate) struct Asker {
 /// The current run of a child on this node. It is reused across restarts.
 #[derive(Debug)]
 pub(crate) struct Run {
-    pub(crate) id: RunId,
+    id: RunId,
     phase: Phase,
-    pub(crate) spec: Arc<Spec>,
-    pub(crate) version: Dot,
-    pub(crate) epoch: Epoch,
-    pub(crate) started: Time,
-    pub(crate) restarts: u32,
+    spec: Arc<Spec>,
+    version: Dot,
+    epoch: Epoch,
+    started: Time,
+    restarts: u32,
     /// `None` for most runs.
-    pub(crate) history: Option<Box<History>>,
+    history: Option<Box<History>>,
     /// The member that is answered when the run has ended.
-    pub(crate) asker: Option<Box<Asker>>,
+    asker: Option<Box<Asker>>,
     /// The member that ran the child before.
-    pub(crate) predecessor: Option<InstanceId>,
+    predecessor: Option<InstanceId>,
     /// Lasts until this run is up.
-    pub(crate) downtime: Downtime,
-
+    downtime: Downtime,
     /// How the budget counts its current or next start.
-    pub(crate) attempt: Attempt,
+    attempt: Attempt,
     /// Whether the child was terminated or updated, so that no later run may get this one's state.
-    pub(crate) discards_state: bool,
+    discards_state: bool,
     /// Whether a node that could not be asked may have had a state for it. Cleared when a run is up.
-    pub(crate) may_lack_state: bool,
+    may_lack_state: bool,
     /// The level of the call for which it has taken room under the limit of on-demand children.
-    pub(crate) room: Option<u8>,
+    room: Option<u8>,
     /// Whether the child can end as idle: it is on demand, or has an idle timeout.
-    pub(crate) may_idle: bool,
-    pub(crate) is_stopped_as_idle: bool,
+    may_idle: bool,
+    is_stopped_as_idle: bool,
     /// Whether the child was removed in a way that does not tell a terminate from the idle end of another run.
-    pub(crate) may_have_ended_elsewhere: bool,
+    may_have_ended_elsewhere: bool,
 }
 
 /// What a start waits for.
@@ -208,7 +207,6 @@ impl Run {
             asker: None,
             predecessor: None,
             downtime: Downtime::default(),
-
             attempt: Attempt::First,
             discards_state: false,
             may_lack_state: false,
@@ -216,6 +214,39 @@ impl Run {
             is_stopped_as_idle: false,
             may_have_ended_elsewhere: false,
         }
+    }
+
+    pub(crate) fn id(&self) -> RunId {
+        self.id
+    }
+
+    pub(crate) fn spec(&self) -> &Arc<Spec> {
+        &self.spec
+    }
+
+    pub(crate) fn version(&self) -> Dot {
+        self.version
+    }
+
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    /// Returns when it was launched, or began to wait for room.
+    pub(crate) fn started(&self) -> Time {
+        self.started
+    }
+
+    pub(crate) fn restarts(&self) -> u32 {
+        self.restarts
+    }
+
+    pub(crate) fn attempt(&self) -> Attempt {
+        self.attempt
+    }
+
+    pub(crate) fn predecessor(&self) -> Option<InstanceId> {
+        self.predecessor
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -255,6 +286,15 @@ impl Run {
         self.history.get_or_insert_default()
     }
 
+    /// Returns the history, if it has one.
+    pub(crate) fn past(&self) -> Option<&History> {
+        self.history.as_deref()
+    }
+
+    pub(crate) fn past_mut(&mut self) -> Option<&mut History> {
+        self.history.as_deref_mut()
+    }
+
     pub(crate) fn start_wait(&self) -> Option<&StartWait> {
         self.history.as_ref()?.start_wait.as_deref()
     }
@@ -279,5 +319,116 @@ impl Run {
 
     pub(crate) fn duplicate_since(&self) -> Option<Time> {
         self.history.as_ref()?.duplicate_since
+    }
+}
+
+/// Starts and restarts.
+impl Run {
+    /// Takes over from the round that has permitted the start. `source` is the member that has sent the child's state.
+    pub(crate) fn take_over(&mut self, round: &mut Round, source: Option<InstanceId>, is_unconfirmed: bool) {
+        self.predecessor = round.predecessor.or(source);
+        self.downtime = std::mem::take(&mut round.downtime);
+        self.start_wait_mut().into_iter().for_each(|wait| wait.previous = round.previous.or(wait.previous));
+        self.may_lack_state |= is_unconfirmed;
+    }
+
+    /// Begins the next run of a record. Its epoch follows the last one, unless `may_rise` is false and this is a restart.
+    pub(crate) fn launch(&mut self, id: RunId, version: Dot, last: Epoch, now: Time, may_rise: bool) {
+        (self.id, self.version, self.started) = (id, version, now);
+        self.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
+        // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
+        let run = if self.epoch.birth == last.birth { last.run.max(self.epoch.run) } else { last.run };
+        self.epoch = Epoch { run: run.saturating_add(u32::from(may_rise || self.restarts == 0)), ..last };
+    }
+
+    pub(crate) fn count_restart(&mut self) {
+        self.restarts += 1;
+    }
+
+    pub(crate) fn set_attempt(&mut self, attempt: Attempt) {
+        self.attempt = attempt;
+    }
+
+    /// Continues as another version with the same spec.
+    pub(crate) fn adopt(&mut self, version: Dot) {
+        (self.version, self.discards_state) = (version, false);
+    }
+
+    pub(super) fn downtime(&self) -> &Downtime {
+        &self.downtime
+    }
+
+    pub(crate) fn downtime_mut(&mut self) -> &mut Downtime {
+        &mut self.downtime
+    }
+}
+
+/// Moves, and the state that they hand over.
+impl Run {
+    pub(crate) fn asker(&self) -> Option<&Asker> {
+        self.asker.as_deref()
+    }
+
+    pub(crate) fn set_asker(&mut self, asker: &Asker) {
+        self.asker = Some(Box::new(asker.clone()));
+    }
+
+    pub(crate) fn take_asker(&mut self) -> Option<Box<Asker>> {
+        self.asker.take()
+    }
+
+    pub(crate) fn discards_state(&self) -> bool {
+        self.discards_state
+    }
+
+    pub(crate) fn discard_state(&mut self) {
+        self.discards_state = true;
+    }
+
+    /// Returns whether this start, or an earlier one that has failed, could not ask a node that may have had a state.
+    pub(crate) fn note_unknown_state(&mut self, is_unknown: bool) -> bool {
+        self.may_lack_state |= is_unknown;
+        self.may_lack_state
+    }
+
+    /// Records that the child has run, which outdates any earlier state.
+    pub(crate) fn note_up(&mut self) {
+        self.may_lack_state = false;
+    }
+}
+
+/// Room under the limit of on-demand children, and idle stops.
+impl Run {
+    pub(crate) fn room(&self) -> Option<u8> {
+        self.room
+    }
+
+    pub(crate) fn begin_wait_for_room(&mut self, now: Time) {
+        self.started = now;
+    }
+
+    pub(crate) fn set_room(&mut self, level: Option<u8>) {
+        self.room = level;
+    }
+
+    pub(crate) fn note_idle_timeout(&mut self) {
+        self.may_idle = true;
+    }
+
+    pub(crate) fn is_stopped_as_idle(&self) -> bool {
+        self.is_stopped_as_idle
+    }
+
+    pub(crate) fn note_idle_stop(&mut self) {
+        self.is_stopped_as_idle = true;
+    }
+
+    pub(crate) fn may_have_ended_elsewhere(&self) -> bool {
+        self.may_have_ended_elsewhere
+    }
+
+    /// Records a removal that may be the idle end of another run, if the child can end so.
+    pub(crate) fn note_ambiguous_removal(&mut self) {
+        self.may_have_ended_elsewhere |= self.may_idle;
     }
 }

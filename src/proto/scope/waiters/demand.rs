@@ -81,7 +81,7 @@ impl Demand {
 
     /// Returns the level of the children that this one calls.
     pub(crate) fn level_below(&self, table: &Table, key: &ChildKey) -> u8 {
-        let for_room = table.run(key).and_then(|run| run.room).unwrap_or(1);
+        let for_room = table.run(key).and_then(|run| run.room()).unwrap_or(1);
         (self.admitted.get(key).map_or(1, |admitted| admitted.level).max(for_room) + 1).min(LEVELS)
     }
 

@@ -82,7 +82,7 @@ impl Runner<'_> {
     /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
     pub(in crate::proto::scope::runner) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         self.state.is_unfit_for_store()
-            && self.table.run(key).is_some_and(|run| self.state.fitness.cause(&run.spec.kind) == Some(Cause::Store))
+            && self.table.run(key).is_some_and(|run| self.state.fitness.cause(&run.spec().kind) == Some(Cause::Store))
             && self.decline_of_broken(cx, key)
     }
 
@@ -161,8 +161,8 @@ impl Runner<'_> {
     fn give_up_loads(&mut self, cx: &mut Context, error: &StoreError) {
         let mut given_up = self.store.as_ref().map(|store| store.saves.first_loads()).unwrap_or_default();
         given_up.retain(|(_, key)| {
-            let run = self.table.run(key).filter(|run| run.spec.restart != Restart::Temporary);
-            let next = run.and_then(|run| self.owners().next_with_store(key, &run.spec, run.version));
+            let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
+            let next = run.and_then(|run| self.owners().next_with_store(key, run.spec(), run.version()));
             next.map(|next| self.stop_run(cx, key, StopReason::Moved { to: self.roster.display_name(next) })).is_some()
         });
         given_up.sort_unstable();

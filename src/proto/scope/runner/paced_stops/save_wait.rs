@@ -58,7 +58,7 @@ impl Runner<'_> {
         reason: StopReason,
     ) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Stopping) else { return };
-        let (run, shutdown, is_up) = (run.id, run.spec.shutdown, !run.phase().is_waiting());
+        let (run, shutdown, is_up) = (run.id(), run.spec().shutdown, !run.phase().is_waiting());
         self.stop_run(cx, key, reason);
         let Some(store) = self.store.as_mut().filter(|_| is_up && shutdown != Shutdown::Brutal) else { return };
         let is_patient = !self.state.paced_stops.is_forced && !cx.lacks(Rule::StopsAwaitSaves);
@@ -115,8 +115,8 @@ impl Runner<'_> {
 
     /// Whether a stop waits for a save although a later run is up elsewhere, which is about to make that save fail.
     pub(in crate::proto::scope::runner) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
-        self.state.paced_stops.waits.get(&run.id).is_some_and(|wait| wait.is_patient)
-            && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch)
+        self.state.paced_stops.waits.get(&run.id()).is_some_and(|wait| wait.is_patient)
+            && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch())
     }
 
     /// Whether the claim on a run has to say that it waits for its save.
@@ -150,7 +150,7 @@ impl Runner<'_> {
         stops.queued.remove(&run);
         stops.window.remove(run);
         let Some(wait) = stops.waits.remove(&run) else { return };
-        if let Some(size) = self.table.run(key).and_then(|run| stops.sizes.get_mut(&run.spec.kind)) {
+        if let Some(size) = self.table.run(key).and_then(|run| stops.sizes.get_mut(&run.spec().kind)) {
             *size = wait.saved_bytes.max((7 * *size + wait.saved_bytes) / 8);
         }
         if wait.is_unsaved || wait.is_saving && outcome == Some(&Outcome::Aborted) {
