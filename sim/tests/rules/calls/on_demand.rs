@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use haulout::proto::rpc::WINDOW_BYTES;
-use haulout::proto::{Rule, Rules};
+use haulout::proto::wire::ScopeMessage;
+use haulout::proto::{Fanout, Rule, Rules};
 use haulout::{CallError, ChildSpec, Outcome, StopReason, StreamError, Undelivered};
 use haulout_sim::{Cluster, Link, NodeIdx, Options, Passage, Plan, Range, STORE, StorePath, StreamPlan, Subscription};
 
@@ -107,6 +108,30 @@ fn a_node_that_joins_during_a_start_does_not_start_the_child_again() {
         cluster.heal();
         cluster.run_for(secs(6));
         all_succeed(&cluster).and(is_never_stopped_as(&cluster, &StopReason::Updated))
+    });
+}
+
+/// Goal: a call does not wait for a version that is over. Method: in a large cluster, c misses the child's idle end and every exchange.
+#[test]
+fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
+    needs(Rule::CallersCheckTheirVersion, |rules| {
+        let options = Options { sabotage: rules, fanout: Fanout::at_most(1), ..Options::default() };
+        let mut cluster = cluster_with(options, &NAMES);
+        cluster.let_children_reply();
+        cluster.set_idle_timeout(Some(millis(500)));
+        call(&mut cluster, C);
+        cluster.run_for(millis(400));
+        let misses_end = Switch::on();
+        let is_missed = misses_end.clone();
+        cluster.drop_if(move |packet| {
+            let is_end = |it: &ScopeMessage| matches!(it, ScopeMessage::DelIdle { .. }) && is_missed.is_on();
+            packet.to == C && has_message(packet, |it| is_end(it) || matches!(it, ScopeMessage::Exchange(_)))
+        });
+        cluster.run_for(secs(3));
+        misses_end.set(false);
+        call(&mut cluster, C);
+        cluster.run_for(secs(6));
+        all_succeed(&cluster)
     });
 }
 

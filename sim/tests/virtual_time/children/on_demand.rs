@@ -13,7 +13,7 @@ fn holds(text: &str, without: &[Rule]) -> bool {
 
 #[test]
 fn random_runs_hold_their_invariants() {
-    for_each_seed(2..=13, |seed| {
+    for_each_seed(1..=12, |seed| {
         let ran = on_demand::run(seed, Rules::default(), TraceText::Off);
         assert!(ran.violations.is_empty(), "haulout-sim on-demand --from {seed} --seeds 1: {:?}", ran.violations);
         assert!(!ran.cluster.asks().is_empty());
@@ -28,14 +28,6 @@ fn a_large_version_that_wins_reaches_the_owner() {
     // The caller's check would deliver it too, but only after 0.4 s.
     let unchecked = Rule::CallersCheckTheirVersion;
     assert!(holds(text, &[unchecked]) && !holds(text, &[unchecked, Rule::LargeWinnersAreSent]));
-}
-
-/// Goal: a call does not wait for a version that is over. Method: a scenario in which a member of a large cluster gets a version after the
-/// child's idle end.
-#[test]
-fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
-    let text = include_str!("../../../regressions/on-demand-idle-end-is-missed.toml");
-    assert!(holds(text, &[]) && !holds(text, &[Rule::CallersCheckTheirVersion]));
 }
 
 #[test]

@@ -70,12 +70,17 @@ impl Api<'_> {
         if !self.needs_start(&key, spec) {
             return self.look_up(cx, request, key, not);
         }
-        let is_expected = self.state.unmerged.0.get(&key).is_some_and(|version| !self.table.has_seen(*version));
-        let may_exist = is_expected || self.sync.may_lack_early_starts() && self.table.live(&key).is_none();
+        let expected = self.expected_version(&key);
+        let may_exist = expected.is_some() || self.sync.may_lack_early_starts() && self.table.live(&key).is_none();
         if may_exist && !cx.lacks(Rule::UnmergedAsksCount) {
-            return self.search(cx, request, key, Purpose::Start(spec.clone(), not));
+            return self.search(cx, request, key, Purpose::Start { spec: spec.clone(), not, expected });
         }
         self.write_on_demand(cx, request, (key, not), spec);
+    }
+
+    /// Returns the version of a child that another member is about to start, unless it has been merged.
+    pub(super) fn expected_version(&self, key: &ChildKey) -> Option<Dot> {
+        self.state.unmerged.0.get(key).copied().filter(|version| !self.table.has_seen(*version))
     }
 
     pub(super) fn write_on_demand(

@@ -37,8 +37,12 @@ pub(super) enum Purpose {
     },
     Wait,
     Lookup(Option<Epoch>),
-    /// A lookup that starts the child on demand if it is not found.
-    Start(Arc<Spec>, Option<Epoch>),
+    /// A lookup that starts the child on demand if it is not found. `expected` is the unmerged version that it looks for.
+    Start {
+        spec: Arc<Spec>,
+        not: Option<Epoch>,
+        expected: Option<Dot>,
+    },
 }
 
 impl Purpose {
@@ -51,7 +55,7 @@ impl Purpose {
             Purpose::Terminate { .. } => Reply::Terminated(Err(TerminateError::NotFound)),
             Purpose::Update { .. } => Reply::Updated(Err(UpdateError::NotFound)),
             Purpose::Wait => Reply::Running(Err(WaitError::NotFound)),
-            Purpose::Lookup(_) | Purpose::Start(..) => Reply::Found(Err(Undelivered::NotFound)),
+            Purpose::Lookup(_) | Purpose::Start { .. } => Reply::Found(Err(Undelivered::NotFound)),
         }
     }
 }
@@ -70,13 +74,16 @@ impl Search {
 impl Api<'_> {
     /// Begins a search. For a change every settled member is asked, because none may still hold the child after a `NotFound`.
     pub(super) fn search(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, purpose: Purpose) {
-        let pending: InstanceSet = if cx.is_small() {
+        let mut pending: InstanceSet = if cx.is_small() {
             cx.membership().active().keys().copied().collect()
         } else if purpose.is_change() {
             self.roster.settled_others().collect()
         } else {
             self.owners().likely(&key, LIKELY_OWNERS).into_iter().collect()
         };
+        if let Purpose::Start { expected: Some(version), .. } = purpose {
+            pending.extend(cx.membership().identity_of(version.writer).map(|writer| writer.instance));
+        }
         cx.count().finds += u64::from(!pending.is_empty());
         let token = self.delivery.next_token();
         self.state.searches.insert(token, Search { request, key, purpose, acks: Acks::new(cx.now(), pending) });
@@ -124,12 +131,12 @@ impl Api<'_> {
         let is_removed = self.table.has_seen(dot);
         let Some(search) = self.state.searches.get_mut(&token) else { return true };
         let notice = match search.purpose {
-            Purpose::Wait | Purpose::Lookup(_) | Purpose::Start(..) if is_removed => return false,
+            Purpose::Wait | Purpose::Lookup(_) | Purpose::Start { .. } if is_removed => return false,
             // The child is gone only when its removal has reached that member too.
             _ if is_removed => Notice::Reply(search.request, Box::new(search.purpose.not_found())),
             Purpose::Terminate { replicated } => Notice::Terminated { request: search.request, replicated },
             // The open pull will bring it.
-            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) | Purpose::Start(..) => {
+            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) | Purpose::Start { .. } => {
                 search.acks.reject(from);
                 return true;
             }
@@ -143,16 +150,22 @@ impl Api<'_> {
 
     fn end_search(&mut self, cx: &mut Context, token: u64) {
         let Some(Search { request, key, purpose, .. }) = self.state.searches.remove(&token) else { return };
+        // This node may have permitted a start during the search.
+        if let Purpose::Start { spec, not, expected } = &purpose
+            && self.expected_version(&key).is_some_and(|version| Some(version) != *expected)
+        {
+            return self.start_on_demand(cx, request, (key, *not), spec);
+        }
         self.state.unmerged.forget(&key);
         match purpose {
-            Purpose::Start(spec, not) if self.needs_start(&key, &spec) => {
+            Purpose::Start { spec, not, .. } if self.needs_start(&key, &spec) => {
                 self.write_on_demand(cx, request, (key, not), &spec)
             }
             _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
             Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),
             Purpose::Update { spec, replicated } => self.update_child(cx, request, *spec, replicated),
             Purpose::Wait => self.wait_until_running(cx, request, key),
-            Purpose::Lookup(not) | Purpose::Start(_, not) => self.look_up(cx, request, key, not),
+            Purpose::Lookup(not) | Purpose::Start { not, .. } => self.look_up(cx, request, key, not),
         }
     }
 }
