@@ -165,7 +165,7 @@ step_mutants() {
 
 # All batches run even if one fails. The scenarios of failing seeds are kept in target/failed-seeds.
 step_seeds() {
-  local commit unused first=1000000 status=0
+  local commit profile unused first=1000000 status=0
   build_simulator
   if [[ ${FIRST_SEED-} ]]; then
     first=$FIRST_SEED
@@ -179,9 +179,12 @@ step_seeds() {
   batch swarm "$first" 600 || status=$?
   batch gentle "$first" 400 || status=$?
   batch store "$first" 600 || status=$?
-  target/simulation/haulout-sim on-demand --from "$first" --seeds 200 || status=$?
-  target/simulation/haulout-sim plans --from "$first" --seeds 200 || status=$?
-  unused=$(comm -12 <(unused_invariants swarm) <(unused_invariants gentle) | comm -12 - <(unused_invariants store))
+  batch on-demand "$first" 300 || status=$?
+  batch plans "$first" 100 || status=$?
+  unused=$(unused_invariants swarm)
+  for profile in gentle store on-demand plans; do
+    unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
+  done
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"
   simulate run --seed "$first" --check-determinism
   simulate run --seed "$first" --profile store --check-determinism

@@ -162,10 +162,9 @@ impl<'a> Awareness<'a> {
             && !facts.are_apart([a.node, b.node], from, to)
     }
 
-    /// Whether a run began with a recent permission of this member. That of an exclusive run is as old as its wait for the lock.
+    /// Whether a run began with a recent permission of this member.
     fn was_asked(&self, member: InstanceId, run: &Run) -> bool {
-        !run.spec.is_exclusive()
-            && !self.restarts.contains(&(run.instance, &run.id, run.epoch))
+        !self.restarts.contains(&(run.instance, &run.id, run.epoch))
             && self.facts.counts_throughout(run.instance, member, run.began, run.began)
             && !self.facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch)
     }

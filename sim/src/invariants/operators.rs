@@ -2,7 +2,7 @@
 //! rest after its last change.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::admin::Verdict;
@@ -10,7 +10,7 @@ use haulout::proto::{Command, InstanceId, Reply, ScopeSetup, Time};
 use haulout::{ChildId, Epoch};
 
 use super::calm::first_fault;
-use super::children::{node_wait, supervision};
+use super::children::supervision;
 use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::checker::history::{Call, LifeEnd};
@@ -148,21 +148,6 @@ pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     let journal = Cow::Owned(journal.filtered(|run| !is_ordered(run)));
     let view = View { cluster, scope: *scope, journal, history: Cow::Borrowed(history) };
     supervision::temporary_stays(&Evidence { view: &view, ..*evidence })
-}
-
-/// Checks the children that wait for their node, apart from those that have run on a node that was drained.
-pub(super) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
-    let View { cluster, scope, journal, history } = evidence.view;
-    let drains = history.calls.iter().filter(|call| matches!(call.command, Command::Drain { is_drained: true }));
-    let drained: BTreeSet<InstanceId> = drains.filter_map(|call| call.instance).collect();
-    if drained.is_empty() {
-        return node_wait::nodes_are_awaited(evidence);
-    }
-    let moved: BTreeSet<_> =
-        journal.runs().iter().filter(|run| drained.contains(&run.instance)).map(|run| &run.id).collect();
-    let journal = Cow::Owned(journal.filtered(|run| !moved.contains(&run.id)));
-    let view = View { cluster, scope: *scope, journal, history: Cow::Borrowed(history) };
-    node_wait::nodes_are_awaited(&Evidence { view: &view, ..*evidence })
 }
 
 pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {

@@ -1,7 +1,7 @@
 //! The table of all invariants that are checked from evidence, with their names, statements and checks.
 
 use super::children::{
-    failed_starts, groups, init_calls, leave_stages, overlap, placement, rpc, start_reasons, state_transfer,
+    failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons, state_transfer,
     supervision, watches,
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
@@ -165,7 +165,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "supervision",
         "nodes-are-awaited",
-        operators::nodes_are_awaited,
+        node_wait::nodes_are_awaited,
         "a child that waits for its node starts on another node only after that wait, unless an operator has drained its node",
     ),
     row!(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::proto::placement::{Candidate, beats, hash_key};
-use haulout::proto::{InstanceId, Time};
+use haulout::proto::{Command, InstanceId, Time};
 use haulout::{ChildId, Event, MemberInfo};
 
 use super::placement::{has_home, is_able};
@@ -52,12 +52,18 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Returns until when a child waits for the node of its last run, or `None` if it does not wait. Allows for fast clocks.
+/// Returns until when a child waits for the node of its last run, or `None` if it does not wait, as after a drain. Allows for
+/// fast clocks.
 fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let wait = run.spec.waits_for_node().filter(|_| has_home(&run.spec))?.mul_f64(0.98);
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
     let ended = before.ended.filter(|ended| is_same && *ended <= run.began)?;
     let gone = facts.life(before.instance)?.to?;
+    let mut commands =
+        facts.history.calls.iter().filter(|it| it.instance == Some(before.instance) && it.called <= ended);
+    if commands.any(|call| matches!(call.command, Command::Drain { is_drained: true })) {
+        return None;
+    }
     // The next node does not wait for a node that, in its view, takes longer to leave than the child waits.
     let by = run.began.min(ended + wait);
     let is_gone = gone <= by && facts.view(run.instance, before.instance, by) != Some(true);

@@ -110,7 +110,11 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let was_left = || facts.left(run.instance, &run.id, ended, run.began);
             // A run whose start reason is a failure on this node has not been away.
             let is_restart = matches!(&run.reason, StartReason::Restarted { after } if *after != Outcome::Stopped);
-            let was_away = || was_left() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved();
+            // A node without a lease does not own exclusive children.
+            let lost_lease =
+                || run.spec.is_exclusive() && facts.has_store_failed(ended - facts.bounds.reach, run.began);
+            let was_away =
+                || was_left() || lost_lease() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved();
             let is_fresh = !is_restart && was_away() || jumped();
             if !gap_min.is_zero() && cases.judges(is_fresh) && gap < gap_min {
                 let detail = format!(
