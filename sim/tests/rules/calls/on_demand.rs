@@ -11,6 +11,8 @@ use haulout_sim::{Cluster, Link, NodeIdx, Options, Passage, Plan, Range, STORE, 
 use crate::support::*;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
+/// Longer than a node that has joined searches before its first calls.
+const NEW_FOR: Duration = secs(4);
 
 fn with(rules: Rules, idle: Duration, set_up: impl FnOnce(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
@@ -79,6 +81,7 @@ fn a_member_that_has_missed_the_record_does_not_start_the_child_again() {
     needs(Rule::UnmergedAsksCount, |rules| {
         let mut cluster = with(rules, secs(60), |_| {});
         let large = |filling: &str| ChildSpec::raw(id(), "kind", filling.repeat(3_000)).expect("a spec");
+        cluster.run_for(NEW_FOR);
         cluster.cut(A, C);
         cluster.ask_on_demand(A, large("a"), secs(5));
         cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id(), B));
@@ -96,6 +99,7 @@ fn a_node_that_joins_during_a_start_does_not_start_the_child_again() {
         let mut cluster = with(rules, secs(60), |_| {});
         let id = id_owned(&["a", "b", "c", "d"], &[(3, "b"), (4, "b")]);
         let large = |filling: &str| ChildSpec::raw(id.as_str(), "kind", filling.repeat(3_000)).expect("a spec");
+        cluster.run_for(NEW_FOR);
         cluster.cut(A, C);
         cluster.ask_on_demand(A, large("a"), secs(5));
         cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));

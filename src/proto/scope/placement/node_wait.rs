@@ -147,8 +147,9 @@ impl<'a> Owners<'a> {
 
     /// Sends the absent nodes to a joining member, which may come to own children that wait for them.
     pub(crate) fn send_absences(self, cx: &mut Context, to: Identity) {
+        // A puller whose record has not arrived yet is joining too.
         let is_joining =
-            self.roster.get(to.instance).is_some_and(|it| !it.record.settled && it.capabilities.knows_options());
+            self.roster.get(to.instance).is_none_or(|it| !it.record.settled && it.capabilities.knows_options());
         if !is_joining || cx.lacks(Rule::AbsencesAreTold) {
             return;
         }

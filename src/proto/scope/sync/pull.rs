@@ -102,10 +102,6 @@ impl Syncer<'_> {
                 is_compared: false,
                 is_settled: false,
             });
-            if !self.state.is_settled() {
-                // What a joining node is sent depends on its record, whose datagram may be lost.
-                cx.send_on_stream(identity, self.table.scope(), self.roster.lead(self.table, from));
-            }
             let members = cx.membership().hash();
             cx.send_exchange(identity, self.table.scope(), Exchange::Pull { session, members, desired, owned });
             self.check_within(cx, PULL_TIMEOUT);

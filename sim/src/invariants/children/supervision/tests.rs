@@ -207,7 +207,7 @@ fn two_applies_excuse_only_runs_that_can_come_from_both() {
         let mut fixture = Fixture::new(3);
         fixture.all_meet().cut(0, 2, 90, 130);
         for (node, called, revision, children) in [(0, 120, 1, 1), (2, second_apply, 1, 1), (0, 110, 2, 0)] {
-            let set = ChildSet::new("set", revision, vec![spec("x"); children]).expect("a set");
+            let set = ChildSet::new("set", revision, vec![spec("set/x"); children]).expect("a set");
             fixture.call(node, called, Command::Apply { scope: scope(), set }, None);
         }
         let Command::Apply { set, .. } = &fixture.history.calls[0].command else { unreachable!() };
