@@ -93,7 +93,9 @@ fn every_event_has_a_row_with_its_keys() {
             let first = line.strip_prefix("| ").and_then(|line| line.split(" |").next());
             first.is_some_and(|names| names.split(", ").any(|name| name == format!("`{act}`")))
         };
-        let row = section(&page, "`events`").lines().find(is_about).unwrap_or_else(|| panic!("no row for {act}"));
+        // `restart` is also a key of a spec, whose table has fewer columns.
+        let row = section(&page, "`events`").lines().filter(is_about).max_by_key(|row| row.matches('|').count());
+        let row = row.unwrap_or_else(|| panic!("no row for {act}"));
         let keys = expected(&event(&format!("do = \"{act}\", zzz = 1")));
         let missing: Vec<&String> = keys.iter().filter(|key| !row.contains(&format!("`{key}`"))).collect();
         assert!(missing.is_empty(), "the row of {act} in SCENARIOS.md does not mention {missing:?}");
