@@ -70,7 +70,10 @@ fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
             let sees = |observer, member| [from, to].iter().all(|at| facts.view(observer, member, *at) == Some(true));
             sees(first.instance, run.instance) && sees(run.instance, first.instance)
         };
-        let touched = || [run.node, first.node].iter().any(|node| facts.touched(*node, from, to));
+        // A node whose store fails takes no children that use it.
+        let touched = || {
+            [run.node, first.node].iter().any(|node| facts.touched(*node, from, to)) || facts.has_store_failed(from, to)
+        };
         is_alike && ran && run.instance != first.instance && stays() && is_known() && !touched()
     })
 }

@@ -39,6 +39,9 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let last = runs().filter(|run| run.began <= call.from).last();
     let backs_off = last.is_some_and(|run| run.signalled.is_none() && matches!(run.ending, Some(Ending::Exited(_))));
     let awaits_node = runs().any(|run| run.spec.waits_for_node().is_some());
+    // `locks-move` checks how long the lock of a dead node is waited for.
+    let awaits_lock = last.is_some_and(|run| run.spec.is_exclusive() && run.ending == Some(Ending::Killed));
+    let needs_store = last.is_none_or(|run| run.spec.is_exclusive());
     // Nothing starts while a dead member is still asked for permission.
     let is_missed = |life: &Life| {
         life.to.is_some_and(|to| to <= due)
@@ -47,6 +50,8 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let is_released = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
     backs_off
         || awaits_node
+        || awaits_lock
+        || needs_store && facts.has_store_failed(call.from - facts.bounds.reach, due)
         || facts.harmed(call.from - facts.bounds.reach, due)
         || facts.history.lives.iter().any(|life| is_missed(life) || is_released(life))
 }

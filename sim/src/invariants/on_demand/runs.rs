@@ -42,7 +42,11 @@ pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Chec
 /// Returns the runs that got a stop signal, each with the time and the reason.
 fn stops<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Run, Time, &'a StopReason)> {
     let cluster = all.cluster;
-    all.runs().filter_map(|(entry, run)| Some((run, run.signalled?, cluster.stop_reason(entry)?)))
+    all.runs().filter_map(|(entry, run)| {
+        // The end of a lease signals a stopping run again.
+        let first = cluster.store_log().own_stops.get(&entry).map(|stop| stop.at);
+        Some((run, first.or(run.signalled)?, cluster.stop_reason(entry)?))
+    })
 }
 
 /// Whether a user had sent a terminate or delete of a child that this run may have been stopped for.

@@ -86,7 +86,15 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
         let Some(save) = stop.last_save.map(|index| &log.accesses[index]) else { continue };
         let Some(ended) = save.answered.or(run.ended).filter(|_| run.scope == view.scope) else { continue };
         let is_other = |other: &Run| other.instance != run.instance && other.began <= ended && other.began >= run.began;
+        // Other nodes have taken its children over, so it stops them at once.
+        let was_declared_down = || {
+            is_process_disturbed(view, run.node, stop.at, ended)
+                && view
+                    .events(run.node)
+                    .any(|(_, at, event)| *event == haulout::Event::Rejoined && (stop.at..=ended).contains(&at))
+        };
         let is_excused = ended >= leave_deadline(view, run)
+            || was_declared_down()
             || run.ending == Some(Ending::Killed)
             || stop.is_lease_ending
             || is_commanded(view, run, run.began, ended)
