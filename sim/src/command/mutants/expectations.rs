@@ -114,10 +114,6 @@ pub(super) const UNCOVERED: &[(Rule, &str)] = &[
     (Rule::FailedChildrenTakeNoRoom, "needs failing children to fill a node for a whole call, which is rare"),
     (Rule::AwaitedStartsExceedLimit, "needs callers to fill the node of the child that they call, which is rare"),
     (Rule::LastRunLeaves, "needs a child that moves to a 0.1.0 node and back before the next sync, which is rare"),
-    (
-        Rule::UnmergedAsksCount,
-        "needs a lost record, and a first call on that member before it is sent again, which is rare",
-    ),
     (Rule::DownEndsCalls, "few runs have a member that replies within a second of being declared down"),
     (Rule::DependenciesGoFirst, "needs more called children at once than the reserve holds, which no random run has"),
     (Rule::UnusableSeedsAreAwaited, "needs a seed with an IPv6 address, which no random run has"),
@@ -155,6 +151,7 @@ pub(super) const TOGETHER: &[(Rule, Rule, &str)] = &[
 /// Rules that few random runs depend on, each with a scenario that does. The scenario is tried if no seed detects the mutant.
 pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::KnownSeedsAreVisited, include_str!("../../../regressions/name-service-falls-silent.toml")),
+    (Rule::UnmergedAsksCount, include_str!("../../../regressions/on-demand-joiner-misses-a-start.toml")),
     (Rule::WhoSpeaksIsProbed, include_str!("../../../regressions/heard-at-the-end-of-a-crash-check.toml")),
     (Rule::IndirectRemovalsCount, include_str!("../../../regressions/start-after-indirect-removal.toml")),
     (Rule::WinnerCountsOn, include_str!("../../../regressions/concurrent-starts-with-one-birth.toml")),
