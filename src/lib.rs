@@ -78,6 +78,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! [fencing]: ChildContext::token
 //!
 #![cfg_attr(feature = "runtime", doc = include_str!("../docs/guarantees.md"))]
+#![cfg_attr(not(feature = "runtime"), allow(rustdoc::broken_intra_doc_links, reason = "they lead to the runtime"))]
 //!
 //! # Children
 //!

@@ -204,7 +204,7 @@ mod tests {
         let node = cluster.add_node("a");
         cluster.run_for(Duration::from_secs(5));
         cluster.share_processor(&[node], 0.000_01);
-        cluster.start(node, ChildSpec::raw("x", "kind", "").expect("a spec"));
+        let _ = cluster.start(node, ChildSpec::raw("x", "kind", "").expect("a spec"));
         assert!(cluster.processor.owes(node));
         cluster.share_processor(&[node], 0.0);
         cluster.run_for(Duration::from_millis(10));
