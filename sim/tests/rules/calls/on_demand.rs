@@ -6,7 +6,7 @@ use haulout::proto::rpc::WINDOW_BYTES;
 use haulout::proto::wire::ScopeMessage;
 use haulout::proto::{Fanout, Rule, Rules};
 use haulout::{CallError, ChildSpec, Outcome, StopReason, StreamError, Undelivered};
-use haulout_sim::{Cluster, Link, NodeIdx, Options, Passage, Plan, Range, STORE, StorePath, StreamPlan, Subscription};
+use haulout_sim::{Cluster, NodeIdx, Options, Passage, Plan, Range, STORE, StorePath, StreamPlan, Subscription};
 
 use crate::support::*;
 
@@ -15,7 +15,11 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 const NEW_FOR: Duration = secs(4);
 
 fn with(rules: Rules, idle: Duration, set_up: impl FnOnce(&mut Cluster)) -> Cluster {
-    let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+    with_options(Options { sabotage: rules, ..Options::default() }, idle, set_up)
+}
+
+fn with_options(options: Options, idle: Duration, set_up: impl FnOnce(&mut Cluster)) -> Cluster {
+    let mut cluster = Cluster::new(options);
     cluster.let_children_reply();
     cluster.set_idle_timeout(Some(idle));
     set_up(&mut cluster);
@@ -92,47 +96,31 @@ fn a_member_that_has_missed_the_record_does_not_start_the_child_again() {
     });
 }
 
-/// Goal: the first call on a new node does not replace a run. Method: c misses the record, and is the first to answer d, which joins.
+/// Goal: the first call on a node that has missed a start while it joined does not replace the run.
 #[test]
 fn a_node_that_joins_during_a_start_does_not_start_the_child_again() {
-    needs(Rule::UnmergedAsksCount, |rules| {
-        let mut cluster = with(rules, secs(60), |_| {});
-        let id = id_owned(&["a", "b", "c", "d"], &[(3, "b"), (4, "b")]);
-        let large = |filling: &str| ChildSpec::raw(id.as_str(), "kind", filling.repeat(3_000)).expect("a spec");
-        cluster.run_for(NEW_FOR);
-        cluster.cut(A, C);
-        cluster.ask_on_demand(A, large("a"), secs(5));
-        cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
-        let d = cluster.add_node("d");
-        for from in [A, B] {
-            cluster.set_link_between(from, d, Some(Link { delay: Range::millis(10, 10), ..Link::default() }));
-        }
-        cluster.ask_on_demand(d, large("d"), secs(5));
-        cluster.run_for(millis(500));
-        cluster.heal();
-        cluster.run_for(secs(6));
-        all_succeed(&cluster).and(is_never_stopped_as(&cluster, &StopReason::Updated))
-    });
+    scenario_needs(Rule::UnmergedAsksCount, "on-demand-joiner-misses-a-start");
 }
 
-/// Goal: a call does not wait for a version that is over. Method: in a large cluster, c misses the child's idle end and every exchange.
+/// Goal: a call does not wait for a version that is over. Method: in a large cluster, c permits the start, and then misses
+/// the run, its idle end and every exchange.
 #[test]
 fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
     needs(Rule::CallersCheckTheirVersion, |rules| {
         let options = Options { sabotage: rules, fanout: Fanout::at_most(1), ..Options::default() };
-        let mut cluster = cluster_with(options, &NAMES);
-        cluster.let_children_reply();
-        cluster.set_idle_timeout(Some(millis(500)));
-        call(&mut cluster, C);
-        cluster.run_for(millis(400));
-        let misses_end = Switch::on();
-        let is_missed = misses_end.clone();
+        let mut cluster = with_options(options, millis(500), |_| {});
+        cluster.run_for(NEW_FOR);
+        call(&mut cluster, A);
+        let (id, misses_all) = (id(), Switch::on());
+        cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
+        let is_missed = misses_all.clone();
         cluster.drop_if(move |packet| {
-            let is_end = |it: &ScopeMessage| matches!(it, ScopeMessage::DelIdle { .. }) && is_missed.is_on();
-            packet.to == C && has_message(packet, |it| is_end(it) || matches!(it, ScopeMessage::Exchange(_)))
+            let is_about_it = packet.bytes.windows(id.len()).any(|bytes| bytes == id.as_bytes());
+            let is_exchange = has_message(packet, |it| matches!(it, ScopeMessage::Exchange(_)));
+            packet.to == C && (is_about_it && is_missed.is_on() || is_exchange)
         });
-        cluster.run_for(secs(3));
-        misses_end.set(false);
+        cluster.run_for(secs(10));
+        misses_all.set(false);
         call(&mut cluster, C);
         cluster.run_for(secs(6));
         all_succeed(&cluster)
