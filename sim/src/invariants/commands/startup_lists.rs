@@ -35,20 +35,27 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
 /// Whether nodes whose list lacks a child stopped it while a node of 0.1.0 was hidden from them. When that node is gone, nobody can
 /// tell this from a terminate.
 fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
-    let view = evidence.view;
-    let Some((run, stopped)) = view.journal.of(id).last().and_then(|run| Some((run, run.signalled?))) else {
-        return false;
-    };
-    let lacks_it = view.history.calls.iter().filter(|call| call.instance == Some(run.instance)).any(|call| {
-        matches!(&call.command, Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)
-            if haulout::proto::ScopeId::of(&setup.name) == view.scope && setup.children.iter().all(|it| it.id() != id))
-    });
-    let facts = Facts::of(view, evidence.bounds);
-    let mut old = view.history.lives.iter().filter(|life| view.cluster.is_first_release(life.instance));
-    lacks_it
-        && old.any(|life| {
-            life.to.is_none_or(|to| to > stopped) && facts.view(run.instance, life.instance, stopped) != Some(true)
+    let (view, facts) = (evidence.view, Facts::of(evidence.view, evidence.bounds));
+    let lacks_it = |instance| {
+        view.history.calls.iter().filter(|call| call.instance == Some(instance)).any(|call| {
+            matches!(&call.command, Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)
+                if haulout::proto::ScopeId::of(&setup.name) == view.scope && setup.children.iter().all(|it| it.id() != id))
         })
+    };
+    // The side of the old node may run the child until the removal reaches it.
+    let last_start = view.journal.of(id).map(|run| run.began).max();
+    let old = || {
+        let lives = view.history.lives.iter().filter(|life| view.cluster.is_first_release(life.instance));
+        lives.filter(|life| life.to.is_none() || life.to > last_start)
+    };
+    view.journal.of(id).filter(|run| lacks_it(run.instance)).any(|run| {
+        let is_hidden = |at| {
+            old().any(|life| {
+                life.to.is_none_or(|to| to > at) && facts.view(run.instance, life.instance, at) != Some(true)
+            })
+        };
+        run.signalled.is_some_and(is_hidden)
+    })
 }
 
 pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
