@@ -26,4 +26,3 @@ pub use ranges::Ranges;
 pub use records::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey};
 pub use replica::{Merge, Record, RecordStore, Replica};
 pub use seen::Seen;
-pub use trie::SumTrie;

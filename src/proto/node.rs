@@ -28,7 +28,7 @@ use super::store;
 use super::wire::Message;
 use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Output, Page, Reply, RequestId, Rule, RunId,
-    ScopeId, ScopeStats, Site, Stats, StreamEvent, Time, Transmit, Wakeup,
+    ScopeId, ScopeStats, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
 use crate::admin::{ChildSummary, Explanation, Plan, PlannedMove};
 use crate::config::{Config, ConfigError};
@@ -630,12 +630,6 @@ impl Node {
         self.scopes.get(&scope).map(|scope| scope.table().records_root())
     }
 
-    /// Returns how many writers a scope remembers, and how many ranges of their serial numbers.
-    pub fn seen_size(&self, scope: ScopeId) -> Option<(usize, usize)> {
-        let seen = self.scopes.get(&scope)?.table().desired().seen();
-        Some((seen.len(), seen.ranges()))
-    }
-
     /// Whether this node is idle: no start round, stop, backoff or healthy period is pending in any scope, and no address conflict mutes it.
     pub fn is_quiet(&self) -> bool {
         !self.cx.membership().is_muted(self.cx.now())
@@ -646,11 +640,6 @@ impl Node {
     /// Returns the fill level of every table and queue.
     pub fn sizes(&self) -> Vec<Size> {
         metrics::sizes(&self.cx, &self.scopes, &self.auth, &self.pending_joins, &self.crashes)
-    }
-
-    /// Returns how often each fault site has fired.
-    pub fn sites_fired(&self) -> impl Iterator<Item = (Site, u64)> + use<> {
-        self.cx.sites().fired()
     }
 }
 

@@ -573,14 +573,6 @@ impl Step {
     }
 }
 
-/// Returns the member record inside an owned record, if it is one.
-pub fn member_of(record: &Record<Owned>) -> Option<&Arc<MemberRecord>> {
-    match &record.value {
-        Owned::Member(member) => Some(member),
-        Owned::Claim(_) => None,
-    }
-}
-
 /// A postcard flavor that appends to a vector. Most writes are single bytes, for which postcard's own flavor calls `memcpy`.
 struct Appender<'a>(&'a mut Vec<u8>);
 

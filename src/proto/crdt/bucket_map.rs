@@ -163,13 +163,8 @@ impl<K: Key, V> BucketMap<K, V> {
         self.iter().map(|(key, _)| key)
     }
 
-    /// Iterates over the values, in an order that depends only on the history of inserts and removals.
-    pub fn values(&self) -> impl Iterator<Item = &V> {
-        self.entries.iter().map(|(_, value)| value)
-    }
-
-    /// Iterates over the entries in the memory order of [`values`](Self::values). For millions of entries, this is ten times faster than
-    /// [`iter`](Self::iter).
+    /// Iterates over the entries in memory order, which depends only on the history of inserts and removals. For millions of entries, this
+    /// is ten times faster than [`iter`](Self::iter).
     pub fn entries(&self) -> impl Iterator<Item = (&K, &V)> {
         self.entries_from(0)
     }
@@ -179,12 +174,7 @@ impl<K: Key, V> BucketMap<K, V> {
         self.entries[first.min(self.len())..].iter().map(|(key, value)| (key, value))
     }
 
-    /// Consumes the map and yields the values in the order of [`values`](Self::values).
-    pub fn into_values(self) -> impl Iterator<Item = V> {
-        self.entries.into_iter().map(|(_, value)| value)
-    }
-
-    /// Iterates mutably over the entries, in the order of [`values`](Self::values).
+    /// Iterates mutably over the entries, in the order of [`entries`](Self::entries).
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
         self.entries.iter_mut().map(|(key, value)| (&*key, value))
     }

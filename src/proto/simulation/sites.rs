@@ -107,7 +107,6 @@ enum Portion {
 pub(crate) struct Sites {
     plan: FaultSites,
     drawn: [u64; SITES],
-    fired: [u64; SITES],
     portion: Portion,
 }
 
@@ -120,12 +119,8 @@ impl Sites {
     /// Whether a site fires now.
     #[inline]
     pub(crate) fn fires(&mut self, site: Site) -> bool {
-        if !cfg!(feature = "simulation") || self.plan.chances[site as usize] == 0 {
-            return false;
-        }
-        let fires = self.draw(site) < self.plan.chances[site as usize];
-        self.fired[site as usize] += u64::from(fires);
-        fires
+        let chance = self.plan.chances[site as usize];
+        cfg!(feature = "simulation") && chance != 0 && self.draw(site) < chance
     }
 
     fn draw(&mut self, site: Site) -> u64 {
@@ -136,11 +131,6 @@ impl Sites {
 
     fn fraction(&mut self, site: Site) -> f64 {
         (self.draw(site) >> 40) as f64 / (1u64 << 24) as f64
-    }
-
-    /// Returns how often each site has fired.
-    pub(crate) fn fired(&self) -> impl Iterator<Item = (Site, u64)> + use<> {
-        Site::ALL.into_iter().zip(self.fired)
     }
 
     /// Returns the delay of a timer after fault injection. It is shortened only if `may_be_early` is set.
@@ -210,13 +200,14 @@ mod tests {
         let mut alone = Sites::new(FaultSites::seeded(1).with(Site::AbortPull, 0.25), me);
         let plan = FaultSites::seeded(1).with(Site::AbortPull, 0.25).with(Site::EarlyTimer, 1.0);
         let mut beside = Sites::new(plan, me);
+        let mut fired = 0;
         for _ in 0..10_000 {
             let fires = alone.fires(Site::AbortPull);
+            fired += u64::from(fires);
             assert_eq!(beside.fires(Site::EarlyTimer), cfg!(feature = "simulation"));
             assert_eq!(beside.fires(Site::AbortPull), fires);
             assert!(!alone.fires(Site::EarlyTimer));
         }
-        let fired: u64 = alone.fired().map(|(_, count)| count).sum();
         if cfg!(feature = "simulation") {
             assert!((2_300..2_700).contains(&fired))
         } else {
