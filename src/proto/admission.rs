@@ -56,9 +56,10 @@ pub enum Lookup {
 }
 
 /// The reply of a seed address to the last visit.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SeedReply {
     /// No reply.
+    #[default]
     Nothing,
     /// The address leads to this very instance: it is a service address, or this node is among its own seeds.
     Myself,
@@ -81,7 +82,7 @@ pub(crate) enum SeedReply {
 }
 
 /// The last visit to one seed address.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Visit {
     /// The connection of the visit, until the seed replies.
     conn: Option<ConnId>,
@@ -311,27 +312,13 @@ impl Admission {
 
     /// Begins a visit on this connection. An address keeps its first number, so that late answers still count.
     pub(crate) fn begin(&mut self, now: Time, addr: SocketAddr, conn: ConnId, number: u64) {
-        let before = self.visits.remove(&addr);
         self.found.get_or_insert(now);
-        if before.is_none() {
+        let Visit { number, reply, unheard_since, failed_joins, .. } = self.visits.remove(&addr).unwrap_or_else(|| {
             self.last_progress = now;
-        }
-        let unheard_since = before.as_ref().and_then(|visit| visit.unheard_since);
-        let failed_joins = before.as_ref().map_or(0, |visit| visit.failed_joins);
-        let number = before.as_ref().map_or(number, |visit| visit.number);
-        let reply = before.map_or(SeedReply::Nothing, |visit| visit.reply);
-        let visit = Visit {
-            conn: Some(conn),
-            began: now,
-            number,
-            reply,
-            unheard_since,
-            has_called: false,
-            has_answered: false,
-            asked: None,
-            is_joined: false,
-            failed_joins,
-        };
+            Visit { number, ..Visit::default() }
+        });
+        let visit =
+            Visit { conn: Some(conn), began: now, number, reply, unheard_since, failed_joins, ..Visit::default() };
         self.visits.insert(addr, visit);
     }
 

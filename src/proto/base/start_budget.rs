@@ -27,7 +27,7 @@ pub(crate) enum Attempt {
 }
 
 /// The slots for children that are starting here, or that are being stopped elsewhere in order to start here.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct StartBudget {
     max: usize,
     taken: usize,
@@ -53,8 +53,7 @@ impl StartBudget {
     const ROUNDS_MIN: usize = 8;
 
     pub(crate) fn new(max: usize) -> Self {
-        let (starts, retries) = Default::default();
-        StartBudget { max, taken: 0, starts, retries, queued: 0, retries_queued: 0, is_granting: false, reserved: 0 }
+        StartBudget { max, ..StartBudget::default() }
     }
 
     /// Returns the total number of slots.

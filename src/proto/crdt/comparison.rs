@@ -52,7 +52,7 @@ enum Pending {
 }
 
 /// One side of a comparison.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Comparison {
     /// What this node had seen at the beginning.
     mine: Seen,
@@ -85,14 +85,7 @@ impl Comparison {
     }
 
     fn of(mine: Seen) -> Self {
-        Comparison {
-            theirs: mine.clone(),
-            mine,
-            pending: VecDeque::new(),
-            asked: OrdSet::new(),
-            peer_has_more: false,
-            forgotten: OrdSet::new(),
-        }
+        Comparison { theirs: mine.clone(), mine, ..Comparison::default() }
     }
 
     /// Applies the peer's step and returns the next one, of about `room` bytes, or more if a single item is larger. Returns `None` if the

@@ -58,7 +58,7 @@ enum CallDrain {
     Done,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Leaving {
     began: Time,
     /// The commands that wait for this leave.
@@ -86,7 +86,7 @@ struct Drained {
 }
 
 /// The new owners of drained children, which must learn that this node is leaving.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct NewOwners {
     to_notify: OrdSet<(InstanceId, ScopeId)>,
     next: Time,
@@ -108,19 +108,7 @@ impl Leave {
         let deadline = cx.now() + timeout;
         let leaving = self.current.get_or_insert_with(|| {
             line!(NODE, [], info!("leaving"));
-            Leaving {
-                began: cx.now(),
-                requests: Vec::new(),
-                deadline,
-                draining: OrdMap::new(),
-                stages: Stages::default(),
-                progress: Progress::default(),
-                new_owners: NewOwners::from(cx.now()),
-                stopped: None,
-                is_forced: false,
-                done: None,
-                next_check: None,
-            }
+            Leaving { began: cx.now(), deadline, new_owners: NewOwners::from(cx.now()), ..Leaving::default() }
         });
         leaving.deadline = leaving.deadline.min(deadline);
         if !leaving.requests.contains(&request) {

@@ -182,7 +182,7 @@ impl Ended {
 }
 
 /// All connections of this node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Links {
     links: OrdMap<ConnId, Link>,
     /// The connection to use for each instance.
@@ -201,17 +201,7 @@ pub(crate) struct Links {
 
 impl Links {
     pub(crate) fn new(accepted_max: usize, backlog_bytes_max: usize) -> Self {
-        Links {
-            links: OrdMap::new(),
-            by_peer: OrdMap::new(),
-            half_open: HalfOpen::default(),
-            accepted: 0,
-            callers: 0,
-            clients: 0,
-            dialled: 0,
-            accepted_max,
-            backlog_bytes_max,
-        }
+        Links { accepted_max, backlog_bytes_max, ..Links::default() }
     }
 
     /// Iterates over the watch connections that this node has dialled, with their peers.

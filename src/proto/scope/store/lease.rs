@@ -15,13 +15,14 @@ const WATCHED_MIN: Duration = Duration::from_millis(2_500);
 /// The delay before an expiry is tried again. It fails if another transaction has locked the session's row.
 const EXPIRY_RETRY: Duration = Duration::from_millis(50);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
     /// Exclusive children may start.
     Valid,
     /// They have been told to stop.
     Ending,
     /// They have been aborted, or there has never been a lease.
+    #[default]
     Lapsed,
 }
 
@@ -45,7 +46,7 @@ struct Peer {
 }
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Lease {
     pub(crate) channel: Channel,
     /// The session of another node, which this one has renewed as its own. It is deleted, because it may have this node's locks.
@@ -68,20 +69,8 @@ pub(crate) struct Lease {
 
 impl Lease {
     pub(super) fn new(length: Duration) -> Self {
-        Lease {
-            channel: Channel::default(),
-            shared: None,
-            // The store keeps whole milliseconds, and the holder must not assume more than the others wait.
-            length: Duration::from_millis(length.as_millis() as u64),
-            own: None,
-            late: Vec::new(),
-            until: Time::ZERO,
-            phase: Phase::Lapsed,
-            renewed: Time::ZERO,
-            due: Time::ZERO,
-            peers: OrdMap::new(),
-            floor: 0,
-        }
+        // The store keeps whole milliseconds, and the holder must not assume more than the others wait.
+        Lease { length: Duration::from_millis(length.as_millis() as u64), ..Lease::default() }
     }
 
     pub(crate) fn length(&self) -> Duration {

@@ -103,7 +103,7 @@ struct Probe {
 }
 
 /// The transfers to one member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     transfers: OrdMap<ChildKey, Transfer>,
     /// The transfers with bytes to send, oldest first. This and the two sums are kept by [`update`](Self::update).
@@ -121,18 +121,7 @@ pub(crate) struct Outgoing {
 
 impl Outgoing {
     pub(crate) fn new(window: Window) -> Self {
-        Outgoing {
-            transfers: OrdMap::new(),
-            queue: OrdSet::new(),
-            in_flight: 0,
-            backlog: 0,
-            added: 0,
-            window,
-            probe: None,
-            retries: 0,
-            last_progress: Time::ZERO,
-            stalled_for: Duration::ZERO,
-        }
+        Outgoing { window, ..Outgoing::default() }
     }
 
     /// Returns the number of unacknowledged bytes, sent or not.

@@ -19,7 +19,7 @@ const BYTES_INITIAL: usize = 4 * CHUNK_BYTES;
 const BYTES_MAX: usize = 4 << 20;
 
 /// The send window to one member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Window {
     bytes: usize,
     bytes_max: usize,
