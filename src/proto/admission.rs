@@ -11,7 +11,7 @@ use std::time::Duration;
 use self::greeting::Greeting;
 use super::{ConnId, Identity, InstanceId, Rule, Rules, ScopeId, Time};
 use crate::config::Config;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::status::Standing;
 
 pub(crate) mod greeting;
@@ -256,10 +256,7 @@ impl Admission {
 
     /// Returns the addresses to visit, sorted and without duplicates.
     pub(crate) fn addrs(&self) -> Vec<SocketAddr> {
-        let mut addrs: Vec<SocketAddr> = self.due().collect();
-        addrs.sort_unstable();
-        addrs.dedup();
-        addrs
+        OrdSet::from_iter(self.due()).into_iter().collect()
     }
 
     /// Restarts the timeouts after this process was paused.

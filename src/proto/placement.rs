@@ -101,8 +101,11 @@ pub fn owner_among<'a, T: Copy>(
 
 /// Returns all candidates in rendezvous order, the owner first.
 pub fn order<'a, T>(key: KeyHash, candidates: impl Iterator<Item = (&'a Candidate, T)>) -> Vec<T> {
-    let mut ranked: Vec<_> = candidates.map(|(candidate, value)| (candidate.rank(key), value)).collect();
-    ranked.sort_by(|(a, _), (b, _)| a.order(b));
+    let mut ranked: Vec<(Rank<'_>, T)> = Vec::new();
+    for (candidate, value) in candidates {
+        let rank = candidate.rank(key);
+        ranked.insert(ranked.partition_point(|(other, _)| other.order(&rank).is_le()), (rank, value));
+    }
     ranked.into_iter().map(|(_, value)| value).collect()
 }
 

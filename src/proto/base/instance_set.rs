@@ -58,9 +58,8 @@ impl Extend<InstanceId> for InstanceSet {
 
 impl FromIterator<InstanceId> for InstanceSet {
     fn from_iter<I: IntoIterator<Item = InstanceId>>(instances: I) -> Self {
-        let mut few = InstanceSet(instances.into_iter().collect());
-        few.0.sort_unstable();
-        few.0.dedup();
-        few
+        let mut set = InstanceSet::default();
+        set.extend(instances);
+        set
     }
 }

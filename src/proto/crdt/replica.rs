@@ -10,6 +10,7 @@ use super::comparison::{Comparison, SeenStep};
 use super::seen::Seen;
 use super::trie::{self, SumTrie, Sums};
 use crate::proto::base::hash::fmix64 as mix;
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::{Dot, InstanceId, Rule, Rules};
 
 /// The value of a record. It may have a *note*: a number that only grows, and that is listed along with the dot.
@@ -515,12 +516,9 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         if !is_whole {
             return None;
         }
-        let mut listed: Vec<(&K, Dot)> = span.listed.iter().map(|(key, dot, _)| (key, *dot)).collect();
-        listed.sort_unstable();
+        let listed: OrdSet<(&K, Dot)> = span.listed.iter().map(|(key, dot, _)| (key, *dot)).collect();
         let gone: Vec<K> = within(store, span.positions)
-            .filter(|(key, record)| {
-                listed.binary_search(&(key, record.dot)).is_err() && pull.seen.theirs().contains(record.dot)
-            })
+            .filter(|(key, record)| !listed.contains(&(key, record.dot)) && pull.seen.theirs().contains(record.dot))
             .filter(|_| !self.rules.lacks(Rule::ExchangeRemoves))
             .map(|(key, _)| key)
             .collect();

@@ -129,8 +129,9 @@ impl Node {
             }
             Below::Inner(_) if self.writers < LEAF_AGAIN => {
                 let mut entries: Vec<Entry> = Vec::with_capacity(self.writers);
-                self.visit(&mut |entry| entries.push(entry.clone()));
-                entries.sort_unstable_by_key(|entry| entry.writer);
+                self.visit(&mut |entry| {
+                    entries.insert(entries.partition_point(|other| other.writer < entry.writer), entry.clone())
+                });
                 self.below = Below::Leaf(entries);
             }
             _ => {}

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Durability;
 use super::commands::COMMAND_TIMEOUT;
 use crate::error::{DurabilityError, StoreError};
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Channel, REQUEST_TIMEOUT, unexpected};
@@ -40,7 +40,7 @@ pub(super) struct Deletions {
     /// The children of the request in flight, in order.
     sent: Vec<ChildKey>,
     /// The commands that it is for. One that comes later may be about a later state.
-    sent_for: Vec<RequestId>,
+    sent_for: OrdSet<RequestId>,
 }
 
 impl Deletions {
@@ -70,7 +70,6 @@ impl Durability<'_> {
         }
         *sent = slots.keys().cloned().collect();
         *sent_for = erasing.iter().take(BATCH_MAX).map(|erasure| erasure.request).collect();
-        sent_for.sort_unstable();
         let erase = Operation::Erase { floor: self.store.lease.floor(), slots: slots.into_iter().collect() };
         channel.send(cx, self.table.scope(), channel.stretched(REQUEST_TIMEOUT), erase);
     }
@@ -84,8 +83,7 @@ impl Durability<'_> {
         let Some((_, all)) = channel.finish(cx, result) else { return };
         let mut done = Vec::new();
         erasing.retain_mut(|Erasure { request, key, token, .. }| {
-            let at = sent_for.binary_search(request).and_then(|_| sent.binary_search(key));
-            let erased = at.ok().map(|at| all[at]);
+            let erased = sent.binary_search(key).ok().filter(|_| sent_for.contains(request)).map(|at| all[at]);
             match erased {
                 Some(Erased::Done) => done.push((*request, key.clone())),
                 Some(Erased::Token(current)) => *token = current,

@@ -164,7 +164,8 @@ impl Locks {
             }
         }
         // Releases first, as in the renewal and its answer.
-        self.sent.sort_by_key(|sent| sent.version.is_some());
+        let acquisitions: Vec<Sent> = self.sent.extract_if(.., |sent| sent.version.is_some()).collect();
+        self.sent.extend(acquisitions);
         &self.sent
     }
 
