@@ -433,7 +433,7 @@ impl Admission {
         let joins_unheard = rules.lacks(Rule::DatagramsBeforeJoin);
         let is_greeted = self.greeting.is_heard() || is_member || joins_unheard || rules.lacks(Rule::GreetedBeforeJoin);
         let mut has_to_present = false;
-        for (&addr, visit) in &mut self.visits {
+        for (&addr, visit) in self.visits.iter_mut() {
             let SeedReply::Accepts { is_settled, calls_back, .. } = visit.reply else { continue };
             if visit.is_open(now) || visit.is_joined {
                 continue;

@@ -10,7 +10,7 @@ mod tests;
 
 use std::borrow::Borrow;
 use std::ops::{Bound, Index, RangeBounds};
-use std::{fmt, iter, mem, slice, vec};
+use std::{fmt, iter, mem, vec};
 
 pub(crate) use set::OrdSet;
 
@@ -66,16 +66,16 @@ impl<K, V> OrdMap<K, V> {
         }
     }
 
-    pub(crate) fn keys(&self) -> Keys<'_, K, V> {
-        Keys(self.iter())
+    pub(crate) fn keys(&self) -> Parts<Iter<'_, K, V>, &K> {
+        self.iter().map(|(key, _)| key)
     }
 
-    pub(crate) fn values(&self) -> Values<'_, K, V> {
-        Values(self.iter())
+    pub(crate) fn values(&self) -> Parts<Iter<'_, K, V>, &V> {
+        self.iter().map(|(_, value)| value)
     }
 
-    pub(crate) fn iter_mut(&mut self) -> IterMut<'_, K, V> {
-        IterMut(self.chunks.iter_mut().flatten())
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&K, &mut V)> {
+        self.chunks.iter_mut().flatten().map(|(key, value)| (&*key, value))
     }
 
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
@@ -326,50 +326,8 @@ impl<K, V> Clone for Iter<'_, K, V> {
     }
 }
 
-/// Defines an iterator over one half of each entry.
-macro_rules! halves {
-    ($($(#[$doc:meta])* $name:ident: $item:ident = $half:tt;)*) => {$(
-        $(#[$doc])*
-        pub(crate) struct $name<'a, K, V>(Iter<'a, K, V>);
-
-        impl<'a, K, V> Iterator for $name<'a, K, V> {
-            type Item = &'a $item;
-
-            fn next(&mut self) -> Option<Self::Item> {
-                Some(self.0.next()?.$half)
-            }
-
-            fn size_hint(&self) -> (usize, Option<usize>) {
-                self.0.size_hint()
-            }
-        }
-
-        impl<K, V> Clone for $name<'_, K, V> {
-            fn clone(&self) -> Self {
-                $name(self.0.clone())
-            }
-        }
-    )*};
-}
-
-halves! {
-    /// The keys of a map, in order.
-    Keys: K = 0;
-    /// The values of a map, in the order of their keys.
-    Values: V = 1;
-}
-
-/// The entries of a map, with mutable values.
-pub struct IterMut<'a, K, V>(iter::Flatten<slice::IterMut<'a, Vec<(K, V)>>>);
-
-impl<'a, K, V> Iterator for IterMut<'a, K, V> {
-    type Item = (&'a K, &'a mut V);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let (key, value) = self.0.next()?;
-        Some((key, value))
-    }
-}
+/// An iterator that yields a part `T` of each item of `I`.
+type Parts<I, T> = iter::Map<I, fn(<I as Iterator>::Item) -> T>;
 
 impl<K, V> IntoIterator for OrdMap<K, V> {
     type Item = (K, V);
@@ -386,15 +344,6 @@ impl<'a, K, V> IntoIterator for &'a OrdMap<K, V> {
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()
-    }
-}
-
-impl<'a, K, V> IntoIterator for &'a mut OrdMap<K, V> {
-    type Item = (&'a K, &'a mut V);
-    type IntoIter = IterMut<'a, K, V>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.iter_mut()
     }
 }
 

@@ -1,10 +1,10 @@
 //! An ordered set: a map without values.
 
 use std::borrow::Borrow;
+use std::fmt;
 use std::ops::RangeBounds;
-use std::{fmt, iter};
 
-use super::{Keys, OrdMap};
+use super::{Iter, OrdMap, Parts};
 
 /// An ordered set. Its methods behave like those of `BTreeSet`.
 #[derive(Clone, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl<K> OrdSet<K> {
         Some(self.0.remove_at((self.0.chunks.len() - 1, index)).0)
     }
 
-    pub(crate) fn iter(&self) -> Keys<'_, K, ()> {
+    pub(crate) fn iter(&self) -> Parts<Iter<'_, K, ()>, &K> {
         self.0.keys()
     }
 
@@ -72,17 +72,17 @@ impl<K: Ord> OrdSet<K> {
         Some(self.0.remove_at(self.0.find(key).ok()?).0)
     }
 
-    pub(crate) fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(&self, range: R) -> Keys<'_, K, ()>
+    pub(crate) fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(&self, range: R) -> Parts<Iter<'_, K, ()>, &K>
     where
         K: Borrow<Q>,
     {
-        Keys(self.0.range(range))
+        self.0.range(range).map(|(key, ())| key)
     }
 }
 
 impl<K> IntoIterator for OrdSet<K> {
     type Item = K;
-    type IntoIter = iter::Map<<OrdMap<K, ()> as IntoIterator>::IntoIter, fn((K, ())) -> K>;
+    type IntoIter = Parts<<OrdMap<K, ()> as IntoIterator>::IntoIter, K>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.into_iter().map(|(key, ())| key)
@@ -91,7 +91,7 @@ impl<K> IntoIterator for OrdSet<K> {
 
 impl<'a, K> IntoIterator for &'a OrdSet<K> {
     type Item = &'a K;
-    type IntoIter = Keys<'a, K, ()>;
+    type IntoIter = Parts<Iter<'a, K, ()>, &'a K>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()
