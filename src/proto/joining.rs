@@ -14,7 +14,7 @@ use crate::proto::context::{Context, Timer};
 use crate::proto::endpoint::auth::Auth;
 use crate::proto::endpoint::handshake::Acceptance;
 use crate::proto::endpoint::udp_check;
-use crate::proto::wire::{TableEntry, TableState};
+use crate::proto::wire::{Purpose, TableEntry, TableState};
 use crate::proto::{ConnId, Output, Rule, ScopeId, Time, Wakeup};
 
 /// The shortest interval between visits to the same addresses from a store.
@@ -72,7 +72,7 @@ impl Joiner {
     }
 
     fn visit(&mut self, cx: &mut Context, addr: SocketAddr) {
-        let conn = cx.connections().examine(addr);
+        let conn = cx.connections().dial(addr, None, Purpose::Examine);
         let (now, number) = (cx.now(), cx.random());
         cx.admission_mut().begin(now, addr, conn, number);
         cx.schedule_sweep();

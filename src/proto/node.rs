@@ -25,7 +25,7 @@ use super::rpc::OtherKinds;
 use super::rpc::{MarkState, RunMark};
 use super::scope::Scope;
 use super::store;
-use super::wire::Message;
+use super::wire::{Message, Purpose};
 use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Output, Page, Reply, RequestId, Rule, RunId,
     ScopeId, ScopeStats, Stats, StreamEvent, Time, Transmit, Wakeup,
@@ -361,7 +361,7 @@ impl Node {
         let cx = &mut self.cx;
         match cx.membership().identity_of(host) {
             Some(member) => {
-                cx.connections().call(member);
+                cx.connections().dial(member.addr, Some(host), Purpose::Calls);
                 cx.schedule_sweep();
             }
             None => cx.output(Output::NoCalls { host }),

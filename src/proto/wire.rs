@@ -620,7 +620,5 @@ fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {
 
 /// Appends the sender's identity, which goes between the SWIM part and the messages.
 pub(crate) fn encode_sender(packet: &mut Vec<u8>, me: Identity) {
-    let encoded = postcard::to_extend(&me, std::mem::take(packet));
-    debug_assert!(encoded.is_ok(), "an identity can't fail to be encoded");
-    *packet = encoded.unwrap_or_default();
+    append(packet, &me);
 }

@@ -86,8 +86,8 @@ impl Context {
     }
 
     pub(crate) fn connections(&mut self) -> Connections<'_> {
-        let now = self.now();
-        Connections::new(&mut self.network.links, now, &mut self.network.codec, &mut self.outputs, &mut self.stats)
+        let (now, Network { links, codec, .. }) = (self.now(), &mut self.network);
+        Connections { table: links, now, codec, out: &mut self.outputs, stats: &mut self.stats }
     }
 
     /// Returns when a rumour was last dropped because the gossip queue was full.
@@ -106,11 +106,7 @@ impl Context {
 
     /// Returns whether all datagrams have been taken, and frees their buffer for reuse if so.
     pub(crate) fn recycle_transmits(&mut self) -> bool {
-        let is_empty = self.network.transmits.is_empty();
-        if is_empty {
-            self.network.transmits.clear();
-        }
-        is_empty
+        self.network.transmits.recycle()
     }
 
     pub(crate) fn pop_transmit(&mut self) -> Option<Transmit<'_>> {
@@ -128,22 +124,19 @@ impl Context {
         self.network.outbox.push_scoped(to, scope, message);
     }
 
-    /// Sends a member a question that many members get at once. In a large cluster, such questions are paced.
+    /// Returns the outbox for questions that many members get at once. In a large cluster, such questions are paced.
+    fn question_outbox(&mut self) -> &mut Outbox {
+        if self.is_small() { &mut self.network.outbox } else { &mut self.network.questions.queued }
+    }
+
+    /// Sends a member a question that many members get at once.
     pub(crate) fn ask(&mut self, to: Identity, scope: ScopeId, question: ScopeMessage) {
-        if self.is_small() {
-            self.send_scoped(to, scope, question);
-        } else {
-            self.network.questions.push(to, scope, question);
-        }
+        self.question_outbox().push_scoped(to, scope, question);
     }
 
     /// Sends messages that all of these members answer. Each gets all of them or none.
     pub(crate) fn ask_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, messages: &[ScopeMessage]) {
-        if self.is_small() {
-            self.network.outbox.push_together(to, scope, messages.iter().cloned());
-        } else {
-            self.network.questions.push_together(to, scope, messages);
-        }
+        self.question_outbox().push_together(to, scope, messages);
     }
 
     /// Sends a question through a relay.
@@ -199,12 +192,16 @@ impl Context {
     /// Sends a message at once in a datagram of its own, outside any batch.
     pub(crate) fn send_datagram(&mut self, to: SocketAddr, message: &Message) {
         let me = self.me();
-        self.network.transmits.push_message(&mut self.network.codec, me, to, message, &mut self.stats);
+        self.network.transmits.push(&mut self.network.codec, to, |codec, packet| {
+            codec.extend(packet, &[]);
+            encode_sender(packet, me);
+            self.stats.encode(packet, message);
+        });
     }
 
     /// Encrypts a finished packet and queues it as a datagram.
     pub(crate) fn transmit(&mut self, to: SocketAddr, packet: &[u8]) {
-        self.network.transmits.push(&mut self.network.codec, to, packet);
+        self.network.transmits.push(&mut self.network.codec, to, |_, bytes| bytes.extend_from_slice(packet));
     }
 
     /// Starts a packet in `buffer`, with the header and the sender.
@@ -253,7 +250,7 @@ impl Context {
         self.connections().sweep(idle_max)
     }
 
-    /// Schedules the next round of gossip after one has ended, if rumours are left.
+    /// Schedules the next round of gossip, if rumours are left.
     pub(crate) fn schedule_gossip(&mut self) {
         self.network.gossip_set = !self.network.gossip.is_empty() && self.size() > 1;
         if self.network.gossip_set {
@@ -273,8 +270,7 @@ impl Context {
                 self.network.gossip_full = Some(self.now());
             }
         } else if !self.network.gossip_set {
-            self.network.gossip_set = true;
-            self.set_timer(self.config.profile.gossip_interval(), Wakeup::Gossip, Timer::Gossip);
+            self.schedule_gossip();
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Membership;
 use crate::proto::packet::Packet;
 use crate::proto::transport::links::Ended;
-use crate::proto::wire::Message;
+use crate::proto::wire::{Message, Purpose};
 use crate::proto::{ConnId, Identity, InstanceId, Time, Wakeup};
 
 /// Watchers per member. Two must see a crash; the third covers one of them being dead, cut off or paused. Both ends notice a closed
@@ -71,7 +71,7 @@ impl Watchers {
             }
         }
         for &watcher in self.chosen.iter().filter(|watcher| !open.iter().any(|(_, peer)| *peer == watcher.instance)) {
-            cx.connections().watch(watcher);
+            cx.connections().dial(watcher.addr, Some(watcher.instance), Purpose::Watch);
         }
         cx.schedule_sweep();
     }

@@ -12,7 +12,7 @@ use crate::proto::crdt::Capabilities;
 use crate::proto::packet::call_encryption::Ciphers;
 use crate::proto::packet::refusal_hint::RefusalHint;
 use crate::proto::packet::{Codec, Packet, Refused, Stamp, StreamNonce};
-use crate::proto::wire::{Hello, Message, Purpose, Refusal, TableEntry, Welcome, encode_sender};
+use crate::proto::wire::{Hello, Message, Purpose, Refusal, TableEntry, Welcome};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Stats, placement};
 
 impl Hello {
@@ -114,9 +114,7 @@ impl Request {
 pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
     let nonce = draw_nonce(cx);
     let call_back = cx.admission().number_of(conn);
-    let mut frame = Vec::new();
-    cx.codec().begin(&mut frame, &[]);
-    encode_sender(&mut frame, cx.me());
+    let mut frame = cx.frame();
     let (cluster, name) = (cx.config().cluster.clone(), cx.name().to_string());
     let reports_settled = !cx.lacks(Rule::DatagramsBeforeJoin);
     let hello = |purpose, stats: &mut Stats| {
@@ -210,12 +208,8 @@ impl Handshake<'_> {
                 if table.is_empty() {
                     return Response::Useless;
                 }
-                Response::Visited(Acceptance {
-                    seed,
-                    stamp: self.cx.links().heard(self.conn),
-                    is_settled: settled(extra),
-                    table,
-                })
+                let stamp = self.cx.links().heard(self.conn);
+                Response::Visited(Acceptance { seed, stamp, is_settled: settled(extra), table })
             }
             Ok((sender, Message::Welcome(welcome), extra)) => self.complete(sender, purpose, &welcome, extra),
             Ok((_, Message::Refuse(_), _)) if !purpose.carries_messages() => Response::Declined,
@@ -234,7 +228,7 @@ impl Handshake<'_> {
         if let Some(stamp) = cx.links().heard(conn) {
             self.auth.trust(cx, stamp);
         }
-        cx.connections().greeted(conn, sender.instance);
+        cx.connections().greeted(conn, sender.instance, purpose);
         if cx.codec().is_keyed() || purpose == Purpose::Calls {
             let mut proof = cx.frame();
             if purpose == Purpose::Calls {
@@ -275,7 +269,7 @@ impl Handshake<'_> {
             cx.count().streams_refused += 1;
             return false;
         }
-        cx.connections().greeted_for(conn, sender.instance, purpose);
+        cx.connections().greeted(conn, sender.instance, purpose);
         let capabilities = Message::capabilities(postcard::from_bytes(packet.messages).ok());
         self.begin_calls(sender.instance, capabilities, purpose, (removed, packet.key));
         if removed.is_some() {

@@ -48,7 +48,7 @@ impl Packer {
         let now = cx.now();
         while let Some(batch) = cx.questions_mut().pop(now) {
             self.send_batch(cx, scopes, &batch);
-            cx.questions_mut().recycle(batch);
+            cx.questions_mut().queued.recycle(batch);
         }
         cx.schedule_questions();
     }
@@ -115,7 +115,6 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
             packet.truncate(end);
             written.count(cx.count());
             cx.transmit(batch.to.addr, packet);
-            packet.clear();
             writer = Writer::default();
         }
         cx.begin_packet(packet);

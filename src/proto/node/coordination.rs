@@ -310,7 +310,7 @@ impl Node {
 
     /// Marks an accepted connection as open. A peer that has opened too many loses its oldest.
     pub(super) fn open_accepted(&mut self, conn: ConnId, from: SocketAddr, peer: InstanceId, purpose: Purpose) {
-        self.cx.connections().greeted_for(conn, peer, purpose);
+        self.cx.connections().greeted(conn, peer, purpose);
         if let Some(oldest) = self.cx.links().crowded_out(peer) {
             self.cx.count().streams_crowded_out += 1;
             self.auth.report_refusal(&mut self.cx, from, RefusalReason::PeerStreams);

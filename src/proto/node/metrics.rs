@@ -92,7 +92,7 @@ pub(super) fn sizes(
         Size::transient("children that start or move", cx.budget().taken() + cx.budget().reserved()),
         Size::transient("children that wait to start or move", most(|scope| scope.runner_state().held_len())),
         Size::transient("outputs", outputs),
-        Size::transient("members that are still to be asked", cx.questions().len()),
+        Size::transient("members that are still to be asked", cx.questions().queued.len()),
         Size::transient("rounds", most(|scope| scope.table().count(Activity::Waiting))),
         Size::transient("rounds that have not asked", most(|scope| scope.runner_state().rounds_len().0)),
         Size::transient("children in no stable state", most(|scope| scope.table().unstable_len())),

@@ -7,9 +7,8 @@ use std::fmt;
 
 use chacha20poly1305::aead::inout::InOutBuf;
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
-use twox_hash::XxHash3_64;
 
-use super::{CHECKSUM_BYTES, StreamKey, TAG_BYTES};
+use super::{CHECKSUM_BYTES, StreamKey, TAG_BYTES, checksum};
 
 /// The error for an invalid frame, which ends the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,10 +97,6 @@ impl Decryptor {
         let buffer = InOutBuf::new(body, &mut opened[..]).map_err(|_| Malformed)?;
         cipher.decrypt_inout_detached(&nonce.into(), &[], buffer, &(*tag).into()).map_err(|_| Malformed)
     }
-}
-
-fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
-    (XxHash3_64::oneshot(bytes) as u32).to_be_bytes()
 }
 
 #[cfg(test)]

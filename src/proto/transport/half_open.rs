@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::source_limits::host_of;
 use crate::proto::ConnId;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::ordered::OrdMap;
 
 /// The most half-open connections. Even the cold start of a large cluster needs fewer, because a handshake takes only one round trip.
 pub const HALF_OPEN_MAX: usize = 256;
@@ -21,32 +21,23 @@ const HALF_OPEN_PER_HOST_MAX: usize = HALF_OPEN_MAX / 4;
 pub(crate) struct HalfOpen {
     /// The source of each connection, oldest first.
     hosts: OrdMap<ConnId, IpAddr>,
-    /// The connections of each host, oldest first.
-    by_host: OrdMap<IpAddr, OrdSet<ConnId>>,
 }
 
 impl HalfOpen {
     /// Adds a new connection. Returns the one that must be evicted for it, if any.
     pub(crate) fn insert(&mut self, conn: ConnId, from: SocketAddr) -> Option<ConnId> {
         let host = host_of(from);
-        let of_host = self.by_host.entry(host).or_default();
-        let oldest_of_host = of_host.first().copied().filter(|_| of_host.len() >= HALF_OPEN_PER_HOST_MAX);
-        let oldest = || self.hosts.first_key_value().map(|(&conn, _)| conn);
-        let evicted = oldest_of_host.or_else(|| oldest().filter(|_| self.hosts.len() >= HALF_OPEN_MAX));
-        of_host.insert(conn);
+        let of_host = || self.hosts.iter().filter(|(_, other)| **other == host);
+        let oldest_of_host = of_host().next().filter(|_| of_host().count() >= HALF_OPEN_PER_HOST_MAX);
+        let oldest = self.hosts.first_key_value().filter(|_| self.hosts.len() >= HALF_OPEN_MAX);
+        let evicted = oldest_of_host.or(oldest).map(|(&conn, _)| conn);
         self.hosts.insert(conn, host);
         evicted
     }
 
     /// Removes a connection that has completed its handshake or ended.
     pub(crate) fn remove(&mut self, conn: ConnId) {
-        let Some(host) = self.hosts.remove(&conn) else { return };
-        if let Some(of_host) = self.by_host.get_mut(&host) {
-            of_host.remove(&conn);
-            if of_host.is_empty() {
-                self.by_host.remove(&host);
-            }
-        }
+        self.hosts.remove(&conn);
     }
 
     pub(crate) fn len(&self) -> usize {

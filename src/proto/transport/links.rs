@@ -229,20 +229,16 @@ impl Links {
 
     /// Returns what the next frame on a connection must be.
     pub(crate) fn expect(&mut self, now: Time, conn: ConnId) -> Expect {
-        match self.links.get_mut(&conn) {
-            Some(link) => {
-                link.used = now;
-                match link.stage {
-                    Stage::Dialling => Expect::Nothing,
-                    Stage::Greeting => Expect::Welcome { purpose: link.purpose, meant: link.peer },
-                    Stage::Expecting => Expect::Hello,
-                    Stage::Proving(purpose) => Expect::Proof { purpose },
-                    Stage::Open if link.purpose == Purpose::Watch => Expect::Farewell,
-                    Stage::Open if link.purpose.carries_calls() => Expect::Calls,
-                    Stage::Open => Expect::Messages,
-                }
-            }
-            None => Expect::Nothing,
+        let Some(link) = self.links.get_mut(&conn) else { return Expect::Nothing };
+        link.used = now;
+        match link.stage {
+            Stage::Dialling => Expect::Nothing,
+            Stage::Greeting => Expect::Welcome { purpose: link.purpose, meant: link.peer },
+            Stage::Expecting => Expect::Hello,
+            Stage::Proving(purpose) => Expect::Proof { purpose },
+            Stage::Open if link.purpose == Purpose::Watch => Expect::Farewell,
+            Stage::Open if link.purpose.carries_calls() => Expect::Calls,
+            Stage::Open => Expect::Messages,
         }
     }
 
@@ -389,8 +385,7 @@ impl Links {
 
     /// Returns the number of accepted connections, and the total bytes that wait for handshakes.
     pub(crate) fn totals(&self) -> (usize, usize) {
-        let (open, half_open, _fullest) = self.sizes();
-        (open + half_open, self.links.values().map(|link| link.queued_bytes).sum())
+        (self.accepted, self.links.values().map(|link| link.queued_bytes).sum())
     }
 
     /// Returns the number of watch connections, dialled and accepted.

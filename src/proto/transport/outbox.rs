@@ -88,20 +88,14 @@ impl Outbox {
         &mut self,
         to: impl Iterator<Item = Identity>,
         scope: ScopeId,
-        messages: impl IntoIterator<Item = ScopeMessage>,
+        messages: &[ScopeMessage],
     ) {
-        let mut messages = messages.into_iter().peekable();
-        let Some(topic) = messages.peek().map(ScopeMessage::topic) else { return };
-        let mut scratch = std::mem::take(&mut self.scratch);
+        let Some(first) = messages.first() else { return };
+        let (item, mut scratch) =
+            (Item::new(Some(scope), first.topic(), messages.len()), std::mem::take(&mut self.scratch));
         scratch.clear();
-        let mut count = 0;
-        for message in messages {
-            encode(&mut scratch, &Message::Scoped(message));
-            count += 1;
-        }
-        for member in to {
-            self.batch(member).add(Item::new(Some(scope), topic, count), |bytes| bytes.extend_from_slice(&scratch));
-        }
+        messages.iter().for_each(|message| encode(&mut scratch, &Message::Scoped(message.clone())));
+        to.for_each(|member| self.batch(member).add(item, |bytes| bytes.extend_from_slice(&scratch)));
         self.scratch = scratch;
     }
 

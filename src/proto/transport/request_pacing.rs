@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::outbox::{Batch, MESSAGES_BYTES_MAX, Outbox};
 use crate::proto::base::fanout::Fanout;
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::wire::{Message, ScopeMessage};
-use crate::proto::{Identity, InstanceId, ScopeId, Time};
+use crate::proto::wire::Message;
+use crate::proto::{Identity, InstanceId, Time};
 
 /// The length of a turn. Operating system timers are not much finer.
 pub(crate) const TURN: Duration = Duration::from_millis(1);
@@ -23,7 +23,8 @@ const PER_FANOUT: usize = 4;
 /// The paced requests that have not been sent yet.
 #[derive(Debug)]
 pub(crate) struct RequestPacer {
-    queued: Outbox,
+    /// Queue requests here, except those that are to be relayed.
+    pub(crate) queued: Outbox,
     /// The number of requests that each member is to relay. Each is answered by another member, in a separate datagram.
     relayed: OrdMap<InstanceId, usize>,
     /// The member that was asked last.
@@ -49,30 +50,10 @@ impl RequestPacer {
         }
     }
 
-    /// Queues a request for a member.
-    pub(crate) fn push(&mut self, to: Identity, scope: ScopeId, message: ScopeMessage) {
-        self.queued.push_scoped(to, scope, message);
-    }
-
-    /// Queues messages for several members. They arrive together or not at all.
-    pub(crate) fn push_together(
-        &mut self,
-        to: impl Iterator<Item = Identity>,
-        scope: ScopeId,
-        messages: &[ScopeMessage],
-    ) {
-        self.queued.push_together(to, scope, messages.iter().cloned());
-    }
-
     /// Queues a request that a member is to relay.
     pub(crate) fn push_relayed(&mut self, relay: Identity, message: &Message) {
         self.queued.push(relay, message);
         *self.relayed.entry(relay.instance).or_default() += 1;
-    }
-
-    /// Returns the number of members with queued requests.
-    pub(crate) fn len(&self) -> usize {
-        self.queued.len()
     }
 
     /// Returns the number of turns needed to ask this many members.
@@ -80,7 +61,7 @@ impl RequestPacer {
         u32::try_from(members / self.per_turn).unwrap_or(u32::MAX)
     }
 
-    /// Removes the next batch, if the current turn has room. Return it with [`recycle`](Self::recycle).
+    /// Removes the next batch, if the current turn has room. Return it with [`Outbox::recycle`].
     pub(crate) fn pop(&mut self, now: Time) -> Option<Batch> {
         if now.since(self.since) >= TURN {
             (self.since, self.asked) = (now, 0);
@@ -95,14 +76,9 @@ impl RequestPacer {
         Some(batch)
     }
 
-    /// Keeps the buffers of a sent batch for reuse.
-    pub(crate) fn recycle(&mut self, batch: Batch) {
-        self.queued.recycle(batch);
-    }
-
     /// Whether the caller must set a timer for the next turn. Returns `true` only once per turn.
     pub(crate) fn needs_turn(&mut self) -> bool {
-        self.len() > 0 && !std::mem::replace(&mut self.is_waiting, true)
+        self.queued.len() > 0 && !std::mem::replace(&mut self.is_waiting, true)
     }
 
     /// Notes that the timer has fired.
@@ -117,7 +93,8 @@ mod tests {
     use std::net::{Ipv4Addr, SocketAddr};
 
     use super::*;
-    use crate::proto::wire::Message;
+    use crate::proto::ScopeId;
+    use crate::proto::wire::ScopeMessage;
 
     fn member(number: u64) -> Identity {
         let addr = SocketAddr::from((Ipv4Addr::from(number as u32), 7946));
@@ -130,7 +107,7 @@ mod tests {
 
     fn ask(questions: &mut RequestPacer, members: impl Iterator<Item = u64>) {
         let scope = ScopeId::of("scope");
-        members.for_each(|number| questions.push(member(number), scope, ScopeMessage::StatusRequest));
+        members.for_each(|number| questions.queued.push_scoped(member(number), scope, ScopeMessage::StatusRequest));
     }
 
     /// Returns the members that are asked at `now`, in order.
@@ -138,7 +115,7 @@ mod tests {
         let mut asked = Vec::new();
         while let Some(batch) = questions.pop(now) {
             asked.push(batch.to.instance.get());
-            questions.recycle(batch);
+            questions.queued.recycle(batch);
         }
         asked
     }
@@ -161,7 +138,7 @@ mod tests {
                 break;
             }
         }
-        assert_eq!(questions.len(), 0);
+        assert_eq!(questions.queued.len(), 0);
         assert_eq!(all.len(), all.iter().collect::<BTreeSet<_>>().len());
         assert_eq!((all.len(), questions.turns(all.len())), (999, 15));
     }

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 
 use crate::proto::packet::{Binding, Codec};
-use crate::proto::wire::{Message, encode_sender};
-use crate::proto::{Identity, Stats, Transmit};
+use crate::proto::{Stats, Transmit};
 
 /// Encrypted datagrams, stored in one buffer that is reused.
 #[derive(Debug, Default)]
@@ -16,38 +15,18 @@ pub(crate) struct Transmits {
 }
 
 impl Transmits {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.queue.is_empty()
-    }
-
-    /// Reclaims the buffer if all datagrams have been sent.
-    pub(crate) fn clear(&mut self) {
+    /// Returns whether all datagrams have been taken, and frees their buffer for reuse if so.
+    pub(crate) fn recycle(&mut self) -> bool {
         if self.queue.is_empty() {
             self.bytes.clear();
         }
+        self.queue.is_empty()
     }
 
-    /// Encrypts and queues a finished packet.
-    pub(crate) fn push(&mut self, codec: &mut Codec, to: SocketAddr, packet: &[u8]) {
+    /// Encrypts and queues the packet that `write` appends.
+    pub(crate) fn push(&mut self, codec: &mut Codec, to: SocketAddr, write: impl FnOnce(&Codec, &mut Vec<u8>)) {
         let start = self.bytes.len();
-        self.bytes.extend_from_slice(packet);
-        codec.seal(&mut self.bytes, start, Binding::Datagram);
-        self.queue.push_back((to, start..self.bytes.len()));
-    }
-
-    /// Queues a packet that holds only this message.
-    pub(crate) fn push_message(
-        &mut self,
-        codec: &mut Codec,
-        me: Identity,
-        to: SocketAddr,
-        message: &Message,
-        stats: &mut Stats,
-    ) {
-        let start = self.bytes.len();
-        codec.extend(&mut self.bytes, &[]);
-        encode_sender(&mut self.bytes, me);
-        stats.encode(&mut self.bytes, message);
+        write(codec, &mut self.bytes);
         codec.seal(&mut self.bytes, start, Binding::Datagram);
         self.queue.push_back((to, start..self.bytes.len()));
     }

@@ -32,7 +32,7 @@ impl Delivery<'_> {
         }
         match messages {
             [message] => cx.send_scoped(to, self.table.scope(), message.clone()),
-            messages => cx.outbox().push_together(std::iter::once(to), self.table.scope(), messages.iter().cloned()),
+            messages => cx.outbox().push_together(std::iter::once(to), self.table.scope(), messages),
         }
     }
 

@@ -12,24 +12,14 @@ use crate::status::RefusalReason;
 
 /// A short-lived view of the connections, with what they need to act.
 pub(crate) struct Connections<'a> {
-    table: &'a mut Links,
-    now: Time,
-    codec: &'a mut Codec,
-    out: &'a mut VecDeque<Output>,
-    stats: &'a mut Stats,
+    pub(crate) table: &'a mut Links,
+    pub(crate) now: Time,
+    pub(crate) codec: &'a mut Codec,
+    pub(crate) out: &'a mut VecDeque<Output>,
+    pub(crate) stats: &'a mut Stats,
 }
 
-impl<'a> Connections<'a> {
-    pub(crate) fn new(
-        table: &'a mut Links,
-        now: Time,
-        codec: &'a mut Codec,
-        out: &'a mut VecDeque<Output>,
-        stats: &'a mut Stats,
-    ) -> Self {
-        Connections { table, now, codec, out, stats }
-    }
-
+impl Connections<'_> {
     /// Sends a frame to a member, dialling it if there is no connection.
     pub(crate) fn send(&mut self, to: Identity, bytes: Vec<u8>) {
         let conn = match self.table.by_peer.get(&to.instance) {
@@ -55,21 +45,6 @@ impl<'a> Connections<'a> {
         }
     }
 
-    /// Dials a seed to ask whether this node would be admitted.
-    pub(crate) fn examine(&mut self, seed: SocketAddr) -> ConnId {
-        self.dial(seed, None, Purpose::Examine)
-    }
-
-    /// Dials a watch connection, by which that member watches this node.
-    pub(crate) fn watch(&mut self, by: Identity) {
-        self.dial(by.addr, Some(by.instance), Purpose::Watch);
-    }
-
-    /// Dials a member to call its children.
-    pub(crate) fn call(&mut self, host: Identity) {
-        self.dial(host.addr, Some(host.instance), Purpose::Calls);
-    }
-
     /// Sends a frame on a connection, if its handshake is far enough along.
     pub(crate) fn send_on(&mut self, conn: ConnId, bytes: Vec<u8>) {
         if let Some(link) = self.table.links.get_mut(&conn).filter(|link| link.takes_frames(self.codec)) {
@@ -84,7 +59,8 @@ impl<'a> Connections<'a> {
         ConnId(self.table.dialled)
     }
 
-    fn dial(&mut self, addr: SocketAddr, peer: Option<InstanceId>, purpose: Purpose) -> ConnId {
+    /// Dials an address. `peer` is the instance that is expected there, if any.
+    pub(crate) fn dial(&mut self, addr: SocketAddr, peer: Option<InstanceId>, purpose: Purpose) -> ConnId {
         let conn = self.next_conn();
         self.table.links.insert(conn, Link::new(Stage::Dialling, addr, peer, purpose, self.now));
         if let Some(peer) = peer.filter(|_| purpose == Purpose::Messages) {
@@ -135,14 +111,6 @@ impl<'a> Connections<'a> {
         self.close_each(self.table.select(is_removed));
     }
 
-    /// Completes the handshake of an accepted connection, and records its purpose.
-    pub(crate) fn greeted_for(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose) {
-        if let Some(link) = self.table.links.get_mut(&conn) {
-            link.purpose = purpose;
-        }
-        self.greeted(conn, peer);
-    }
-
     /// Records the acceptor's nonce, and sends the proof, followed by the queued frames.
     pub(crate) fn prove(&mut self, conn: ConnId, acceptor: StreamNonce, proof: Vec<u8>) {
         let Some(link) = self.table.links.get_mut(&conn) else { return };
@@ -151,18 +119,18 @@ impl<'a> Connections<'a> {
         link.put_queued(conn, self.codec, self.out);
     }
 
-    /// Completes the handshake, now that the peer has identified itself.
-    pub(crate) fn greeted(&mut self, conn: ConnId, peer: InstanceId) {
+    /// Completes the handshake, now that the peer has identified itself and the purpose is known.
+    pub(crate) fn greeted(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose) {
         let Some(link) = self.table.links.get_mut(&conn) else { return };
         self.table.half_open.remove(conn);
-        link.stage = Stage::Open;
+        (link.stage, link.purpose) = (Stage::Open, purpose);
         if let Some(meant) = link.peer.filter(|meant| *meant != peer)
             && self.table.by_peer.get(&meant) == Some(&conn)
         {
             self.table.by_peer.remove(&meant);
         }
         link.peer = Some(peer);
-        match link.purpose {
+        match purpose {
             Purpose::Watch => self.stats.watches_opened += 1,
             Purpose::Calls => self.table.callers += usize::from(conn.is_accepted()),
             Purpose::Client(_) => self.table.clients += 1,
@@ -184,9 +152,7 @@ impl<'a> Connections<'a> {
     pub(crate) fn close_watches_from(&mut self, peer: InstanceId) {
         let accepted = self.table.links.range(ConnId::accepted(0)..);
         let replaced = accepted.filter(|(_, link)| link.peer == Some(peer) && link.purpose == Purpose::Watch);
-        for conn in replaced.map(|(&conn, _)| conn).collect::<Vec<_>>() {
-            self.close(conn);
-        }
+        self.close_each(replaced.map(|(&conn, _)| conn).collect());
     }
 
     /// Closes all connections to an unresponsive instance, except those for calls.

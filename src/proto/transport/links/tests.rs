@@ -28,7 +28,8 @@ impl Side {
     }
 
     fn connections(&mut self) -> Connections<'_> {
-        Connections::new(&mut self.links, Time::ZERO, &mut self.codec, &mut self.out, &mut self.stats)
+        let Self { links, codec, out, stats, .. } = self;
+        Connections { table: links, now: Time::ZERO, codec, out, stats }
     }
 
     fn frame(&self) -> Vec<u8> {
@@ -80,7 +81,7 @@ fn after_handshake(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -
     b.connections().answer(ACCEPTED, welcome, dialler);
     let welcome = b.sent();
     a.greet(CONN, &welcome[0]);
-    a.connections().greeted(CONN, InstanceId::new(2));
+    a.connections().greeted(CONN, InstanceId::new(2), Purpose::Messages);
     let proof = a.frame();
     a.connections().prove(CONN, acceptor, proof);
     let frames = a.sent();
@@ -120,7 +121,7 @@ fn an_accepted_connection_is_used_only_after_the_proof() {
     assert!(matches!(b.out.pop_front(), Some(Output::Connect { .. })) && b.sent().is_empty());
     let mut b = after_handshake(1, [1; 16], [2; 16]).0.into_iter().nth(1).expect("the acceptor");
     assert_eq!(b.take(ACCEPTED, &frames[0]), Ok(true));
-    b.connections().greeted(ACCEPTED, InstanceId::new(1));
+    b.connections().greeted(ACCEPTED, InstanceId::new(1), Purpose::Messages);
     b.connections().send(identity(1), frame);
     assert_eq!(b.sent().len(), 1, "on the stream that is there");
 }

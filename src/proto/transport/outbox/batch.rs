@@ -117,13 +117,8 @@ impl Batch {
 
     /// Whether the batch should go over TCP. Deltas count at their full size, so that a lost datagram does not lose more messages.
     pub(crate) fn is_bulk(&self) -> bool {
-        let mut start = 0;
-        let mut fits = true;
-        for item in &self.items {
-            fits &= item.end - start <= MESSAGES_BYTES_MAX;
-            start = item.end;
-        }
-        !fits || self.bytes.len() + self.saved > DATAGRAM_BATCH_BYTES_MAX
+        self.bytes.len() + self.saved > DATAGRAM_BATCH_BYTES_MAX
+            || self.items().any(|(_, bytes)| bytes.len() > MESSAGES_BYTES_MAX)
     }
 
     /// Returns the total size of the messages in bytes.

@@ -82,7 +82,7 @@ fn deltas_lose_nothing() {
             let (scope, message) = (ScopeId::of(&off().to_string()), message(n.wrapping_add(9) / 50, n, &mut off));
             queued.push((scope, message.clone()));
             match fmix64(n) % 20 {
-                0 => outbox.push_together([to].into_iter(), scope, [message]),
+                0 => outbox.push_together([to].into_iter(), scope, &[message]),
                 1 => outbox.push_atomic(to, scope, [message].into_iter()),
                 2..10 => outbox.push_to_all([to].into_iter(), scope, message),
                 _ => outbox.push_scoped(to, scope, message),
