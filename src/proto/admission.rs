@@ -110,19 +110,6 @@ impl Visit {
         self.conn.is_some() && now.since(self.began) < ANSWERED_WITHIN
     }
 
-    fn note(&mut self, reply: SeedReply) -> bool {
-        self.reply = reply;
-        true
-    }
-
-    /// Returns the advertised address of the seed, if it accepts this node.
-    fn who(&self) -> Option<SocketAddr> {
-        match self.reply {
-            SeedReply::Accepts { who, .. } => Some(who.addr),
-            SeedReply::Nothing | SeedReply::Myself | SeedReply::Refuses { .. } => None,
-        }
-    }
-
     /// Returns the address and number for a UDP check, if that is the next step.
     fn to_ask(&self) -> Option<(SocketAddr, u64)> {
         match self.reply {
@@ -157,7 +144,7 @@ pub(crate) struct Admission {
     /// The addresses of the nodes that the store of each scope lists and that are not members.
     store_seeds: OrdMap<ScopeId, Vec<SocketAddr>>,
     visits: OrdMap<SocketAddr, Visit>,
-    greeting: Greeting,
+    pub(crate) greeting: Greeting,
     ip_versions: IpVersions,
     began: Time,
     /// When the first address was known.
@@ -330,17 +317,16 @@ impl Admission {
         visit.conn = None;
         match reply {
             // The seed admits no node because it is not admitted itself. That must not keep this node waiting.
-            SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => return visit.note(reply),
+            SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => {}
             SeedReply::Accepts { .. } => {
                 visit.unheard_since.get_or_insert(now);
-                self.missed_from = Some(now);
+                (self.missed_from, self.last_progress) = (Some(now), now);
             }
-            SeedReply::Nothing | SeedReply::Myself | SeedReply::Refuses { .. } => visit.unheard_since = None,
+            SeedReply::Refuses { .. } => (visit.unheard_since, self.last_progress) = (None, now),
+            SeedReply::Nothing | SeedReply::Myself => visit.unheard_since = None,
         }
-        if !matches!(reply, SeedReply::Nothing | SeedReply::Myself) {
-            self.last_progress = now;
-        }
-        visit.note(reply)
+        visit.reply = reply;
+        true
     }
 
     /// Notes that a connection has broken. Unlike a closed port, that does not show that a seed which refuses this node is gone.
@@ -385,28 +371,6 @@ impl Admission {
             self.note_reached(now);
         }
         is_any
-    }
-
-    /// Notes the members that a seed of 0.1.0 lists, including itself.
-    pub(crate) fn note_members(
-        &mut self,
-        seed: Identity,
-        members: Vec<Identity>,
-        draw: &mut dyn FnMut(usize) -> usize,
-    ) {
-        if !self.greeting.is_heard() {
-            self.greeting.choose_hosts(seed, members, draw);
-        }
-    }
-
-    /// Whether this node accepts no members, because it waits for a greeting or is about to join after one.
-    pub(crate) fn defers_membership(&self, now: Time) -> bool {
-        self.greeting.defers_membership(now)
-    }
-
-    /// Notes that this node has reported its identity as down, to get a greeting.
-    pub(crate) fn note_gone(&mut self, me: Identity) {
-        self.greeting.note_gone(me);
     }
 
     /// Handles a datagram from a member. Returns whether it is the awaited greeting.
@@ -483,7 +447,7 @@ impl Admission {
         let accepts = count(|reply| matches!(reply, SeedReply::Accepts { is_settled: false, .. }));
         let refuse = count(|reply| matches!(reply, SeedReply::Refuses { is_settled: true, .. }));
         let is_welcome = count(|reply| matches!(reply, SeedReply::Accepts { is_settled: true, .. })) > 0;
-        if is_welcome || accepts > refuse || accepts > 0 && refuse == 0 {
+        if is_welcome || accepts > refuse {
             return None;
         }
         let refusals = self.visits.iter().filter_map(|(addr, visit)| match &visit.reply {
@@ -496,8 +460,10 @@ impl Admission {
     /// Returns a seed that accepts this node, but with which UDP has failed for longer than packet loss explains.
     fn unheard(&self, now: Time) -> Option<SocketAddr> {
         let is_overdue = |since: Time| now.since(since) >= HEARD_WITHIN;
-        let overdue = self.visits.values().filter(|visit| visit.unheard_since.is_some_and(is_overdue));
-        overdue.filter_map(|visit| visit.who()).next()
+        self.visits.values().find_map(|visit| match visit.reply {
+            SeedReply::Accepts { who, .. } if visit.unheard_since.is_some_and(is_overdue) => Some(who.addr),
+            _ => None,
+        })
     }
 
     /// Returns an address of another node, if the seeds name other nodes only by addresses of the other IP version.

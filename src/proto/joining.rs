@@ -133,10 +133,10 @@ impl Joiner {
                 auth.trust(cx, stamp);
             }
             cx.membership_mut().note_seed(who.instance);
-            if !calls_back {
+            if !calls_back && !cx.admission().greeting.is_heard() {
                 let is_other = |entry: &&TableEntry| entry.state == TableState::Alive && entry.identity.addr != me.addr;
                 let members = acceptance.table.iter().filter(is_other).map(|entry| entry.identity).collect();
-                cx.admit_randomly(|admission, mut random| admission.note_members(who, members, &mut random));
+                cx.admit_randomly(|admission, random| admission.greeting.choose_hosts(who, members, random));
             }
             SeedReply::Accepts { who, is_settled, calls_back }
         };

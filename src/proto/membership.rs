@@ -321,7 +321,7 @@ impl Membership {
     /// Suspects a member at this incarnation. Returns whether it is now suspected, which it is not if it has already refuted that.
     pub(crate) fn suspect(&mut self, now: Time, who: Identity, incarnation: u16, stats: &mut Stats) -> bool {
         if self.is_active(who) {
-            self.apply(now, std::iter::once(Member::new(who, incarnation, State::Suspect)), stats);
+            self.apply(now, &[Member::new(who, incarnation, State::Suspect)], stats);
         }
         self.incarnation_of(who) == Some((incarnation, true))
     }
@@ -329,7 +329,7 @@ impl Membership {
     /// Records that a member is alive at this incarnation.
     pub(crate) fn refute(&mut self, now: Time, who: Identity, incarnation: u16, stats: &mut Stats) {
         if self.is_active(who) {
-            self.apply(now, std::iter::once(Member::new(who, incarnation, State::Alive)), stats);
+            self.apply(now, &[Member::new(who, incarnation, State::Alive)], stats);
         }
     }
 
@@ -410,14 +410,12 @@ impl Membership {
         let known = self.known();
         self.announce_if_misaddressed(now, header.src, header.dst, stats);
         let is_answer = self.note_probe_answers(now, &header, stats);
-        if self.foca.handle_data(packet, &mut self.collected).is_err() {
-            stats.swim_errors += 1;
-        }
+        stats.swim_errors += u64::from(self.foca.handle_data(packet, &mut self.collected).is_err());
         if is_answer {
             self.end_probe(stats);
         }
         self.filtered = filtered;
-        self.capacity.take(self.known().saturating_sub(known));
+        self.capacity.newcomers.take(self.known().saturating_sub(known));
         self.after_call(now, stats);
     }
 
@@ -465,7 +463,7 @@ impl Membership {
             return;
         }
         if let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = &timer
-            && !self.is_still_suspect(member_id, *incarnation)
+            && self.incarnation_of(*member_id) != Some((*incarnation, true))
             && !self.rules.lacks(Rule::SuspectTimerFilter)
         {
             // foca would tell a member that refuted in time that it is down, and so make it change its identity.
@@ -490,9 +488,7 @@ impl Membership {
         if matches!(timer, Timer::RemoveDown(_)) {
             self.sets.forget_sets();
         }
-        if self.foca.handle_timer(timer, &mut self.collected).is_err() {
-            stats.swim_errors += 1;
-        }
+        stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
         if is_probe
             && !self.collected.timers.iter().any(|(_, timer)| matches!(timer, Timer::ChangeSuspectToDown { .. }))
         {
@@ -509,12 +505,6 @@ impl Membership {
         {
             stats.swim_errors += 1;
         }
-    }
-
-    fn is_still_suspect(&self, id: &Identity, incarnation: u16) -> bool {
-        self.foca
-            .iter_membership_state()
-            .any(|member| member.id() == id && member.incarnation() == incarnation && member.state() == State::Suspect)
     }
 
     /// Handles a pause of this process. Earlier suspicions restart, because the suspects had no chance to be heard. Under overload they
@@ -546,9 +536,7 @@ impl Membership {
     /// Announces this node to a member.
     pub(crate) fn announce(&mut self, to: Identity, stats: &mut Stats) {
         stats.announces_retried += 1;
-        if self.foca.announce(to, &mut self.collected).is_err() {
-            stats.swim_errors += 1;
-        }
+        stats.swim_errors += u64::from(self.foca.announce(to, &mut self.collected).is_err());
     }
 
     /// Handles the Welcome of a seed: merges its table, supersedes an earlier instance at this address, and announces this node.
@@ -571,19 +559,17 @@ impl Membership {
         // An older incarnation has been refuted already.
         if who == self.me() && incarnation >= self.incarnation() {
             stats.refutations += 1;
-            self.apply(now, std::iter::once(Member::new(who, incarnation, State::Suspect)), stats);
+            self.apply(now, &[Member::new(who, incarnation, State::Suspect)], stats);
         }
     }
 
     /// Declares a member down, and gossips that at once. Returns whether it was active.
     pub(crate) fn declare_down(&mut self, now: Time, who: Identity, stats: &mut Stats) -> bool {
-        if self.active.get(&who.instance) != Some(&who) || self.is_muted(now) {
+        if !self.is_active(who) || self.is_muted(now) {
             return false;
         }
-        self.apply(now, std::iter::once(Member::down(who)), stats);
-        if self.foca.gossip(&mut self.collected).is_err() {
-            stats.swim_errors += 1;
-        }
+        self.apply(now, &[Member::down(who)], stats);
+        stats.swim_errors += u64::from(self.foca.gossip(&mut self.collected).is_err());
         self.after_call(now, stats);
         true
     }
@@ -592,27 +578,24 @@ impl Membership {
     pub(crate) fn confirm_down(&mut self, now: Time, who: Identity, stats: &mut Stats) -> bool {
         let is_active = self.is_active(who);
         if is_active {
-            self.apply(now, std::iter::once(Member::down(who)), stats);
+            self.apply(now, &[Member::down(who)], stats);
         }
         is_active
     }
 
-    fn apply(&mut self, now: Time, updates: impl Iterator<Item = Member<Identity>>, stats: &mut Stats) {
+    fn apply(&mut self, now: Time, updates: &[Member<Identity>], stats: &mut Stats) {
         if self.is_muted(now) {
             return;
         }
-        if self.foca.apply_many(updates, true, &mut self.collected).is_err() {
-            stats.swim_errors += 1;
-        }
+        stats.swim_errors +=
+            u64::from(self.foca.apply_many(updates.iter().cloned(), true, &mut self.collected).is_err());
         self.after_call(now, stats);
     }
 
     /// Declares this node gone. From now on it sends nothing but that.
     pub(crate) fn leave(&mut self, now: Time, stats: &mut Stats) {
         self.has_left = true;
-        if self.foca.leave_cluster(&mut self.collected).is_err() {
-            stats.swim_errors += 1;
-        }
+        stats.swim_errors += u64::from(self.foca.leave_cluster(&mut self.collected).is_err());
         self.after_call(now, stats);
     }
 
@@ -674,14 +657,8 @@ impl Membership {
     /// one by one.
     fn notice_changes(&mut self, now: Time, touched: &OrdSet<InstanceId>, stats: &mut Stats) {
         let me = self.me();
-        let mut present: OrdMap<InstanceId, Identity> = OrdMap::new();
-        for member in self.foca.iter_members() {
-            let id = *member.id();
-            if id.instance != me.instance && touched.contains(&id.instance) {
-                let newest = present.entry(id.instance).or_insert(id);
-                *newest = if newest.bump < id.bump { id } else { *newest };
-            }
-        }
+        let members = self.foca.iter_members().map(|member| *member.id());
+        let present = tables::newest(members.filter(|id| id.instance != me.instance && touched.contains(&id.instance)));
         let mut has_lost_seed = false;
         for instance in touched {
             if let Some(old) = self.active.get(instance).filter(|old| present.get(instance) != Some(old)).copied() {

@@ -98,11 +98,10 @@ impl Greeting {
     pub(crate) fn choose_hosts(
         &mut self,
         seed: Identity,
-        members: Vec<Identity>,
+        mut others: Vec<Identity>,
         draw: &mut dyn FnMut(usize) -> usize,
     ) {
         let asked = self.asked.map_or(seed.addr, |(asked, _)| asked);
-        let mut others = members;
         others.retain(|member| member.addr != asked);
         self.hosts.clear();
         while self.hosts.len() < HOSTS_MAX && !others.is_empty() {

@@ -79,20 +79,20 @@ fn a_seed_that_only_answers_is_joined_after_a_greeting() {
     let member = |number| Identity { addr: addr(number), bump: 0, instance: InstanceId::new(number.into()) };
     let old = |number| SeedReply::Accepts { who: member(number), is_settled: true, calls_back: false };
     let mut admission = visited(&[old(0), old(1)]);
-    admission.note_members(member(0), vec![member(0), member(1)], &mut |_| 0);
+    admission.greeting.choose_hosts(member(0), vec![member(0), member(1)], &mut |_| 0);
     let steps = |admission: &mut Admission, millis| admission.steps(at(millis), false, Rules::default());
     assert_eq!(steps(&mut admission, 1), Steps { ask: vec![(addr(0), question(0))], ..Steps::default() });
     admission.take_number(at(2), question(0));
     assert_eq!(steps(&mut admission, 2), Steps { present: vec![member(1)], ..Steps::default() });
-    admission.note_gone(member(9));
+    admission.greeting.note_gone(member(9));
     assert_eq!(steps(&mut admission, 3), Steps::default(), "it may be on its way");
     assert_eq!(admission.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
     assert!(!admission.take_greeting(at(3_002), member(0)), "that may be an answer");
-    assert!(admission.defers_membership(at(3_002)) && admission.take_greeting(at(3_002), member(1)));
+    assert!(admission.greeting.defers_membership(at(3_002)) && admission.take_greeting(at(3_002), member(1)));
     let expected =
         Steps { join: vec![addr(0)], gone: Some(member(9)), ask: vec![(addr(1), question(1))], ..Steps::default() };
     assert_eq!(steps(&mut admission, 3_003), expected);
-    assert!(admission.defers_membership(at(3_501)) && !admission.defers_membership(at(3_502)));
+    assert!(admission.greeting.defers_membership(at(3_501)) && !admission.greeting.defers_membership(at(3_502)));
 }
 
 /// Goal: if TCP passes and UDP does not, the node reports that and runs nothing. A pause of the process does not count.

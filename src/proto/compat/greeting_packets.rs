@@ -9,7 +9,7 @@ use crate::proto::{Identity, Rule};
 /// Whether this node accepts no members because it is waiting for a greeting. Behind a firewall that only lets answers in, it would
 /// receive from some members and not from others.
 pub(crate) fn defers_membership(cx: &Context) -> bool {
-    cx.admission().defers_membership(cx.now())
+    cx.admission().greeting.defers_membership(cx.now())
         && cx.membership().active().is_empty()
         && !cx.lacks(Rule::GreetedBeforeJoin)
 }
@@ -21,7 +21,7 @@ pub(crate) fn present_to(cx: &mut Context, host: Identity) {
     let mut frame = cx.frame();
     cx.count().encode(&mut frame, &Message::Table(vec![gone]));
     cx.send_frame(host, frame);
-    cx.admission_mut().note_gone(gone.identity);
+    cx.admission_mut().greeting.note_gone(gone.identity);
 }
 
 /// Returns whether a datagram is the awaited greeting, after which this node may join.

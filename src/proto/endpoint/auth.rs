@@ -6,13 +6,13 @@ use std::time::Duration;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
 use crate::logging::line;
+use crate::proto::Rule;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::{Context, NOTICES_MAX};
 use crate::proto::membership::Membership;
 use crate::proto::packet::{Packet, Refused, Stamp};
 use crate::proto::transport::source_limits::SourceLimits;
 use crate::proto::wire::Message;
-use crate::proto::{InstanceId, Rule};
 use crate::status::{Event, RefusalReason};
 
 mod senders;
@@ -26,7 +26,7 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Decides which packets this node accepts.
 #[derive(Debug)]
 pub(crate) struct Auth {
-    senders: Senders,
+    pub(crate) senders: Senders,
     sources: SourceLimits,
     refusals: LogThrottle<RefusalReason>,
 }
@@ -72,11 +72,6 @@ impl Auth {
         }
     }
 
-    /// Whether `number` answers the challenge to this sender. Each challenge can be answered once.
-    pub(crate) fn is_proof(&mut self, cx: &Context, stamp: Stamp, number: u64) -> bool {
-        self.senders.is_proof(cx.now(), stamp.sender, number)
-    }
-
     /// Trusts a sender that has proved that it is alive. Returns whether there is room to remember it.
     pub(crate) fn trust(&mut self, cx: &mut Context, stamp: Stamp) -> bool {
         if self.senders.is_full() {
@@ -85,16 +80,6 @@ impl Auth {
         let has_room = self.senders.admit(stamp);
         cx.count().refused_limit += u64::from(!has_room);
         has_room
-    }
-
-    /// Stops trusting a member that is down.
-    pub(crate) fn forget(&mut self, instance: InstanceId) {
-        self.senders.forget(instance);
-    }
-
-    /// Returns the number of trusted senders and of outstanding challenges.
-    pub(crate) fn sizes(&self) -> (usize, usize) {
-        self.senders.sizes()
     }
 
     /// Counts and reports a refused packet.

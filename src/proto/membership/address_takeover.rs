@@ -22,7 +22,7 @@ impl Membership {
             self.renewals.note_cause(is_predecessor);
             self.after_call(now, stats);
         } else {
-            self.apply(now, std::iter::once(Member::down(who)), stats);
+            self.apply(now, &[Member::down(who)], stats);
         }
     }
 

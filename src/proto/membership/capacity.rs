@@ -7,7 +7,7 @@ use foca::Timer;
 use super::{Membership, Tick};
 use crate::logging::line;
 use crate::proto::base::rate_limit::TokenBucket;
-use crate::proto::{Identity, Stats, Time};
+use crate::proto::{Stats, Time};
 
 /// New members per second. Enough for up to a thousand nodes that start or heal at once; in larger clusters the rest is gossiped again and
 /// added a second later. The limit slows down an attacker who forges members, which takes a key if the cluster has one, and lets the node
@@ -20,7 +20,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
 #[derive(Debug)]
 pub(super) struct Capacity {
     max: usize,
-    newcomers: TokenBucket,
+    pub(super) newcomers: TokenBucket,
     /// When the node last warned that down members are forgotten early, and that newcomers are refused.
     warned: [Option<Time>; 2],
 }
@@ -28,11 +28,6 @@ pub(super) struct Capacity {
 impl Capacity {
     pub(super) fn new(max: usize, now: Time) -> Self {
         Capacity { max, newcomers: TokenBucket::per_second(NEWCOMERS_PER_SECOND_MAX, now), warned: [None; 2] }
-    }
-
-    /// Counts new members against the rate limit.
-    pub(super) fn take(&mut self, newcomers: usize) {
-        self.newcomers.take(newcomers);
     }
 
     /// Returns whether a warning is due, and counts it as given if so.
@@ -76,8 +71,9 @@ impl Membership {
     /// until it is found silent.
     pub(super) fn evict_down(&mut self, now: Time, stats: &mut Stats) {
         let before = self.known();
+        let removes_down = |tick: &Tick| matches!(tick, Tick::Swim(Timer::RemoveDown(_)));
         while self.known() > self.capacity.max {
-            let Some(timer) = self.take_oldest_down() else { break };
+            let Some(Tick::Swim(timer)) = self.timers.take_first(removes_down) else { break };
             self.sets.forget_sets();
             stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
         }
@@ -93,15 +89,6 @@ impl Membership {
             );
         }
     }
-
-    /// Takes the timer that would remove the member that went down first.
-    fn take_oldest_down(&mut self) -> Option<Timer<Identity>> {
-        let is_one = |tick: &Tick| matches!(tick, Tick::Swim(Timer::RemoveDown(_)));
-        match self.timers.take_first(is_one) {
-            Some(Tick::Swim(timer)) => Some(timer),
-            _ => None,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -111,7 +98,7 @@ mod tests {
     use super::*;
     use crate::config::{Config, Limits};
     use crate::proto::membership::Presence;
-    use crate::proto::{InstanceId, Rules};
+    use crate::proto::{Identity, InstanceId, Rules};
 
     fn identity(number: u16) -> Identity {
         let addr = SocketAddr::from(([10, 0, 0, 1], number));

@@ -44,8 +44,8 @@ impl Membership {
     ) {
         let (updates, newcomers, is_complete) = self.updates_from(from, table, room);
         stats.refused_newcomers += u64::from(newcomers > room);
-        self.capacity.take(newcomers.min(room));
-        self.apply(now, updates.into_iter(), stats);
+        self.capacity.newcomers.take(newcomers.min(room));
+        self.apply(now, &updates, stats);
         if is_complete && !self.is_muted(now) {
             self.sets.note_set(hash_of(table));
         }
@@ -70,7 +70,7 @@ impl Membership {
             if held == Some(&reported) {
                 continue;
             }
-            let is_active = self.active.get(&entry.identity.instance) == Some(&entry.identity);
+            let is_active = self.is_active(entry.identity);
             let is_down = entry.state == TableState::Down;
             if held.is_some()
                 && (is_active || !is_down)
@@ -111,8 +111,8 @@ impl Membership {
         }
         match self.presence(identity) {
             Presence::Unknown if self.room(now) > 0 => {
-                self.capacity.take(1);
-                self.apply(now, std::iter::once(Member::alive(identity)), stats);
+                self.capacity.newcomers.take(1);
+                self.apply(now, &[Member::alive(identity)], stats);
                 self.presence(identity)
             }
             presence => presence,
@@ -183,12 +183,18 @@ pub(super) fn is_unknown_beside(identity: &Identity, held: Option<&Member<Identi
 
 /// Returns the hash of the active members of a table. Each instance counts once, as in [`Membership::active`].
 fn hash_of(table: &[TableEntry]) -> u64 {
-    let mut newest: OrdMap<InstanceId, Identity> = OrdMap::new();
-    for entry in table.iter().filter(|entry| entry.state != TableState::Down) {
-        let known = newest.entry(entry.identity.instance).or_insert(entry.identity);
-        *known = if known.bump < entry.identity.bump { entry.identity } else { *known };
+    let active = table.iter().filter(|entry| entry.state != TableState::Down).map(|entry| entry.identity);
+    newest(active).values().map(identity_hash).fold(0, u64::wrapping_add)
+}
+
+/// Returns the identity with the highest bump for each instance.
+pub(super) fn newest(identities: impl Iterator<Item = Identity>) -> OrdMap<InstanceId, Identity> {
+    let mut newest = OrdMap::new();
+    for identity in identities {
+        let known = newest.entry(identity.instance).or_insert(identity);
+        *known = if known.bump < identity.bump { identity } else { *known };
     }
-    newest.values().map(identity_hash).fold(0, u64::wrapping_add)
+    newest
 }
 
 /// Returns the updates of a SWIM packet, each with its bytes. A datagram holds about 60 at most.

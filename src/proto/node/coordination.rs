@@ -201,7 +201,7 @@ impl Node {
         cx.gossip_mut().clear_seen();
         for &member in down.iter() {
             cx.member_down(member);
-            self.auth.forget(member);
+            self.auth.senders.forget(member);
             if cx.serves_calls() {
                 // This must come before the scopes drop the records that show whether the member left gracefully.
                 let has_left = self.scopes.values().all(|scope| scope.listing().has_released_runs(member));

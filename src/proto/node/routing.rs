@@ -69,7 +69,7 @@ impl Node {
             Trust::Replayed => self.auth.refuse(&mut self.cx, from, Refused::Replayed),
             // Either an old recording or a member that this node has not heard of yet.
             Trust::Unproven => match postcard::take_from_bytes(packet.messages) {
-                Ok((Message::Proof(number), _)) if self.auth.is_proof(&self.cx, stamp, number) => {
+                Ok((Message::Proof(number), _)) if self.auth.senders.is_proof(self.cx.now(), stamp.sender, number) => {
                     return self.auth.trust(&mut self.cx, stamp);
                 }
                 // Always answered, or two nodes that do not know each other would challenge each other forever.

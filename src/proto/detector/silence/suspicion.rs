@@ -72,8 +72,7 @@ impl Suspicion {
     pub(crate) fn suspect(&mut self, now: Time, incarnation: u16) {
         self.suspected_at = Some(incarnation);
         self.next = now + self.period;
-        self.unanswered = 0;
-        self.confirmed_by.clear();
+        self.restart();
     }
 
     /// Counts an unanswered question. Returns whether the timer was late instead, because this node was delayed itself.
