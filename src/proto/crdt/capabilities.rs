@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{LABELS_MAX, MemberRecord, RECORD_BYTES_MAX, record_bytes};
+use super::records::{MemberRecord, RECORD_BYTES_MAX, record_bytes};
 use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, ON_DEMAND, Spec};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
@@ -196,9 +196,12 @@ impl MemberRecord {
         Some(types)
     }
 
+    fn label(&self, name: &str) -> Option<&str> {
+        self.labels.iter().find(|(label, _)| label == name).map(|(_, value)| value.as_str())
+    }
+
     fn part(&self, name: &str) -> Option<&str> {
-        let (_, features) = self.labels.iter().find(|(label, _)| label == FEATURES)?;
-        features.split(',').find_map(|part| part.strip_prefix(name))
+        self.label(FEATURES)?.split(',').find_map(|part| part.strip_prefix(name))
     }
 
     fn set_part(&mut self, name: &str, value: &str) {
@@ -219,8 +222,7 @@ impl MemberRecord {
     /// Adds a reserved label if the user's labels leave room for it. Returns whether it was added.
     fn add_reserved(&mut self, name: &str, value: &str) -> bool {
         self.labels.push((name.into(), value.into()));
-        let bytes = record_bytes(&self.version, &self.kinds, &self.labels);
-        if self.labels.len() > LABELS_MAX || bytes > RECORD_BYTES_MAX {
+        if self.is_too_large() {
             self.labels.pop();
             return false;
         }
@@ -251,8 +253,7 @@ impl MemberRecord {
         let has_label = |value: &str| self.labels.iter().any(|label| label.0 == CAN && label.1 == value);
         let labelled = Capability::LABELLED.into_iter().filter(|(_, value)| has_label(value));
         // A later version may have more bits than fit here. The last digits hold the known ones.
-        let features = self.labels.iter().find(|(name, _)| name == FEATURES);
-        let digits = features.and_then(|(_, value)| value.get(value.len().saturating_sub(7)..));
+        let digits = self.label(FEATURES).and_then(|value| value.get(value.len().saturating_sub(7)..));
         let later = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
         let later = later << Capability::LABELLED.len();
         Capabilities(labelled.fold(later, |all, (capability, _)| all | 1 << capability as u8)).and(Capabilities::ALL)
@@ -271,7 +272,7 @@ impl MemberRecord {
 
     /// Returns the value that [`set_place`](Self::set_place) has set.
     pub fn place(&self) -> Option<&str> {
-        self.labels.iter().find(|(name, _)| name == PLACE).map(|(_, place)| &**place)
+        self.label(PLACE)
     }
 
     /// Announces that another service's child runs under the id of a start-up child. `hash` is the hash of that id.
@@ -295,12 +296,11 @@ impl MemberRecord {
 
     /// Returns the stage up to which the member drains its children, or `None` for all stages.
     pub fn leave_stage(&self) -> Option<i8> {
-        self.labels.iter().find(|(label, _)| label == LEAVES)?.1.parse().ok()
+        self.label(LEAVES)?.parse().ok()
     }
 
     fn hash_in(&self, name: &str) -> Option<u64> {
-        let found = self.labels.iter().find(|(label, _)| label == name);
-        found.and_then(|(_, value)| u64::from_str_radix(value, 16).ok())
+        u64::from_str_radix(self.label(name)?, 16).ok()
     }
 
     /// Iterates over all labels but the one with the later capabilities, the store and the other parts.
@@ -317,6 +317,7 @@ impl MemberRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::crdt::records::LABELS_MAX;
     use crate::proto::testing::member_record;
 
     /// Goal: capabilities reach other members and are hidden from users. Method: a record with one user label, and one with so many that no

@@ -310,7 +310,10 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
 
     /// R2: removes a record. Its dot stays seen.
     pub fn remove(&mut self, store: &mut impl RecordStore<K, V>, key: &K) -> Option<Record<V>> {
-        self.take(store, key)
+        let record = store.remove(key)?;
+        self.trie.remove(key.position(), record_hash(key.position(), record.dot));
+        self.trie.shrink(store.len());
+        Some(record)
     }
 
     /// R3: merges a record from another node.
@@ -334,7 +337,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
             self.seen.insert(dot);
         }
         self.note_top(birth);
-        self.take_if(store, key, dot)
+        self.remove_if(store, key, dot)
     }
 
     /// R4 for a key with a single writer, whose serial numbers order all its records. Also removes an earlier record, because the writer
@@ -342,7 +345,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
     pub fn delete_until(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
         let held = store.get(key).map(|record| record.dot);
         let earlier = held.filter(|held| held.writer == dot.writer && held.n < dot.n);
-        let removed = earlier.and_then(|held| self.take_if(store, key, held));
+        let removed = earlier.and_then(|held| self.remove_if(store, key, held));
         self.delete(store, key, dot, 0).or(removed)
     }
 
@@ -364,7 +367,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         };
         match (is_known, record.over == Some(held.dot)) {
             (true, false) => Merge::Known,
-            (true, true) => Merge::Won(self.take(store, &key)),
+            (true, true) => Merge::Won(self.remove(store, &key)),
             (false, false) if is_preferred(held, &record, self.rules) => Merge::Lost,
             (false, _) => {
                 let added = record_hash(key.position(), record.dot);
@@ -394,15 +397,8 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         store.put(key, record)
     }
 
-    fn take(&mut self, store: &mut impl RecordStore<K, V>, key: &K) -> Option<Record<V>> {
-        let record = store.remove(key)?;
-        self.trie.remove(key.position(), record_hash(key.position(), record.dot));
-        self.trie.shrink(store.len());
-        Some(record)
-    }
-
-    fn take_if(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
-        if store.get(key)?.dot == dot { self.take(store, key) } else { None }
+    fn remove_if(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
+        if store.get(key)?.dot == dot { self.remove(store, key) } else { None }
     }
 
     /// Drops the records and seen dots of the writers that match the predicate. Returns the dropped records.
@@ -412,7 +408,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
         gone: impl Fn(InstanceId) -> bool,
     ) -> Vec<(K, Record<V>)> {
         let keys = store.written_by(&gone);
-        let dropped = keys.into_iter().filter_map(|key| self.take(store, &key).map(|record| (key, record))).collect();
+        let dropped = keys.into_iter().filter_map(|key| self.remove(store, &key).map(|record| (key, record))).collect();
         // An open pull may know a writer that this replica does not know yet.
         if let Some(pull) = &mut self.pull {
             let known = [self.seen.writers(), pull.seen.theirs().writers()].concat();
@@ -457,8 +453,10 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
             Span { positions: (*positions.start(), *positions.end()), listed: vec![], bodies: vec![] };
         let mut enough = false;
         for (key, record) in within(store, span.positions) {
-            if enough && span.listed.last().is_some_and(|(last, ..)| last.position() != key.position()) {
-                span.positions.1 = span.listed.last().map_or(span.positions.1, |(last, ..)| last.position());
+            if let Some((last, ..)) =
+                span.listed.last().filter(|(last, ..)| enough && last.position() != key.position())
+            {
+                span.positions.1 = last.position();
                 break;
             }
             let lacks = !theirs(record.dot);
@@ -522,7 +520,7 @@ impl<K: Key, V: Value + Clone> Replica<K, V> {
             .filter(|_| !self.rules.lacks(Rule::ExchangeRemoves))
             .map(|(key, _)| key)
             .collect();
-        let dropped = gone.into_iter().filter_map(|key| self.take(store, &key).map(|record| (key, record))).collect();
+        let dropped = gone.into_iter().filter_map(|key| self.remove(store, &key).map(|record| (key, record))).collect();
         let mut changed = Vec::new();
         for (key, record) in span.bodies {
             let inside = (span.positions.0..=span.positions.1).contains(&key.position());

@@ -162,13 +162,9 @@ impl Node {
 }
 
 impl Seen {
-    fn find(&self, writer: InstanceId) -> Option<&Entry> {
-        self.root.find(0, writer)
-    }
-
     /// Returns the seen ranges of a writer, if any.
     pub fn of(&self, writer: InstanceId) -> Option<&Ranges> {
-        self.find(writer).map(|entry| &entry.ranges)
+        self.root.find(0, writer).map(|entry| &entry.ranges)
     }
 
     /// Whether the dot was ever seen.
@@ -180,9 +176,7 @@ impl Seen {
     pub fn insert(&mut self, dot: Dot) -> bool {
         let is_new = !self.contains(dot);
         if is_new {
-            self.change(dot.writer, |ranges| {
-                ranges.insert(dot.n);
-            });
+            self.change(dot.writer, |ranges| _ = ranges.insert(dot.n));
         }
         is_new
     }
@@ -192,9 +186,7 @@ impl Seen {
         let mut differing = Vec::new();
         self.root.differing(0, &other.root, &mut differing);
         for entry in differing {
-            self.change(entry.writer, |mine| {
-                mine.union(&entry.ranges);
-            });
+            self.change(entry.writer, |mine| _ = mine.union(&entry.ranges));
         }
     }
 

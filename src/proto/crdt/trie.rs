@@ -3,9 +3,7 @@
 //! Each record adds its hash to the sums of the nodes above its position. Equal sums mean equal content, barring a 64-bit collision. The
 //! depth adapts to the number of records, so that a leaf covers about 16 of them.
 
-use std::fmt;
-
-use serde::de::{Error, Visitor};
+use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The number of children of a node.
@@ -81,29 +79,16 @@ impl Serialize for Sums {
 
 impl<'de> Deserialize<'de> for Sums {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Bytes;
-
-        impl Visitor<'_> for Bytes {
-            type Value = Sums;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a mask of 16 bits, and one sum for each bit that is set")
-            }
-
-            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Sums, E> {
-                let (present, rest) = bytes.split_first_chunk().ok_or_else(|| E::custom("sums without a mask"))?;
-                let present = Present::from_le_bytes(*present);
-                let (nonzero, &[]) = rest.as_chunks::<8>() else { return Err(E::custom("a truncated sum")) };
-                if nonzero.len() != present.count_ones() as usize {
-                    return Err(E::custom("more or fewer sums than announced"));
-                }
-                let mut nonzero = nonzero.iter().map(|sum| u64::from_le_bytes(*sum));
-                let next = |index| if present >> index & 1 == 0 { 0 } else { nonzero.next().unwrap_or(0) };
-                Ok(Sums(std::array::from_fn(next)))
-            }
+        let bytes = <&[u8]>::deserialize(deserializer)?;
+        let (present, rest) = bytes.split_first_chunk().ok_or_else(|| Error::custom("sums without a mask"))?;
+        let present = Present::from_le_bytes(*present);
+        let (nonzero, &[]) = rest.as_chunks::<8>() else { return Err(Error::custom("a truncated sum")) };
+        if nonzero.len() != present.count_ones() as usize {
+            return Err(Error::custom("more or fewer sums than announced"));
         }
-
-        deserializer.deserialize_bytes(Bytes)
+        let mut nonzero = nonzero.iter().map(|sum| u64::from_le_bytes(*sum));
+        let next = |index| if present >> index & 1 == 0 { 0 } else { nonzero.next().unwrap_or(0) };
+        Ok(Sums(std::array::from_fn(next)))
     }
 }
 

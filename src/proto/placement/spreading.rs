@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::{Candidate, KeyHash, hash_key};
+use super::{Candidate, KeyHash};
 use crate::proto::base::hash::fmix64;
 
 /// The sort key of a pair: the weighted cost, then the score, so that equal weights have no effect.
@@ -62,9 +62,8 @@ pub fn spread(
     let weights: u64 = members.iter().map(|member| u64::from(member.weight.max(1))).sum();
     let place = |member: &&Candidate| {
         let weight = u64::from(member.weight.max(1));
-        let name_hash = fmix64(!hash_key(member.name.as_bytes()));
         let (share, has_rest) = (count * weight / weights, !(count * weight).is_multiple_of(weights));
-        Place { name_hash, weight, share, has_rest, taken: 0 }
+        Place { name_hash: member.name_hash, weight, share, has_rest, taken: 0 }
     };
     let mut places: Vec<Place> = members.iter().map(place).collect();
     let mut left_over = count - places.iter().map(|place| place.share).sum::<u64>();

@@ -1,4 +1,5 @@
 use super::*;
+use crate::proto::placement::hash_key;
 
 fn members(cluster: usize, weights: &[u16]) -> Vec<Candidate> {
     let name = |i| format!("10.0.{cluster}.{i}:7946");
