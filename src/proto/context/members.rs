@@ -180,13 +180,6 @@ impl Context {
     pub(crate) fn ask_retry(&self, attempt: u32) -> Duration {
         self.members.round_trip.retry(self.now(), attempt, self.asking_time())
     }
-
-    /// Returns the retry delay for a command of the user. It is capped, because commands add little load compared with Asks, and the
-    /// overload may end at any moment.
-    pub(crate) fn command_retry(&self, attempt: u32) -> Duration {
-        const CALL_RETRY_MAX: Duration = Duration::from_secs(6);
-        self.ask_retry(attempt).min(CALL_RETRY_MAX)
-    }
 }
 
 /// The admission of this node.

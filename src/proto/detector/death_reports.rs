@@ -38,9 +38,7 @@ impl DeathVerifier {
         let (number, timeout) = (cx.random(), probe_timeout(cx) / PROBES);
         let mut report =
             DeathReport::new(member, number, cx.now(), timeout, cx.config().profile.question_period() * LATE_AFTER);
-        if cx.membership().incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect) {
-            report = report.of_suspect();
-        }
+        report.was_suspected = cx.membership().incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect);
         probe(cx, &report);
         self.reports.insert(report);
         self.dial_next(cx);

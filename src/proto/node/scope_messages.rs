@@ -115,18 +115,9 @@ impl Inbox<'_> {
 /// Answers that this node runs nothing of a scope that it has not joined.
 fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, message: ScopeMessage) {
     match message {
-        ScopeMessage::Ask(Ask { key, version, round, attempt, .. }) => {
-            let (verdict, fate) = (Verdict::Free, Fate::Fine);
-            let answer = ScopeMessage::Answer(Answer {
-                key,
-                to: from.instance,
-                round,
-                attempt,
-                verdict,
-                asked: version,
-                fate,
-                run: 0,
-            });
+        ScopeMessage::Ask(Ask { key, version: asked, round, attempt, .. }) => {
+            let (to, verdict, fate) = (from.instance, Verdict::Free, Fate::Fine);
+            let answer = ScopeMessage::Answer(Answer { key, to, round, attempt, verdict, asked, fate, run: 0 });
             cx.count().answers_free += 1;
             if let Some(relay) = cx.via().filter(|relay| relay.instance != from.instance) {
                 let mut bytes = Vec::new();

@@ -35,7 +35,8 @@ pub(crate) struct DeathReport {
     conn: Option<ConnId>,
     first_timeout: Duration,
     late_after: Duration,
-    was_suspected: bool,
+    /// Whether the member was already suspected when the report arrived.
+    pub(crate) was_suspected: bool,
     /// Whether its port refuses.
     pub(crate) refused: bool,
     unanswered: u32,
@@ -56,11 +57,6 @@ impl DeathReport {
             refused: false,
             unanswered: 0,
         }
-    }
-
-    /// Marks the member as already suspected when the report arrived.
-    pub(crate) fn of_suspect(self) -> Self {
-        DeathReport { was_suspected: true, ..self }
     }
 
     /// Counts an unanswered probe, unless the timer is very late: then this process was paused, and the answer may be waiting to be read. A
@@ -167,7 +163,7 @@ mod tests {
     #[test]
     fn more_evidence_confirms_a_report_sooner() {
         assert_eq!(confirmed_after(&mut report()), TIMEOUT * 127);
-        assert_eq!(confirmed_after(&mut report().of_suspect()), TIMEOUT * 15);
+        assert_eq!(confirmed_after(&mut DeathReport { was_suspected: true, ..report() }), TIMEOUT * 15);
         let mut reports = Reports::default();
         reports.insert(report());
         assert!(reports.dial(ConnId(3)).is_some());

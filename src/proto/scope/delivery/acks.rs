@@ -10,6 +10,8 @@ use crate::proto::{Identity, InstanceId, Time};
 
 /// A member that is not silent and still has not acknowledged after this long has reached one of its own limits.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_secs(5);
+/// The longest retry delay. Commands add little load compared with Asks, and an overload may end at any moment.
+const RETRY_MAX: Duration = Duration::from_secs(6);
 
 /// The acknowledgements of one request.
 #[derive(Debug)]
@@ -83,6 +85,6 @@ impl Acks {
     /// Returns the delay until the next try: at least `min`, and longer with `in_flight` other requests.
     pub(crate) fn retry_delay(&self, cx: &Context, min: Duration, in_flight: usize) -> Duration {
         let backlog = RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(in_flight).unwrap_or(u32::MAX));
-        cx.command_retry(self.tries).max(min) + backlog
+        cx.ask_retry(self.tries).min(RETRY_MAX).max(min) + backlog
     }
 }
