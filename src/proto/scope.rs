@@ -40,6 +40,23 @@ use crate::proto::base::ordered::OrdSet;
 use crate::spec::ChildId;
 use crate::status::{Event, NotRunning, StoreStatus};
 
+/// Borrows the fields of a [`Writer`] from a scope or a larger view, for the views that have them.
+macro_rules! with_writer {
+    ($from:ident, $view:ident { $($field:ident: $value:expr),* }) => {
+        $view {
+            $($field: $value,)*
+            declarations: &mut $from.declarations,
+            table: &mut $from.table,
+            roster: &$from.roster,
+            placement: &mut $from.placement,
+            sync: &$from.sync,
+            states: &mut $from.states,
+            waiters: &mut $from.waiters,
+            delivery: &mut $from.delivery,
+        }
+    };
+}
+
 mod api;
 mod compat;
 mod delivery;
@@ -90,23 +107,6 @@ pub(crate) struct Scope {
     /// Both are `None` in a scope without a store.
     store: Option<Box<StoreState>>,
     durability: Option<Box<DurabilityState>>,
-}
-
-/// Borrows the fields of a [`Writer`] from a scope, for the views that have them.
-macro_rules! with_writer {
-    ($scope:ident, $view:ident { $($field:ident: $value:expr),* }) => {
-        $view {
-            $($field: $value,)*
-            declarations: &mut $scope.declarations,
-            table: &mut $scope.table,
-            roster: &$scope.roster,
-            placement: &mut $scope.placement,
-            sync: &$scope.sync,
-            states: &mut $scope.states,
-            waiters: &mut $scope.waiters,
-            delivery: &mut $scope.delivery,
-        }
-    };
 }
 
 // The parts.

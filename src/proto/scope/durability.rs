@@ -90,31 +90,15 @@ pub(crate) struct Durability<'a> {
 
 impl Durability<'_> {
     fn writer(&mut self) -> Writer<'_> {
-        let Durability { declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
-        Writer { declarations, table, roster, placement, sync, states, waiters, delivery }
+        with_writer!(self, Writer {})
     }
 
     fn runner(&mut self) -> Runner<'_> {
-        let Durability {
-            runner, store, declarations, table, roster, placement, sync, states, waiters, delivery, ..
-        } = self;
-        Runner {
-            state: runner,
-            store: Some(store),
-            declarations,
-            table,
-            roster,
-            placement,
-            sync,
-            states,
-            waiters,
-            delivery,
-        }
+        with_writer!(self, Runner { state: self.runner, store: Some(self.store) })
     }
 
     fn api(&mut self) -> Api<'_> {
-        let Durability { api, declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
-        Api { state: api, declarations, table, roster, placement, sync, states, waiters, delivery }
+        with_writer!(self, Api { state: self.api })
     }
 
     /// Returns all channels, that of the session first.

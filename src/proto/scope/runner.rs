@@ -155,8 +155,7 @@ impl Runner<'_> {
     }
 
     fn writer(&mut self) -> Writer<'_> {
-        let Runner { declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
-        Writer { declarations, table, roster, placement, sync, states, waiters, delivery }
+        with_writer!(self, Writer {})
     }
 
     fn place(&mut self, key: &ChildKey) {
