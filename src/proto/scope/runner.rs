@@ -23,7 +23,6 @@ mod argument_check;
 mod ask_queue;
 mod asking;
 mod claims;
-mod declines;
 mod fitness;
 mod idle;
 mod leaving;
@@ -44,7 +43,6 @@ mod tests;
 use argument_check::ArgumentChecks;
 use ask_queue::AskQueue;
 use claims::DelayedClaims;
-use declines::Declines;
 use fitness::Fitness;
 use limits::Limits;
 use operator::UnplacedSince;
@@ -68,7 +66,6 @@ pub(crate) struct RunnerState {
     preparations: Preparations,
     delayed_claims: DelayedClaims,
     fitness: Fitness,
-    declines: Declines,
     paced_stops: PacedStops,
     limits: Limits,
     unplaced_since: UnplacedSince,

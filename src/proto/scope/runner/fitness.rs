@@ -18,6 +18,7 @@ use crate::proto::scope::table::{Entry, Local};
 use crate::proto::{Dot, Rule, Time};
 use crate::spec::{Kind, Restart, Spec};
 
+mod declines;
 mod store;
 
 use store::StoreFitness;
@@ -67,6 +68,8 @@ struct KindHealth {
     /// Whether other members run any, and when that was found.
     runs_elsewhere: Option<(Time, bool)>,
     broken: Option<Broken>,
+    /// The children that are declined until the kind works here. Others are declined for as long as their version lasts.
+    declined: OrdSet<ChildKey>,
 }
 
 /// This node can't run a kind that other members can.
@@ -235,8 +238,8 @@ impl Runner<'_> {
 
     /// Forgets the failures of a kind, and takes its children again. Unless it `is_proven`, the first are taken as a trial.
     fn restore(&mut self, cx: &mut Context, kind: &Kind, is_proven: bool) {
-        *self.state.fitness.of(kind) = KindHealth { is_proven, ..KindHealth::default() };
-        self.withdraw_declines(cx, kind);
+        let before = std::mem::replace(self.state.fitness.of(kind), KindHealth { is_proven, ..KindHealth::default() });
+        before.declined.iter().for_each(|key| self.withdraw_decline(cx, key));
         let fitness = &mut self.state.fitness;
         if fitness.has_deferred {
             fitness.has_deferred = fitness.kinds.values().any(|health| !health.is_proven);
@@ -294,7 +297,7 @@ impl Runner<'_> {
         let is_declined = failures >= FAILURES_MAX
             && !was_up
             && !self.has_failed_elsewhere(cx, key, version)
-            && (self.state.declines.len_of(&spec.kind) < PROBES_MAX || self.others_run(cx.now(), &spec.kind))
+            && (self.state.fitness.of(&spec.kind).declined.len() < PROBES_MAX || self.others_run(cx.now(), &spec.kind))
             && self.owners().has_other_owner(key, &spec, version);
         if is_declined {
             self.decline_failing(cx, key, None);

@@ -80,7 +80,7 @@ impl Runner<'_> {
     }
 
     /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
-    pub(in crate::proto::scope::runner) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+    pub(in super::super) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         self.state.is_unfit_for_store()
             && self.table.run(key).is_some_and(|run| self.state.fitness.cause(&run.spec().kind) == Some(Cause::Store))
             && self.decline_of_broken(cx, key)

@@ -51,12 +51,7 @@ impl SaveWait {
 
 impl Runner<'_> {
     /// Stops a run on haulout's own decision. In a scope with a store, the stop waits for the run's save.
-    pub(in crate::proto::scope::runner) fn stop_to_save(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        reason: StopReason,
-    ) {
+    pub(in super::super) fn stop_to_save(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Stopping) else { return };
         let (run, shutdown, is_up) = (run.id(), run.spec().shutdown, !run.phase().is_waiting());
         self.stop_run(cx, key, reason);
@@ -75,7 +70,7 @@ impl Runner<'_> {
     }
 
     /// Notes that a run has begun to save a state of this size.
-    pub(in crate::proto::scope::runner) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
+    pub(in super::super) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
         if let Some(wait) = self.state.paced_stops.waits.get_mut(&run) {
             (wait.is_unsaved, wait.saved_bytes) = (true, bytes);
             self.suspend_timeout(cx, run, bytes);
@@ -104,7 +99,7 @@ impl Runner<'_> {
     }
 
     /// Gives a stopping run only the rest of its shutdown timeout, because it now has to end for another reason too.
-    pub(in crate::proto::scope::runner) fn end_save_wait(&mut self, cx: &mut Context, run: RunId) {
+    pub(in super::super) fn end_save_wait(&mut self, cx: &mut Context, run: RunId) {
         let Some(wait) = self.state.paced_stops.waits.get_mut(&run).filter(|wait| wait.is_patient) else { return };
         if wait.is_saving {
             wait.resume(cx, run);
@@ -114,13 +109,13 @@ impl Runner<'_> {
     }
 
     /// Whether a stop waits for a save although a later run is up elsewhere, which is about to make that save fail.
-    pub(in crate::proto::scope::runner) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
+    pub(in super::super) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
         self.state.paced_stops.waits.get(&run.id()).is_some_and(|wait| wait.is_patient)
             && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch())
     }
 
     /// Whether the claim on a run has to say that it waits for its save.
-    pub(in crate::proto::scope::runner) fn is_waiting_for_save(&self, run: RunId) -> bool {
+    pub(in super::super) fn is_waiting_for_save(&self, run: RunId) -> bool {
         self.state.paced_stops.waits.get(&run).is_some_and(|wait| wait.is_published)
     }
 
@@ -140,7 +135,7 @@ impl Runner<'_> {
     }
 
     /// Forgets a run that has ended, and counts it if its last save is not known to be committed.
-    pub(in crate::proto::scope::runner) fn end_paced_stop(
+    pub(in super::super) fn end_paced_stop(
         &mut self,
         cx: &mut Context,
         (run, key): (RunId, &ChildKey),

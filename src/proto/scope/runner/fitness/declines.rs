@@ -4,47 +4,26 @@
 
 use std::sync::Arc;
 
-use super::Runner;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
+use crate::proto::scope::runner::Runner;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Rule};
-use crate::spec::Kind;
 use crate::status::Event;
-
-/// The children that this node has declined until their kind works here, by kind. Others are declined for as long as their version lasts.
-#[derive(Debug, Default)]
-pub(super) struct Declines(OrdMap<Kind, OrdSet<ChildKey>>);
-
-impl Declines {
-    pub(super) fn len_of(&self, kind: &Kind) -> usize {
-        self.0.get(kind).map_or(0, OrdSet::len)
-    }
-
-    fn forget(&mut self, key: &ChildKey) {
-        self.0.values_mut().for_each(|declined| _ = declined.remove(key));
-    }
-}
 
 impl Runner<'_> {
     /// Declines a child until its kind works here.
-    pub(super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+    pub(in super::super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(record) = self.table.record(key) else { return };
-        self.state.declines.0.entry(record.value.spec.kind.clone()).or_default().insert(key.clone());
+        self.state.fitness.of(&record.value.spec.kind).declined.insert(key.clone());
         match self.table.run(key) {
             Some(_) => self.decline_run(cx, key, error),
             None => self.decline_idle(cx, key, Some(&error)),
         }
     }
 
-    /// Withdraws the declines of a kind that works here.
-    pub(super) fn withdraw_declines(&mut self, cx: &mut Context, kind: &Kind) {
-        self.state.declines.0.remove(kind).iter().flatten().for_each(|key| self.withdraw_decline(cx, key));
-    }
-
     /// Declines a child that is active here.
-    pub(super) fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+    pub(in super::super) fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
         run.history().last_error = Some(error.clone());
         if run.start_wait().is_some() {
@@ -62,7 +41,7 @@ impl Runner<'_> {
     }
 
     /// Declines a child that is idle here.
-    pub(super) fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: Option<&Arc<str>>) {
+    pub(in super::super) fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: Option<&Arc<str>>) {
         let Some(record) = self.table.record(key) else { return };
         let (version, epoch) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
         if epoch.run == 0 {
@@ -94,36 +73,35 @@ impl Runner<'_> {
 
     /// Withdraws a decline because of failed starts, if every eligible member has declined the child: it must keep being tried somewhere.
     /// Not while it runs elsewhere, because then its preparation has failed here and would fail again and again.
-    pub(super) fn withdraw_last_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        let has_declined = self.state.declines.0.values().any(|declined| declined.contains(key));
+    pub(in super::super) fn withdraw_last_decline(&mut self, cx: &mut Context, key: &ChildKey) {
+        let has_declined = self.state.fitness.kinds.values().any(|health| health.declined.contains(key));
         // The opposite of the condition for declining, or the two would alternate forever within one input. A missing owner is not
         // enough: a child in a group has none until a reserve has taken a place.
         let is_last =
             || self.table.record(key).is_none_or(|it| !self.owners().has_other_owner(key, &it.value.spec, it.dot));
         if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && !cx.lacks(Rule::LastTakesBack) {
-            self.state.declines.forget(key);
             self.withdraw_decline(cx, key);
         }
     }
 
     /// Marks the children without an owner that this node has declined, because the member that could have taken them may be gone.
     pub(crate) fn mark_declined_without_owner(&mut self) {
-        let declined = self.state.declines.0.values().flatten();
+        let declined = self.state.fitness.kinds.values().flat_map(|health| &health.declined);
         let unplaced: Vec<ChildKey> = declined.filter(|key| self.table.owner(key).is_none()).cloned().collect();
         self.table.mark_all(unplaced);
     }
 
     /// Withdraws this node's decline if it is for another version than the current one.
-    pub(super) fn withdraw_stale_decline(&mut self, cx: &mut Context, key: &ChildKey, current: Option<Dot>) {
+    pub(in super::super) fn withdraw_stale_decline(&mut self, cx: &mut Context, key: &ChildKey, current: Option<Dot>) {
         let mine = || self.table.claim(key, self.table.me()).and_then(|record| record.value.claim());
         let is_stale = |claim: &Claim| claim.state == ClaimState::Declined && Some(claim.version) != current;
         if self.table.has_declines() && mine().is_some_and(is_stale) {
-            self.state.declines.forget(key);
             self.withdraw_decline(cx, key);
         }
     }
 
-    fn withdraw_decline(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(super) fn withdraw_decline(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.state.fitness.kinds.values_mut().for_each(|health| _ = health.declined.remove(key));
         if self.table.set_declined(&OwnedKey::claim(key, self.table.me()), false) {
             self.release_claim(cx, key);
             self.place(key);
