@@ -19,7 +19,6 @@ use crate::proto::{RunId, RunTable, Time};
 use crate::spec::Kind;
 
 mod answering;
-mod argument_check;
 mod ask_queue;
 mod asking;
 mod claims;
@@ -40,7 +39,6 @@ mod supervision;
 #[cfg(test)]
 mod tests;
 
-use argument_check::ArgumentChecks;
 use ask_queue::AskQueue;
 use claims::DelayedClaims;
 use fitness::Fitness;
@@ -62,7 +60,6 @@ pub(crate) struct RunnerState {
     ask_queue: AskQueue,
     slot_queues: SlotQueues,
     progress: Progress,
-    argument_checks: ArgumentChecks,
     preparations: Preparations,
     delayed_claims: DelayedClaims,
     fitness: Fitness,

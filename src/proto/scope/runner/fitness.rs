@@ -210,7 +210,7 @@ impl Runner<'_> {
 
     fn has_room_for_trial(&mut self, kind: &Kind) -> bool {
         let mut tried = std::mem::take(&mut self.state.fitness.of(kind).tried);
-        tried.retain(|key| !self.table.is_idle(key) || self.is_taking_over(key));
+        tried.retain(|key| !self.table.is_idle(key) || self.state.preparations.contains(key));
         let has_room = tried.len() < TRIED_MAX;
         self.state.fitness.of(kind).tried = tried;
         has_room

@@ -1,7 +1,8 @@
-//! Children whose `init` runs on their new node before the old node is asked to stop them.
+//! What a new owner does before it asks another member to stop a child: it runs the child's `init` if the user has declared that to be
+//! harmless, and otherwise decodes its arguments. Two versions of a service may disagree on those, and a child that has to move back has
+//! been down for nothing.
 //!
-//! The rest is a normal start: the old node is asked, and answers Free when its run has ended. The prepared run waits for that. It may be
-//! dropped at any time, because the user has declared that running `init` twice is harmless.
+//! Both run the user's code, so the result arrives later as an event. The rest is a normal start. A preparation may be dropped at any time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use super::Runner;
 use super::supervision::start_error;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
-use crate::proto::crdt::{BucketMap, ChildKey};
+use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
 use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild};
 use crate::spec::{Shutdown, Spec};
 use crate::status::Event;
@@ -18,6 +19,8 @@ use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
+    /// Its arguments are being decoded.
+    Decoding(RunId),
     /// It waits until fewer children are being prepared.
     Queued,
     /// Its `init` is running.
@@ -30,7 +33,7 @@ impl Stage {
     fn run(self) -> Option<RunId> {
         match self {
             Stage::Queued => None,
-            Stage::Init(run) | Stage::Ready(run) => Some(run),
+            Stage::Decoding(run) | Stage::Init(run) | Stage::Ready(run) => Some(run),
         }
     }
 }
@@ -48,6 +51,10 @@ pub(super) struct Preparations {
 impl Preparations {
     pub(super) fn contains(&self, key: &ChildKey) -> bool {
         self.children.contains_key(key)
+    }
+
+    pub(super) fn is_decoding(&self, key: &ChildKey) -> bool {
+        matches!(self.get(key), Some((_, Stage::Decoding(_))))
     }
 
     fn get(&self, key: &ChildKey) -> Option<(Dot, Stage)> {
@@ -68,27 +75,31 @@ impl Preparations {
 }
 
 impl Runner<'_> {
-    /// Prepares a child if it needs that. Returns whether its round has to wait.
-    pub(super) fn prepare(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, spec: &Spec) -> bool {
+    /// Begins to start a child that this node owns, after the preparation that it needs.
+    pub(super) fn prepare(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, spec: &Arc<Spec>) {
+        let from = spec.inits_first().then(|| self.table.up_elsewhere(key)).flatten();
         match self.state.preparations.get(key) {
             // With no run left to replace, it starts like any other child and need not queue.
-            Some((_, Stage::Queued)) if self.table.up_elsewhere(key).is_none() => {
-                self.state.preparations.remove(key);
-                return false;
-            }
-            Some((_, stage)) => return !matches!(stage, Stage::Ready(_)),
-            None if !spec.inits_first() || cx.lacks(Rule::InitFirst) => return false,
+            Some((_, Stage::Queued)) if from.is_none() => _ = self.state.preparations.remove(key),
+            Some((_, Stage::Ready(_))) => return self.begin_round(cx, key),
+            Some(_) => return,
             None => {}
         }
         // A child that will wait for its node is only stopped there.
-        let from = self.table.up_elsewhere(key);
-        let is_needed = from.is_some() && self.owners().awaited_after(cx.now(), key, from).is_none();
-        if is_needed {
+        let replaces_run = from.is_some() && self.owners().awaited_after(cx.now(), key, from).is_none();
+        let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
+        if replaces_run && !cx.lacks(Rule::InitFirst) {
             self.state.preparations.set(key, version, Stage::Queued);
             self.state.preparations.queue.push_back(key.clone());
             self.prepare_more(cx);
+        } else if !spec.args.is_empty() && is_elsewhere() && !cx.lacks(Rule::ReadBeforeAsked) {
+            let run = cx.next_run();
+            self.state.runs.insert(run, key.clone());
+            self.state.preparations.set(key, version, Stage::Decoding(run));
+            cx.output(Output::ReadArguments { scope: self.table.scope(), run, spec: spec.clone() });
+        } else {
+            self.begin_round(cx, key);
         }
-        is_needed
     }
 
     /// Prepares as many children at once as may start at once.
@@ -121,7 +132,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Handles an event if it is from a run that is being prepared or is ready. Returns whether it has.
+    /// Handles an event if it is from a preparation. Returns whether it has.
     pub(super) fn handle_preparing(
         &mut self,
         cx: &mut Context,
@@ -129,51 +140,40 @@ impl Runner<'_> {
         run: RunId,
         event: &ChildEvent,
     ) -> bool {
-        let Some((version, _)) = self.state.preparations.get(key).filter(|(_, it)| it.run() == Some(run)) else {
+        let Some((version, stage)) = self.state.preparations.get(key).filter(|(_, it)| it.run() == Some(run)) else {
             return false;
         };
-        match event {
-            ChildEvent::Prepared => self.ask_for_prepared(cx, key, version, run),
-            ChildEvent::Exited(outcome) => self.preparation_failed(cx, key, run, start_error(outcome.error())),
-            ChildEvent::Declined(error) => self.preparation_failed(cx, key, run, error.clone()),
-            ChildEvent::UsesState | ChildEvent::Load | ChildEvent::Save(_) => return false,
-            ChildEvent::Started
-            | ChildEvent::Readable
-            | ChildEvent::MayIdle
-            | ChildEvent::Idle(_)
-            | ChildEvent::Leaves(_)
-            | ChildEvent::StateUnreadable(_)
-            | ChildEvent::StateRefused
-            | ChildEvent::StateUnsaved => return true,
+        let error = match event {
+            ChildEvent::Prepared | ChildEvent::Readable => None,
+            ChildEvent::Exited(outcome) => (stage != Stage::Decoding(run)).then(|| start_error(outcome.error())),
+            ChildEvent::Declined(error) => Some(error.clone()),
+            other => return !matches!(other, ChildEvent::UsesState),
+        };
+        if let ChildEvent::Prepared = event {
+            self.state.preparations.set(key, version, Stage::Ready(run));
+        } else {
+            self.state.runs.remove(run);
+            self.state.preparations.remove(key);
+        }
+        let current = self.table.live(key).filter(|record| record.dot == version);
+        let is_due = current.is_some_and(|record| !self.owners().awaits_stage(key, &record.value.spec));
+        match error {
+            _ if !is_due || !self.table.is_idle(key) || !self.table.is_owner(key) => self.table.mark(key),
+            None => self.begin_round(cx, key),
+            Some(error) if stage == Stage::Decoding(run) => self.decline_unreadable(cx, key, error),
+            Some(error) if self.table.is_claimed_elsewhere(key) => {
+                line!(
+                    SCOPE,
+                    [id = key.id().clone(), error = error.clone()],
+                    warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't start here, so it stays where it runs; see its error")
+                );
+                self.decline_for_now(cx, key, error.clone());
+                cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
+            }
+            Some(_) => self.table.mark(key),
         }
         self.prepare_more(cx);
         true
-    }
-
-    fn ask_for_prepared(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, run: RunId) {
-        self.state.preparations.set(key, version, Stage::Ready(run));
-        let is_current = self.table.live(key).is_some_and(|record| record.dot == version);
-        if is_current && self.table.is_idle(key) && self.table.is_owner(key) {
-            self.begin_round(cx, key);
-        } else {
-            self.table.mark(key);
-        }
-    }
-
-    /// Declines a child whose `init` has failed here, so that it stays where it runs.
-    fn preparation_failed(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, error: Arc<str>) {
-        self.state.runs.remove(run);
-        self.state.preparations.remove(key);
-        if self.table.is_idle(key) && self.table.is_owner(key) && self.table.is_claimed_elsewhere(key) {
-            line!(
-                SCOPE,
-                [id = key.id().clone(), error = error.clone()],
-                warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't start here, so it stays where it runs; see its error")
-            );
-            self.decline_for_now(cx, key, error.clone());
-            cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
-        }
-        self.table.mark(key);
     }
 
     /// Returns the run that was prepared for this version of a child, which may now run.
@@ -189,11 +189,13 @@ impl Runner<'_> {
 
     /// Aborts the preparation of a child.
     pub(super) fn drop_prepared(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.state.preparations.remove(key).and_then(Stage::run) else { return };
-        self.state.runs.remove(run);
-        let reason = StopReason::Superseded { by: None };
-        cx.output(Output::StopChild { run, shutdown: Shutdown::Brutal, reason });
-        self.prepare_more(cx);
+        let stage = self.state.preparations.remove(key);
+        stage.and_then(Stage::run).into_iter().for_each(|run| _ = self.state.runs.remove(run));
+        if let Some(Stage::Init(run) | Stage::Ready(run)) = stage {
+            let reason = StopReason::Superseded { by: None };
+            cx.output(Output::StopChild { run, shutdown: Shutdown::Brutal, reason });
+            self.prepare_more(cx);
+        }
     }
 
     /// Aborts the preparation of a child if it is for another version.

@@ -77,8 +77,6 @@ impl Runner<'_> {
             }
             (Some(run), _) if run.version() != record.dot => Action::Adopt(record.dot),
             (Some(_), _) => Action::Run,
-            // It is reconciled again when the check has ended.
-            (_, Local::Idle(_)) if self.state.argument_checks.contains(key) => Action::Wait,
             (_, Local::Waiting(round))
                 if !is_owner
                     && round.version == record.dot
@@ -136,6 +134,7 @@ impl Runner<'_> {
                     self.withdraw_last_decline(cx, key);
                 }
             }
+            Action::TakeOver if self.state.preparations.is_decoding(key) => {}
             Action::TakeOver => self.take_over_or_decline(cx, key),
             Action::RestartRound => {
                 let suspended = self.table.round_mut(key).and_then(|round| round.suspended.take());
@@ -159,7 +158,7 @@ impl Runner<'_> {
     fn take_over_or_decline(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some((version, spec)) = self.table.record(key).map(|it| (it.dot, it.value.spec.clone())) else { return };
         match self.course(cx, key, &spec, version) {
-            Course::Take => self.take_over(cx, key, version, &spec),
+            Course::Take => self.prepare(cx, key, version, &spec),
             Course::Defer => {}
             Course::Decline(error) => {
                 cx.count().failing_declined += 1;
@@ -244,14 +243,9 @@ impl Runner<'_> {
                 Action::Stop(_) => matches!(child.local(), Local::Active(run) if run.phase() == Phase::Stopping),
                 Action::TakeOver => {
                     let may_defer = record.is_some_and(|record| self.may_defer(&record.value.spec));
-                    self.is_taking_over(key) || may_defer && self.table.is_claimed_elsewhere(key)
+                    self.state.preparations.contains(key) || may_defer && self.table.is_claimed_elsewhere(key)
                 }
                 Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,
             }
-    }
-
-    /// Whether the arguments of an idle child are being checked, or it is being prepared.
-    pub(super) fn is_taking_over(&self, key: &ChildKey) -> bool {
-        self.state.argument_checks.contains(key) || self.state.preparations.contains(key)
     }
 }

@@ -190,7 +190,7 @@ impl Runner<'_> {
         match event {
             ChildEvent::Load => self.request_load(cx, key, run),
             ChildEvent::Save(state) => self.request_save(cx, key, run, state),
-            _ if self.end_argument_check(cx, key, run, &event) || self.handle_preparing(cx, key, run, &event) => {}
+            _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),
             ChildEvent::StateRefused => self.transfers().hold_missing_state(key, Missing::Lost),
@@ -235,10 +235,7 @@ impl Runner<'_> {
         match self.table.run(key).map(Run::phase) {
             None => {}
             Some(Phase::Stopping) => self.end_run(cx, key),
-            Some(_) => {
-                super::argument_check::report_unreadable(cx, key, &error);
-                self.decline_run(cx, key, error);
-            }
+            Some(_) => self.decline_unreadable(cx, key, error),
         }
     }
 

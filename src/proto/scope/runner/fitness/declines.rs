@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
 use crate::proto::scope::runner::Runner;
@@ -18,12 +19,27 @@ impl Runner<'_> {
         self.state.fitness.of(&record.value.spec.kind).declined.insert(key.clone());
         match self.table.run(key) {
             Some(_) => self.decline_run(cx, key, error),
-            None => self.decline_idle(cx, key, Some(&error)),
+            None => self.decline_idle(cx, key, &error),
         }
     }
 
+    /// Declines a version whose arguments can't be decoded here.
+    pub(in super::super) fn decline_unreadable(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        cx.count().declines += 1;
+        line!(
+            SCOPE,
+            [id = key.id().clone(), error = error.clone()],
+            warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't run here, so another node is tried; see its error")
+        );
+        if self.table.run(key).is_some() {
+            return self.decline_run(cx, key, error);
+        }
+        self.decline_idle(cx, key, &error);
+        cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
+    }
+
     /// Declines a child that is active here.
-    pub(in super::super) fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+    fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
         run.history().last_error = Some(error.clone());
         if run.start_wait().is_some() {
@@ -41,14 +57,14 @@ impl Runner<'_> {
     }
 
     /// Declines a child that is idle here.
-    pub(in super::super) fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: Option<&Arc<str>>) {
+    fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         let Some(record) = self.table.record(key) else { return };
         let (version, epoch) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
         if epoch.run == 0 {
             // Members learn of a new child from its owner's asks, and there have been none.
             cx.publish(self.table.scope(), ScopeMessage::Put(key.clone(), record.clone()));
         }
-        let (state, last_error) = (ClaimState::Declined, error.map(|error| Arc::new(error.to_string())));
+        let (state, last_error) = (ClaimState::Declined, Some(Arc::new(error.to_owned())));
         let claim = Claim { state, version, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error };
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
