@@ -114,10 +114,12 @@ impl Channel {
 
     /// Ends the request in flight. If it has succeeded, returns when it was sent, and its answer.
     pub(crate) fn finish<T>(&mut self, cx: &mut Context, result: Result<T, StoreError>) -> Option<(Time, T)> {
-        let InFlight { sent, progressed, .. } = self.in_flight.take()?;
+        let InFlight { sent, progressed, timeout, .. } = self.in_flight.take()?;
         match result {
             Ok(answer) => {
-                *self = Channel { succeeded: cx.now(), latency: cx.now().since(progressed), ..Channel::default() };
+                // An answer is handled after its timeout only if this process was paused, which says nothing about the store.
+                let latency = Some(cx.now().since(progressed)).filter(|it| *it <= timeout).unwrap_or(self.latency);
+                *self = Channel { succeeded: cx.now(), latency, ..Channel::default() };
                 Some((sent, answer))
             }
             Err(error) => {
