@@ -38,11 +38,14 @@ impl Runner<'_> {
 
     /// Stops a run for a member that asks for the child, if that member is the owner and the run may move now.
     pub(super) fn yield_run(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> Verdict {
+        let is_recorded = self.is_being_recorded(cx, key);
+        if is_recorded {
+            // It has no claim yet, so its callers remind only the owner.
+            self.waiters.demand_mut().add_wanted(cx.now(), self.table, key, 1);
+        }
         let Some(run) = self.table.run(key) else { return Verdict::Free };
         let is_owner = self.table.owner(key) == Some(asker.instance);
-        let is_postponed = run.phase() == Phase::Stopping
-            || is_owner && self.waits_for_stage(cx, key)
-            || self.is_being_recorded(cx, key);
+        let is_postponed = run.phase() == Phase::Stopping || is_owner && self.waits_for_stage(cx, key) || is_recorded;
         if !is_postponed && is_owner && run.phase().is_waiting() {
             self.end_run(cx, key);
             return Verdict::Free;
