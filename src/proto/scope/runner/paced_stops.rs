@@ -87,6 +87,11 @@ impl Window {
 }
 
 impl PacedStops {
+    /// Whether a run waits for its turn to be stopped for the leave of this node. No member will ask for it again.
+    pub(super) fn waits_to_leave(&self, run: RunId) -> bool {
+        self.queued.get(&run) == Some(&Purpose::Leave)
+    }
+
     /// Returns how many runs of a kind may be stopped now to make room. Callers wait for those, so they get a window of their own.
     pub(super) fn evictions_max(&self, kind: &Kind) -> usize {
         let Window { runs, bytes } = &self.window;

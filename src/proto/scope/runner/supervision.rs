@@ -179,13 +179,10 @@ impl Runner<'_> {
     /// Handles what the runtime reports about a run.
     pub(crate) fn handle_event(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
         let Some(key) = &self.state.runs.get(run).cloned() else { return };
+        let is_leaving = self.state.paced_stops.waits_to_leave(run);
         if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
             store.saves.end_run(run, key);
-            self.end_paced_stop(
-                cx,
-                (run, key),
-                if let ChildEvent::Exited(outcome) = &event { Some(outcome) } else { None },
-            );
+            self.end_paced_stop(cx, run, key, matches!(event, ChildEvent::Exited(Outcome::Aborted)));
         }
         match event {
             ChildEvent::Load => self.request_load(cx, key, run),
@@ -206,7 +203,7 @@ impl Runner<'_> {
             }
             ChildEvent::Exited(outcome) => {
                 self.state.runs.remove(run);
-                self.run_exited(cx, key, outcome);
+                self.run_exited(cx, key, outcome, is_leaving);
                 self.continue_stops(cx);
             }
         }
@@ -239,7 +236,8 @@ impl Runner<'_> {
         }
     }
 
-    fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
+    /// Handles the end of a run. With `is_leaving`, it was about to be stopped for the leave of this node, and does not restart.
+    fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome, is_leaving: bool) {
         let scope = self.table.scope();
         let Some(run) = self.table.run_mut(key) else { return };
         let (id, phase, epoch, restart) = (key.id(), run.phase(), run.epoch(), run.spec().restart);
@@ -279,6 +277,8 @@ impl Runner<'_> {
             Phase::Stopping if run.is_stopped_as_idle() => self.end_idle(cx, key),
             Phase::Stopping if may_restart && self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
             Phase::Stopping if !has_finished => self.end_run(cx, key),
+            Phase::Starting if is_leaving && restart != Restart::Temporary => self.end_run(cx, key),
+            Phase::Running if is_leaving && !is_done => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
             Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key),

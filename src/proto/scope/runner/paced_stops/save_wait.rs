@@ -10,7 +10,6 @@ use crate::proto::scope::runner::Runner;
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::{Output, Rule, RunId, Time};
 use crate::spec::{ChildId, Shutdown};
-use crate::status::Outcome;
 use crate::status::reasons::StopReason;
 
 /// After this wait for a save, the run's claim says so.
@@ -135,12 +134,7 @@ impl Runner<'_> {
     }
 
     /// Forgets a run that has ended, and counts it if its last save is not known to be committed.
-    pub(in super::super) fn end_paced_stop(
-        &mut self,
-        cx: &mut Context,
-        (run, key): (RunId, &ChildKey),
-        outcome: Option<&Outcome>,
-    ) {
+    pub(in super::super) fn end_paced_stop(&mut self, cx: &mut Context, run: RunId, key: &ChildKey, is_aborted: bool) {
         let stops = &mut self.state.paced_stops;
         stops.queued.remove(&run);
         stops.window.remove(run);
@@ -148,7 +142,7 @@ impl Runner<'_> {
         if let Some(size) = self.table.run(key).and_then(|run| stops.sizes.get_mut(&run.spec().kind)) {
             *size = wait.saved_bytes.max((7 * *size + wait.saved_bytes) / 8);
         }
-        if wait.is_unsaved || wait.is_saving && outcome == Some(&Outcome::Aborted) {
+        if wait.is_unsaved || wait.is_saving && is_aborted {
             cx.count().stops_unsaved += 1;
             stops.unlogged.push(key.id().clone());
             stops.lost_in_leave.extend(cx.is_draining().then(|| key.id().clone()));
