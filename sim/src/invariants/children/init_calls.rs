@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use haulout::Restart;
 use haulout::proto::Time;
 
 use crate::checker::history::Life;
@@ -9,7 +10,7 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
 use crate::cluster::InitCall;
 use crate::invariants::facts::Facts;
-use crate::invariants::{Cases, Checked, Evidence};
+use crate::invariants::{Cases, Checked, Evidence, command_index};
 
 /// A called child must have begun to start within this time, which allows for some round trips and retries.
 const BEGUN_WITHIN: Duration = Duration::from_secs(3);
@@ -41,7 +42,15 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let awaits_node = runs().any(|run| run.spec.waits_for_node().is_some());
     // `locks-move` checks how long the lock of a dead node is waited for.
     let awaits_lock = last.is_some_and(|run| run.spec.is_exclusive() && run.ending == Some(Ending::Killed));
-    let needs_store = last.is_none_or(|run| run.spec.is_exclusive());
+    // A command may have changed the child since its last run.
+    let needs_store = || {
+        last.is_none_or(|run| {
+            let commands = command_index::by_child(facts.history).remove(&call.to).unwrap_or_default();
+            let later = commands.iter().filter(|it| it.done() >= run.began && it.call.called <= due);
+            let mut specs = later.filter_map(|it| it.may_have_made()).chain([&*run.spec]);
+            specs.any(|spec| spec.is_exclusive() || spec.restart == Restart::Temporary)
+        })
+    };
     // Nothing starts while a dead member is still asked for permission.
     let is_missed = |life: &Life| {
         life.to.is_some_and(|to| to <= due)
@@ -51,7 +60,7 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     backs_off
         || awaits_node
         || awaits_lock
-        || needs_store && facts.has_store_failed(call.from - facts.bounds.reach, due)
+        || facts.has_store_failed(call.from - facts.bounds.reach, due) && needs_store()
         || facts.harmed(call.from - facts.bounds.reach, due)
         || facts.history.lives.iter().any(|life| is_missed(life) || is_released(life))
 }

@@ -36,7 +36,9 @@ pub(in crate::invariants) fn saves_are_kept(evidence: &Evidence<'_>) -> Checked 
             return Err(violation(view, access, format!("the store never gave the token {token} to this node")));
         };
         let finished = access.answered.filter(|_| access.result != AccessResult::InDoubt).unwrap_or(NEVER);
-        let is_excused = log.may_be_lost(log.issues[issue].at, finished);
+        // A restored store whose clock was set back may issue a token again that another run still holds.
+        let first = log.issues.iter().find(|it| it.token == token && it.id == run.id).unwrap_or(&log.issues[issue]);
+        let is_excused = log.may_be_lost(first.at, finished);
         by_child.entry(&run.id).or_default().push(Placed { place: (issue, index), access, is_excused });
     }
     let mut cases = Cases::default();
