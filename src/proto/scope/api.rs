@@ -131,7 +131,9 @@ impl Api<'_> {
         if self.table.has_store() && is_change(&command) && !request.is_subcommand() {
             return self.state.for_store.push((request, command));
         }
-        if let Some(refusal) = refusal_without_store(&command).filter(|_| !self.table.has_store()) {
+        if !self.table.has_store()
+            && let Some(refusal) = refusal_without_store(&command)
+        {
             return cx.reply(request, refusal);
         }
         match command {
@@ -307,7 +309,9 @@ impl Api<'_> {
 
     /// Answers the commands that wait for a child that has changed.
     pub(super) fn child_changed(&mut self, cx: &mut Context, key: &ChildKey) {
-        self.answer_waiters(cx, key);
+        if self.waiters.is_awaited(key) {
+            self.answer_waiters(cx, key);
+        }
         self.answer_watchers(cx, key);
         self.waiters.update_demand(cx, self.table, key);
     }

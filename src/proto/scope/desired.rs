@@ -86,7 +86,9 @@ impl Writer<'_> {
         self.changed(cx, key, old);
         // Delivery needs the owner.
         self.placement.place_groups(self.table, self.roster);
-        self.warn_of_unknown_kind(key);
+        if self.table.owner(key).is_none() {
+            self.warn_of_unknown_kind(key);
+        }
     }
 
     /// Writes a placeholder or the revision of a set, which lose against any concurrent write of a user.
@@ -184,9 +186,9 @@ impl Writer<'_> {
         self.delivery.losers().note(cx.now(), key, old.clone());
     }
 
-    /// Warns, once per kind, that no member knows the kind of a child that was started here.
+    /// Warns, once per kind, that no member knows the kind of a child that was started here and has no owner.
     fn warn_of_unknown_kind(&mut self, key: &ChildKey) {
-        let Some(record) = self.table.record(key).filter(|_| self.table.owner(key).is_none()) else { return };
+        let Some(record) = self.table.record(key) else { return };
         let (kind, logged) = (record.value.spec.kind.clone(), &mut self.declarations.unknown_kinds);
         if logged.len() < UNKNOWN_KINDS_MAX
             && !logged.contains(&kind)

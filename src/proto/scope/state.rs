@@ -232,8 +232,10 @@ impl Transfers<'_> {
         epoch: Epoch,
         reason: &StartReason,
     ) -> (Option<Bytes>, StateStatus) {
-        self.drop_outdated_state(cx, key);
-        self.give_up_receiving(key);
+        if self.states.contains(key) {
+            self.drop_outdated_state(cx, key);
+            self.give_up_receiving(key);
+        }
         let Some(held) = self.states.held.get_mut(key) else { return (None, self.status_without_state(key, reason)) };
         (held.epoch, held.source, held.is_known_elsewhere) = (epoch, None, false);
         // Copies on other nodes have the earlier epoch, and will be dropped as outdated.

@@ -110,6 +110,11 @@ impl Table {
         self.storage.entries.get(key)?.live()
     }
 
+    /// Whether the record of a child is this version.
+    pub(super) fn holds(&self, key: &ChildKey, version: Dot) -> bool {
+        self.record(key).is_some_and(|record| record.dot == version)
+    }
+
     /// Returns the placeholder that keeps a terminated start-up child from being started again. Costs nothing while there are none.
     pub(super) fn placeholder(&self, key: &ChildKey) -> Option<&Record<Desired>> {
         if self.counts.placeholders == 0 {

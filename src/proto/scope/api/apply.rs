@@ -153,7 +153,7 @@ impl Api<'_> {
     }
 
     fn start_listed(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, mut next: usize) {
-        let (mut new, mut updated) = (Vec::new(), 0);
+        let (mut new, mut updated) = (Vec::with_capacity(CHANGED_MAX), 0);
         let mut keyed = applying.set.children().iter().skip(next).map(|spec| (ChildKey::new(spec.id().clone()), spec));
         let first: Vec<_> = keyed.by_ref().take(CHANGED_MAX).collect();
         self.table.prefetch_desired(first.iter().map(|(key, _)| key));
@@ -177,11 +177,10 @@ impl Api<'_> {
         }
         applying.unanswered += updated;
         applying.step = if next < applying.set.children().len() { Step::Start(next) } else { Step::Wait };
-        let mut written = Vec::with_capacity(new.len());
-        let result = self.write_new(cx, new, &mut written);
-        applying.applied.started += written.len();
-        self.delivery().send_batches(cx, written);
-        if let Err(refusal) = result {
+        let (written, refusal) = self.write_new(cx, &mut new);
+        applying.applied.started += written;
+        self.delivery().send_batches(cx, new.into_iter().take(written).map(|(key, _)| key));
+        if let Some(refusal) = refusal {
             note_reply(applying, Reply::Started(Err(refusal)));
         }
         if self.delivery.batched_len() >= UNDELIVERED_MAX {
@@ -191,24 +190,22 @@ impl Api<'_> {
     }
 
     /// Writes new children until one is refused. Those of one owner are written consecutively, so that they share a batch and a range
-    /// of serial numbers.
-    fn write_new(
-        &mut self,
-        cx: &mut Context,
-        mut new: Vec<(ChildKey, &ChildSpec)>,
-        written: &mut Vec<ChildKey>,
-    ) -> Result<(), StartError> {
+    /// of serial numbers. Sorts `new` into that order, and returns how many were written.
+    fn write_new(&mut self, cx: &mut Context, new: &mut [(ChildKey, &ChildSpec)]) -> (usize, Option<StartError>) {
+        let mut written = 0;
         new.sort_by_cached_key(|(key, spec)| self.owners().find(key, spec.spec(), self.table.desired().next_dot()));
         for alike in new.chunk_by(|(_, one), (_, other)| one.equals_except_id(other)) {
             let mut spec = Arc::new(alike[0].1.to_desired(self.roster.encoding()));
             self.table.share_spec(&mut spec);
             for (key, _) in alike {
-                self.check_room(cx)?;
+                if let Err(refusal) = self.check_room(cx) {
+                    return (written, Some(refusal));
+                }
                 self.writer().write(cx, key, spec.clone());
-                written.push(key.clone());
+                written += 1;
             }
         }
-        Ok(())
+        (written, None)
     }
 
     /// Replicates what an overtaken apply has written. The higher revision waits for that.

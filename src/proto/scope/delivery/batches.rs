@@ -40,7 +40,7 @@ impl Batches {
 
 impl Delivery<'_> {
     /// Sends children that were just written. Consecutive ones with the same owner share a batch.
-    pub(crate) fn send_batches(&mut self, cx: &mut Context, keys: Vec<ChildKey>) {
+    pub(crate) fn send_batches(&mut self, cx: &mut Context, keys: impl Iterator<Item = ChildKey>) {
         let (mut to, mut puts, mut filled) = (None, Vec::new(), 0);
         for key in keys {
             self.publish(cx, &key);
@@ -48,28 +48,28 @@ impl Delivery<'_> {
                 self.send_to_affected(cx, &key);
                 continue;
             }
-            let Some(owner) = self.table.owner(&key).and_then(|owner| cx.membership().identity_of(owner)) else {
-                continue;
-            };
+            let Some(owner) = self.table.owner(&key).filter(|owner| *owner != self.table.me()) else { continue };
+            let same = to.filter(|to: &Identity| to.instance == owner);
+            let Some(owner) = same.or_else(|| cx.membership().identity_of(owner)) else { continue };
             let Some(record) = self.table.record(&key).cloned() else { continue };
             let spec = &record.value.spec;
             let bytes = RECORD_BYTES + key.id().as_bytes().len() + spec.kind.as_str().len() + spec.payload_bytes();
             if let Some(to) = to.replace(owner).filter(|to| *to != owner || filled + bytes > FRAME_BYTES_TARGET / 2) {
-                self.send_batch(cx, to, std::mem::take(&mut puts));
+                self.send_batch(cx, to, &mut puts);
                 filled = 0;
             }
             filled += bytes;
             puts.push((key, record));
         }
         if let Some(to) = to {
-            self.send_batch(cx, to, puts);
+            self.send_batch(cx, to, &mut puts);
         }
     }
 
-    fn send_batch(&mut self, cx: &mut Context, to: Identity, puts: Vec<(ChildKey, Record<Desired>)>) {
+    fn send_batch(&mut self, cx: &mut Context, to: Identity, puts: &mut Vec<(ChildKey, Record<Desired>)>) {
         let versions: Vec<_> = puts.iter().map(|(key, record)| (key.clone(), record.dot)).collect();
         let Some(&(_, last)) = versions.last() else { return };
-        let messages = puts.into_iter().map(|(key, record)| match record.dot == last {
+        let messages = puts.drain(..).map(|(key, record)| match record.dot == last {
             true => ScopeMessage::PutDirect(key, record),
             false => ScopeMessage::Put(key, record),
         });
@@ -92,7 +92,7 @@ impl Delivery<'_> {
     pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
         let batch = self.state.batches.take(last).filter(|_| !cx.lacks(Rule::ParcelsAreRepeated));
         for (key, dot) in batch.into_iter().flat_map(|batch| batch.versions) {
-            if self.table.record(&key).is_some_and(|record| record.dot == dot) && !self.state.is_sending(&key) {
+            if self.table.holds(&key, dot) && !self.state.is_sending(&key) {
                 cx.count().directs_retried += 1;
                 self.send_to_affected(cx, &key);
             }

@@ -114,8 +114,7 @@ impl Delivery<'_> {
     fn send_to_all(&mut self, cx: &mut Context, key: &ChildKey, wait: Option<Wait>) {
         let mut all = self.affected(key);
         all.extend(self.roster.settled_others());
-        let current = self.table.record(key).map(|record| record.dot);
-        let Some(put) = self.state.puts.get_mut(key).filter(|put| Some(put.dot) == current) else {
+        let Some(put) = self.state.puts.get_mut(key).filter(|put| self.table.holds(key, put.dot)) else {
             self.begin_put(cx, key, all, wait);
             if let Some(put) = self.state.puts.get_mut(key) {
                 put.is_for_all = true;
@@ -243,12 +242,11 @@ impl Delivery<'_> {
     /// because some members may have neither.
     pub(crate) fn record_changed(&mut self, cx: &mut Context, key: &ChildKey) {
         self.table.set_replicated(key, false);
-        let current = self.table.record(key).map(|record| record.dot);
-        if self.state.puts.get(key).is_none_or(|put| Some(put.dot) == current) {
+        if self.state.puts.get(key).is_none_or(|put| self.table.holds(key, put.dot)) {
             return;
         }
         let Some(put) = self.state.puts.remove(key).filter(|put| !put.waits.is_empty()) else { return };
-        if current.is_some() {
+        if self.table.record(key).is_some() {
             put.waits.into_iter().for_each(|wait| self.send_to_all(cx, key, Some(Wait { needs_all: true, ..wait })));
         } else {
             let notices = put.waits.into_iter().map(|wait| Notice::Reply(wait.request, Box::new(wait.reply)));

@@ -320,7 +320,7 @@ impl Delivery<'_> {
     ) -> Option<Removal> {
         let group = self.state.removals.sent.get_mut(&token)?;
         let removal = group.removals.iter_mut().rfind(|it| it.key == *key).filter(|it| it.followed < FOLLOWED_MAX)?;
-        let is_gone = self.table.has_seen(held.dot) && self.table.record(key).is_none_or(|it| it.dot != held.dot);
+        let is_gone = self.table.has_seen(held.dot) && !self.table.holds(key, held.dot);
         // It was written without knowing of the removal. Its writer reports that in `over`; from others only the clock shows it.
         let is_concurrent = held.over.is_some() || held.birth <= removal.first.1;
         let is_own = held.dot.writer == self.table.me();

@@ -79,14 +79,14 @@ impl Writer<'_> {
             let value = Desired { spec: spec.clone(), run: ask.run };
             self.merge(cx, &ask.key, Record { dot: ask.version, birth: ask.birth, over: ask.over, value });
         }
-        if self.holds(&ask.key, ask.version) {
+        if self.table.holds(&ask.key, ask.version) {
             self.table.raise_run(&ask.key, ask.run);
         }
     }
 
     /// Merges what an answer says about the version that was asked for.
     pub(crate) fn merge_answer(&mut self, cx: &mut Context, answer: &Answer) {
-        let is_held = self.holds(&answer.key, answer.asked);
+        let is_held = self.table.holds(&answer.key, answer.asked);
         match answer.fate {
             Fate::Fine if is_held => self.table.raise_run(&answer.key, answer.run),
             Fate::Gone(birth) => {
@@ -98,10 +98,6 @@ impl Writer<'_> {
             // A replaced version is not removed: until its replacement has arrived, this may be the last copy of either.
             Fate::Fine | Fate::Replaced => {}
         }
-    }
-
-    fn holds(&self, key: &ChildKey, version: Dot) -> bool {
-        self.table.record(key).is_some_and(|record| record.dot == version)
     }
 
     /// Handles a member's answer to a group of removals, in which it may name another version of a removed child.

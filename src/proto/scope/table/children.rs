@@ -22,10 +22,6 @@ pub(crate) struct Child {
 }
 
 impl Child {
-    fn idle() -> Self {
-        Child { owner: None, local: Local::Idle(None), counted: Activity::Idle, is_listed: false, is_replicated: false }
-    }
-
     /// The member that placement picks; `None` if no member can run the child, or it has been terminated.
     pub(crate) fn owner(&self) -> Option<InstanceId> {
         self.owner
@@ -108,9 +104,16 @@ impl Table {
 
     /// Adds an idle child without an owner, unless the child exists.
     pub(crate) fn insert_child(&mut self, key: &ChildKey) {
-        let child = &mut self.storage.entries.get_or_insert_with(key, Entry::default).child;
-        self.counts.by_activity[Activity::Idle as usize] += usize::from(child.is_none());
-        child.get_or_insert_with(Child::idle);
+        self.storage.entries.get_or_insert_with(key, Entry::default).child.get_or_insert_with(|| {
+            self.counts.by_activity[Activity::Idle as usize] += 1;
+            Child {
+                owner: None,
+                local: Local::Idle(None),
+                counted: Activity::Idle,
+                is_listed: false,
+                is_replicated: false,
+            }
+        });
     }
 
     /// Removes the owner and the local state of a child.
