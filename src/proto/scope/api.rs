@@ -15,6 +15,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Command, Reply, RequestId, Time};
 use crate::spec::{ChildId, ChildSpec};
+use crate::status::ChildInfo;
 
 mod apply;
 mod call_routing;
@@ -151,7 +152,8 @@ impl Api<'_> {
             Command::Delete { id, .. } => self.delete_child(cx, request, ChildKey::new(id)),
             Command::Apply { set, .. } => self.apply(cx, request, set),
             Command::WhichChildren { which, .. } => {
-                cx.reply(request, Reply::Children(self.listing().list(cx.now(), which)))
+                let all = self.listing().page(cx.now(), which, None, usize::MAX);
+                cx.reply(request, Reply::Children(ChildInfo::sorted(all.children)))
             }
             Command::Whereis { id, .. } => cx.reply(request, Reply::Whereis(self.listing().locate(&ChildKey::new(id)))),
             Command::AwaitReady { .. } => cx.reply(request, Reply::Ready),

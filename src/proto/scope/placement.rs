@@ -5,7 +5,7 @@
 use super::roster::Roster;
 use super::table::{Local, Table};
 use crate::proto::base::ordered::OrdSet;
-use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::{Dot, InstanceId, Rules};
 use crate::spec::Spec;
@@ -73,12 +73,10 @@ impl Owners<'_> {
 
     /// Explains why a child has no owner.
     pub(super) fn unplaced_reason(self, key: &ChildKey, record: &Record<Desired>) -> Unplaced {
-        let claims = self.table.claims(key).map(|(_, claim)| claim);
-        let mut declined = claims.filter(|claim| claim.state == ClaimState::Declined && claim.version == record.dot);
-        if let Some(error) = declined.find_map(|claim| claim.last_error.as_ref()) {
-            return Unplaced::Declined(error.as_str().into());
+        match self.table.declines(key, record.dot).find_map(|(_, claim)| claim.last_error.as_ref()) {
+            Some(error) => Unplaced::Declined(error.as_str().into()),
+            None => self.why_none_is_eligible(&record.value.spec),
         }
-        self.why_none_is_eligible(&record.value.spec)
     }
 
     /// Explains why no member may own a child with this spec.

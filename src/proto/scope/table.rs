@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, RecordStore, Replica};
-use crate::proto::{Dot, InstanceId, Rules, ScopeId};
+use crate::proto::{Dot, InstanceId, Page, Rules, ScopeId};
 use crate::spec::Spec;
 
 mod children;
@@ -212,15 +212,17 @@ impl Table {
         if is_declined { !self.declined.insert(key.clone()) } else { self.declined.remove(key) }
     }
 
+    /// Returns the claims that decline this version of a child.
+    pub(super) fn declines(&self, key: &ChildKey, version: Dot) -> impl Iterator<Item = (InstanceId, &Claim)> {
+        self.claims(key).filter(move |(_, claim)| claim.state == ClaimState::Declined && claim.version == version)
+    }
+
     /// Returns the members that have declined this version of a child. Costs nothing while no child is declined.
     pub(super) fn decliners(&self, key: &ChildKey, version: Dot) -> InstanceSet {
         if self.declined.is_empty() {
             return InstanceSet::default();
         }
-        self.claims(key)
-            .filter(|(_, claim)| claim.state == ClaimState::Declined && claim.version == version)
-            .map(|(instance, _)| instance)
-            .collect()
+        self.declines(key, version).map(|(instance, _)| instance).collect()
     }
 
     /// The number of entries.
@@ -238,13 +240,19 @@ impl Table {
         self.storage.entries.entries_from(first)
     }
 
-    /// Returns up to `max` entries before position `end`, and the `end` of the next page.
+    /// Returns what `show` makes of up to `max` entries before position `end`.
     ///
     /// Pages go from the last entry to the first. A removal moves the last entry into the gap, so no entry is missed.
-    pub(super) fn page(&self, end: Option<usize>, max: usize) -> (Vec<(&ChildKey, &Entry)>, Option<usize>) {
+    pub(super) fn page<'a, T>(
+        &'a self,
+        end: Option<usize>,
+        max: usize,
+        mut show: impl FnMut(&'a ChildKey, &'a Entry) -> Option<T>,
+    ) -> Page<T> {
         let end = end.unwrap_or(usize::MAX).min(self.len());
         let first = end.saturating_sub(max);
-        (self.iter_from(first).take(end - first).collect(), Some(first).filter(|&first| first > 0))
+        let children = self.iter_from(first).take(end - first).filter_map(|(key, entry)| show(key, entry)).collect();
+        Page { children, next: Some(first).filter(|&first| first > 0) }
     }
 
     /// Marks a child to be reconciled at the end of this input.

@@ -12,7 +12,7 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::compat::restore_arguments;
 use crate::proto::scope::desired::{Applying, Step};
-use crate::proto::{Reply, RequestId, Rule, Wakeup};
+use crate::proto::{Page, Reply, RequestId, Rule, Wakeup};
 use crate::spec::{ChildSet, ChildSpec, Revision};
 
 #[cfg(test)]
@@ -136,10 +136,9 @@ impl Api<'_> {
     }
 
     fn terminate_unlisted(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, end: Option<usize>) {
-        let (entries, next) = self.table.page(end, CHECKED_MAX);
-        let unlisted =
-            entries.into_iter().filter(|(key, entry)| entry.live().is_some() && applying.set.lacks(key.id()));
-        let unlisted: Vec<ChildKey> = unlisted.map(|(key, _)| key.clone()).collect();
+        let Page { children: unlisted, next } = self.table.page(end, CHECKED_MAX, |key, entry| {
+            (entry.live().is_some() && applying.set.lacks(key.id())).then(|| key.clone())
+        });
         applying.unanswered += unlisted.len();
         for key in unlisted {
             let request = cx.subcommands().next(id);

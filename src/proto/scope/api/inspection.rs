@@ -18,22 +18,18 @@ use crate::status::{ChildState, NotRunning};
 impl Listing<'_> {
     /// Like [`page`](Self::page), with the condition of each child.
     pub(crate) fn summaries(self, cx: &Context, end: Option<usize>, max: usize) -> Page<ChildSummary> {
-        let (entries, next) = self.0.table.page(end, max);
-        Page { children: entries.into_iter().filter_map(|(key, entry)| self.summary(cx, key, entry)).collect(), next }
+        self.0.table.page(end, max, |key, entry| self.summary(cx, key, entry))
     }
 
     fn summary(self, cx: &Context, key: &ChildKey, entry: &Entry) -> Option<ChildSummary> {
         let run = best(entry.claims());
         let info = self.info(cx.now(), key, entry, run)?;
         let (owner, record) = (entry.child()?.owner(), entry.live());
-        let is_other = |(instance, claim): &(InstanceId, &Claim)| {
-            claim.state == ClaimState::Running && run.is_some_and(|(first, _)| first != *instance)
-        };
+        let mut running = entry.claims().filter(|(_, claim)| claim.state == ClaimState::Running).map(|(node, _)| node);
+        let second = running.find(|node| run.is_some_and(|(first, _)| first != *node));
         let (condition, other) = match (run, record) {
             (_, None) => (Condition::Stopping, None),
-            _ if entry.claims().any(|it| is_other(&it)) => {
-                (Condition::Doubled, entry.claims().find(is_other).map(|(instance, _)| instance))
-            }
+            _ if second.is_some() => (Condition::Doubled, second),
             (Some((instance, claim)), Some(record)) => {
                 let next = owner.filter(|owner| *owner != instance && !self.stays_on(instance, &record.value.spec));
                 let condition = condition_of(cx, claim, &record.value.spec, next.is_some());
@@ -101,8 +97,7 @@ impl Listing<'_> {
     ) -> Result<Page<PlannedMove>, String> {
         let roster = self.0.roster.assuming(plan)?;
         let (planned, mut groups) = (Listing(Owners { roster: &roster, ..self.0 }), OrdMap::new());
-        let (entries, next) = self.0.table.page(end, max);
-        let moves = entries.into_iter().filter_map(|(key, entry)| {
+        Ok(self.0.table.page(end, max, |key, entry| {
             let (record, run) = (entry.live()?, best(entry.claims()));
             let (spec, from) = (&record.value.spec, run.map(|(instance, _)| instance));
             let owner = planned.0.compute_owner(key, record, &mut groups);
@@ -124,15 +119,13 @@ impl Listing<'_> {
                 from: from.map(|it| self.0.roster.display_name(it)),
                 to: to.map(|it| roster.display_name(it)),
             })
-        });
-        Ok(Page { children: moves.collect(), next })
+        }))
     }
 
     /// Returns the children that run here among up to `max` entries, each with the reason if it can't move.
     pub(crate) fn remaining(self, end: Option<usize>, max: usize) -> Page<(ChildId, Option<Arc<str>>)> {
-        let (entries, next) = self.0.table.page(end, max);
-        let remaining = entries.into_iter().filter(|(_, entry)| entry.runs_here()).filter_map(|(key, entry)| {
-            let run = self.0.table.run(key)?;
+        self.0.table.page(end, max, |key, entry| {
+            let run = entry.run()?;
             let reason = match entry.child()?.owner() {
                 _ if run.phase() == Phase::Stopping => None,
                 _ if run.spec().restart == Restart::Temporary => Some("it is temporary, and runs until it ends".into()),
@@ -140,8 +133,7 @@ impl Listing<'_> {
                 Some(_) => None,
             };
             Some((key.id().clone(), reason))
-        });
-        Page { children: remaining.collect(), next }
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::scope::placement::Owners;
 use crate::proto::scope::roster::Member;
-use crate::proto::scope::table::{Entry, Local};
+use crate::proto::scope::table::{Entry, Run};
 use crate::proto::{Dot, Epoch, InstanceId, Page, Time};
 use crate::spec::{ChildSpec, Spec};
 use crate::status::{ChildInfo, ChildState, Location, NotRunning, Unplaced, Which};
@@ -39,34 +39,28 @@ fn prefetch(bytes: &[u8]) {
 }
 
 impl Listing<'_> {
-    /// Returns the children, ordered by id.
-    pub(super) fn list(self, now: Time, which: Which) -> Vec<ChildInfo> {
-        ChildInfo::sorted(self.page(now, which, None, usize::MAX).children)
-    }
-
     /// Returns the children among up to `max` entries of the table before position `end`.
     pub(crate) fn page(self, now: Time, which: Which, end: Option<usize>, max: usize) -> Page {
-        let (entries, next) = self.0.table.page(end, max);
-        let mut found = Vec::with_capacity(entries.len());
-        for (key, entry) in entries.into_iter().filter(|(_, entry)| which == Which::Global || entry.runs_here()) {
-            let claims =
-                entry.claims().filter(|(instance, _)| which == Which::Global || *instance == self.0.table.me());
-            found.push((key, entry, best(claims)));
+        let Page { children: found, next } = self.0.table.page(end, max, |key, entry| {
+            if which != Which::Global && !entry.runs_here() {
+                return None;
+            }
             // Plain reads overlap, but cloning an `Arc` waits for all earlier reads. Reading first saves a third of the time.
             prefetch(key.id().as_bytes());
             prefetch(entry.record().map_or(&[], |record| record.value.spec.kind.as_str().as_bytes()));
-        }
+            let claims = entry.claims().filter(|(member, _)| which == Which::Global || *member == self.0.table.me());
+            Some((key, entry, best(claims)))
+        });
         let children = found.into_iter().filter_map(|(key, entry, claim)| self.info(now, key, entry, claim)).collect();
         Page { children, next }
     }
 
     /// Like [`page`](Self::page), but returns the specs. Terminated children that are still stopping are left out.
     pub(crate) fn specs(self, which: Which, end: Option<usize>, max: usize) -> Page<ChildSpec> {
-        let (entries, next) = self.0.table.page(end, max);
-        let listed = entries.into_iter().filter(|(_, entry)| which == Which::Global || entry.runs_here());
-        let specs =
-            listed.filter_map(|(key, it)| Some(ChildSpec::of_desired(key.id().clone(), &it.live()?.value.spec)));
-        Page { children: specs.collect(), next }
+        self.0.table.page(end, max, |key, entry| {
+            let record = entry.live().filter(|_| which == Which::Global || entry.runs_here())?;
+            Some(ChildSpec::of_desired(key.id().clone(), &record.value.spec))
+        })
     }
 
     pub(super) fn info(
@@ -77,11 +71,7 @@ impl Listing<'_> {
         claim: Option<MemberClaim<'_>>,
     ) -> Option<ChildInfo> {
         let (record, child) = (entry.live(), entry.child()?);
-        let spec = match (record, child.local()) {
-            (Some(record), _) => &record.value.spec,
-            (None, Local::Active(run)) => run.spec(),
-            (None, Local::Idle(_) | Local::Waiting(_)) => return None,
-        };
+        let spec = record.map(|record| &record.value.spec).or_else(|| entry.run().map(Run::spec))?;
         let state = match (claim, child.owner()) {
             (Some((_, claim)), _) => state_of(claim),
             (None, Some(_)) if record.is_some() => {

@@ -4,7 +4,7 @@ use super::Owners;
 use crate::admin::{Candidate, Verdict};
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
 use crate::proto::scope::roster::Member;
 
@@ -36,7 +36,7 @@ impl Owners<'_> {
         let mut is_before_owner = true;
         let verdict = |(instance, member): (InstanceId, &Member)| {
             is_before_owner &= owner != Some(instance);
-            let verdict = self.obstacle(key, record, (instance, member)).unwrap_or(match member.is_reserve {
+            let verdict = self.obstacle(key, record, instance).unwrap_or(match member.is_reserve {
                 _ if owner == Some(instance) => Verdict::Owner,
                 true if !is_by_name => Verdict::WaitsForPlace,
                 _ if is_before_owner && self.is_spread(key, spec) => Verdict::GroupShareTaken,
@@ -48,22 +48,16 @@ impl Owners<'_> {
     }
 
     /// Returns what rules a member out. What an operator has to change comes before what passes.
-    fn obstacle(
-        self,
-        key: &ChildKey,
-        record: &Record<Desired>,
-        (instance, member): (InstanceId, &Member),
-    ) -> Option<Verdict> {
-        let spec = &record.value.spec;
-        let claim = self.table.claim(key, instance).and_then(|claim| claim.value.claim());
-        let declined = claim.filter(|claim| claim.state == ClaimState::Declined && claim.version == record.dot);
+    fn obstacle(self, key: &ChildKey, record: &Record<Desired>, instance: InstanceId) -> Option<Verdict> {
+        let (spec, member) = (&record.value.spec, self.roster.get(instance)?);
+        let declined = self.table.declines(key, record.dot).find(|(decliner, _)| *decliner == instance);
         Some(if !member.knows_kind(spec) {
             Verdict::UnknownKind
         } else if let Some((name, value)) = spec.missing_label(&member.record.labels) {
             Verdict::MissingLabel { name: name.into(), value: value.into() }
         } else if !member.is_selected(spec) {
             Verdict::TooOld
-        } else if let Some(claim) = declined {
+        } else if let Some((_, claim)) = declined {
             Verdict::Declined(claim.last_error.as_ref().map_or("no reason is known", |it| it.as_str()).into())
         } else if member.is_drained {
             Verdict::Drained

@@ -191,18 +191,13 @@ impl Table {
     /// Makes a waiting child idle, and returns its round.
     pub(crate) fn take_round(&mut self, key: &ChildKey) -> Option<Box<Round>> {
         let previous = self.round(key)?.previous;
-        match self.change(key, |local| std::mem::replace(local, Local::Idle(previous))) {
-            Some(Local::Waiting(round)) => Some(round),
-            _ => None,
-        }
+        let ended = self.change(key, |local| std::mem::replace(local, Local::Idle(previous)));
+        if let Some(Local::Waiting(round)) = ended { Some(round) } else { None }
     }
 
     /// Returns the run of a child on this node, including one that waits for a restart.
     pub(crate) fn run(&self, key: &ChildKey) -> Option<&Run> {
-        match self.local(key) {
-            Local::Active(run) => Some(run),
-            Local::Idle(_) | Local::Waiting(_) => None,
-        }
+        self.entry(key)?.run()
     }
 
     pub(crate) fn run_mut(&mut self, key: &ChildKey) -> Option<&mut Run> {
@@ -214,10 +209,7 @@ impl Table {
 
     /// Returns all runs on this node. Walks the whole table.
     pub(crate) fn runs(&self) -> impl Iterator<Item = (&ChildKey, &Run)> {
-        self.iter().filter_map(|(key, entry)| match entry.child()?.local() {
-            Local::Active(run) => Some((key, run.as_ref())),
-            Local::Idle(_) | Local::Waiting(_) => None,
-        })
+        self.iter().filter_map(|(key, entry)| Some((key, entry.run()?)))
     }
 
     /// Makes a child active, once this node has permission to start it.

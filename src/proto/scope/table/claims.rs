@@ -54,16 +54,11 @@ impl Claims {
     /// Stores a member's claim in place of its previous one. Also returns whether it had none.
     pub(super) fn put(&mut self, record: Record<Owned>) -> (&Record<Owned>, bool) {
         let found = self.index_of(record.dot.writer);
-        let index = match found {
-            Ok(index) => {
-                self.as_mut_slice()[index] = record;
-                index
-            }
-            Err(index) => {
-                self.insert(index, record);
-                index
-            }
-        };
+        let (Ok(index) | Err(index)) = found;
+        match found {
+            Ok(_) => self.as_mut_slice()[index] = record,
+            Err(_) => self.insert(index, record),
+        }
         (&self.as_slice()[index], found.is_err())
     }
 

@@ -25,9 +25,7 @@ impl Specs {
         if is_shared || spec.payload_bytes() > Self::ARGS_BYTES_MAX {
             return;
         }
-        if self.seen.is_empty() {
-            self.seen.resize(Self::MAX, None);
-        }
+        self.seen.resize(Self::MAX, None);
         let kind = XxHash3_64::oneshot(spec.kind.as_str().as_bytes());
         let hash = XxHash3_64::oneshot_with_seed(kind, &spec.args);
         self.last = hash as usize % Self::MAX;

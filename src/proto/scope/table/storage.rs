@@ -1,10 +1,10 @@
 //! Stores the records of both replicas, grouped by child.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::BTreeMap;
 
 use super::children::Child;
 use super::claims::Claims;
-use super::local::Local;
+use super::local::{Local, Run};
 use super::specs::Specs;
 use crate::proto::crdt::{BucketMap, ChildKey, Claim, Desired, Key, Owned, OwnedKey, Record, RecordStore};
 use crate::proto::{Dot, InstanceId};
@@ -33,9 +33,17 @@ impl Entry {
         self.child.as_ref()
     }
 
+    /// Returns the run on this node, including one that waits for a restart.
+    pub(crate) fn run(&self) -> Option<&Run> {
+        match self.child()?.local() {
+            Local::Active(run) => Some(run),
+            Local::Idle(_) | Local::Waiting(_) => None,
+        }
+    }
+
     /// Whether this node starts, runs or stops the child, or waits to restart it.
     pub(crate) fn runs_here(&self) -> bool {
-        matches!(&self.child, Some(child) if matches!(child.local(), Local::Active(_)))
+        self.run().is_some()
     }
 
     /// Returns the claims on the child, ordered by member.
@@ -133,13 +141,8 @@ impl RecordStore<OwnedKey, Owned> for Storage {
 
     fn put(&mut self, key: OwnedKey, record: Record<Owned>) -> &Record<Owned> {
         let Some(child) = key.child() else {
-            return match self.members.entry(key) {
-                btree_map::Entry::Occupied(mut held) => {
-                    held.insert(record);
-                    held.into_mut()
-                }
-                btree_map::Entry::Vacant(place) => place.insert(record),
-            };
+            self.members.insert(key.clone(), record);
+            return &self.members[&key];
         };
         debug_assert_eq!(record.dot.writer, key.instance(), "only its member writes a claim");
         let entry = self.entries.get_or_insert_with(child, Entry::default);
