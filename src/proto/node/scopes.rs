@@ -124,6 +124,6 @@ impl ScopeHeaders for Scopes {
     }
 
     fn lead(&self, scope: ScopeId, to: InstanceId) -> Option<ScopeMessage> {
-        Some(self.get(&scope)?.lead(to))
+        self.get(&scope).map(|scope| scope.roster().lead(scope.table(), to))
     }
 }

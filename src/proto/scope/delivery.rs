@@ -7,11 +7,11 @@ use std::time::Duration;
 use super::roster::Roster;
 use super::table::Table;
 use super::waiters::Waiters;
+use crate::proto::Rule;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
-use crate::proto::{RequestId, Rule};
 use crate::status::Event;
 
 mod acks;
@@ -33,6 +33,10 @@ pub(crate) use removals::{Notice, Notices};
 /// How much each other message in flight delays a retry. It is about what a member needs to handle one, so a batch is not sent again
 /// while it is still being processed.
 const RETRY_DELAY_PER_MESSAGE: Duration = Duration::from_micros(20);
+
+fn backlog_delay(in_flight: usize) -> Duration {
+    RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(in_flight).unwrap_or(u32::MAX))
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -80,13 +84,6 @@ impl DeliveryState {
 
     pub(super) fn losers(&mut self) -> &mut Losers {
         &mut self.losers
-    }
-
-    /// Removes a cancelled command. Its change is still delivered.
-    pub(super) fn cancel(&mut self, key: &ChildKey, request: RequestId) {
-        if let Some(put) = self.puts.get_mut(key) {
-            put.cancel(request);
-        }
     }
 }
 

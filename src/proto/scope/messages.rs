@@ -101,11 +101,6 @@ impl Scope {
         }
     }
 
-    /// Returns the message that precedes asks and answers to a member.
-    pub(crate) fn lead(&self, to: InstanceId) -> ScopeMessage {
-        self.roster.lead(&self.table, to)
-    }
-
     /// Shares the spec of a message from which many deltas will be expanded.
     pub(crate) fn share_spec(&mut self, message: &mut ScopeMessage) {
         match message {

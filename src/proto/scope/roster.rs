@@ -1,12 +1,13 @@
 //! The members of a scope, as described by their member records, and which of them may own children.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::table::Table;
 use crate::logging::line;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
-use crate::proto::crdt::{Capabilities, ChildKey, MemberRecord, Owned, OwnedKey, Record, StoreLabel};
+use crate::proto::crdt::{Capabilities, Capability, ChildKey, MemberRecord, Owned, OwnedKey, Record, StoreLabel};
 use crate::proto::placement::Candidate;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Identity, InstanceId, Rule, ScopeId};
@@ -19,7 +20,7 @@ mod kinds;
 mod member;
 mod succession;
 
-use departures::Departures;
+use departures::Departed;
 use kinds::Kinds;
 pub(crate) use member::{Member, by_name, encoding_of, is_staying};
 use succession::Succession;
@@ -60,7 +61,8 @@ pub(crate) struct Roster {
     /// Members that own only the children that no candidate can run.
     reserve: Candidates,
     succession: Succession,
-    departures: Departures,
+    /// The latest first.
+    departures: VecDeque<Departed>,
     kinds: Kinds,
     /// Whether any member has changed since the last [`refresh`](Self::refresh).
     has_changed: bool,
@@ -82,7 +84,7 @@ impl Roster {
             candidates: Candidates::default(),
             reserve: Candidates::default(),
             succession: Succession::default(),
-            departures: Departures::default(),
+            departures: VecDeque::new(),
             kinds: Kinds::default(),
             has_changed: false,
             dirty_members: OrdSet::new(),
@@ -172,6 +174,11 @@ impl Roster {
         holders.filter_map(|instance| self.get(*instance)).any(Member::is_candidate)
     }
 
+    /// Whether a member is known to have a capability.
+    pub(super) fn supports(&self, instance: InstanceId, capability: Capability) -> bool {
+        self.get(instance).is_some_and(|member| member.capabilities.has(capability))
+    }
+
     pub(super) fn name_of(&self, instance: InstanceId) -> Option<Arc<str>> {
         self.get(instance).map(|member| member.record.name.clone())
     }
@@ -227,7 +234,7 @@ impl Roster {
 
     /// Returns the message that precedes asks and answers to a member: the serial numbers of both member records, and this node's
     /// record until the member has echoed its number.
-    pub(super) fn lead(&self, table: &Table, to: InstanceId) -> ScopeMessage {
+    pub(crate) fn lead(&self, table: &Table, to: InstanceId) -> ScopeMessage {
         let mine = table.my_record();
         let version = mine.map_or(0, |record| record.dot.n);
         let (echo, echoed) = self.get(to).map_or((0, 0), |member| (member.serial, member.echoed));

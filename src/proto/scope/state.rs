@@ -81,11 +81,6 @@ impl States {
         self.held.len()
     }
 
-    /// The number of states that a member waits for.
-    pub(crate) fn sending_len(&self) -> usize {
-        self.routes.iter().map(|(_, route)| route.waiting_len()).sum()
-    }
-
     pub(super) fn senders(&mut self) -> &mut Senders {
         &mut self.senders
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::RETRY_DELAY_PER_MESSAGE;
+use super::backlog_delay;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
@@ -84,7 +84,6 @@ impl Acks {
 
     /// Returns the delay until the next try: at least `min`, and longer with `in_flight` other requests.
     pub(crate) fn retry_delay(&self, cx: &Context, min: Duration, in_flight: usize) -> Duration {
-        let backlog = RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(in_flight).unwrap_or(u32::MAX));
-        cx.ask_retry(self.tries).min(RETRY_MAX).max(min) + backlog
+        cx.ask_retry(self.tries).min(RETRY_MAX).max(min) + backlog_delay(in_flight)
     }
 }

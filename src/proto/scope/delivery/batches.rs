@@ -1,7 +1,7 @@
 //! Delivers the starts of one `apply` to their owners in batches. A batch arrives whole or not at all, so one acknowledgement covers
 //! it. If that does not come, each start is sent again by itself.
 
-use super::{Delivery, RETRY_DELAY_PER_MESSAGE};
+use super::{Delivery, backlog_delay};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
@@ -78,7 +78,7 @@ impl Delivery<'_> {
         let batches = &mut self.state.batches;
         batches.starts += versions.len();
         batches.sent.insert(last, Batch { to: to.instance, versions });
-        let backlog = RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(batches.starts).unwrap_or(u32::MAX));
+        let backlog = backlog_delay(batches.starts);
         cx.set_scope_timer(self.table.scope(), cx.ask_retry(1) + backlog, Wakeup::Ask, ScopeTimer::Batch(last));
     }
 

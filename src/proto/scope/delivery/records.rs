@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Acks, Delivery, Notice, RELAY_FROM_ATTEMPT};
+use super::{Acks, Delivery, DeliveryState, Notice, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
@@ -15,6 +15,9 @@ use crate::proto::{Dot, Identity, InstanceId, Reply, RequestId, Wakeup};
 const TRIES_MAX: u32 = 12;
 /// Up to this many members are sent a record at once, so that those that must act on it don't wait. More are paced.
 const UNPACED_MAX: usize = 8;
+
+/// A command, how many members must have its record in any case, and its reply.
+type Pending = (RequestId, usize, Reply);
 
 /// The current record of a child, on its way.
 #[derive(Debug)]
@@ -38,32 +41,28 @@ struct Wait {
     reply: Reply,
 }
 
-impl Put {
-    pub(super) fn cancel(&mut self, request: RequestId) {
-        self.waits.retain(|wait| wait.request != request);
+impl DeliveryState {
+    /// Removes a cancelled command. Its change is still delivered.
+    pub(crate) fn cancel(&mut self, key: &ChildKey, request: RequestId) {
+        if let Some(put) = self.puts.get_mut(key) {
+            put.waits.retain(|wait| wait.request != request);
+        }
     }
 }
 
 impl Delivery<'_> {
     /// Sends a start, and answers its command when `count` members have it.
-    pub(crate) fn send_start(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        (request, count, reply): (RequestId, usize, Reply),
-    ) {
+    pub(crate) fn send_start(&mut self, cx: &mut Context, key: &ChildKey, (request, count, reply): Pending) {
         let mut members = self.affected(key);
         self.add_witnesses(cx, &mut members, count);
         self.publish(cx, key);
         let count = count.min(members.len());
-        let wait = if count == 0 {
+        if count == 0 {
             cx.reply(request, reply);
-            None
-        } else {
-            self.waiters.add(request, key);
-            Some(Wait { request, count, needs_all: false, reply })
-        };
-        self.begin_put(cx, key, members, wait);
+            return self.begin_put(cx, key, members, None);
+        }
+        self.waiters.add(request, key);
+        self.begin_put(cx, key, members, Some(Wait { request, count, needs_all: false, reply }));
     }
 
     /// Adds random members until there are `count`.
@@ -90,7 +89,7 @@ impl Delivery<'_> {
         &mut self,
         cx: &mut Context,
         key: &ChildKey,
-        (request, count, reply): (RequestId, usize, Reply),
+        (request, count, reply): Pending,
     ) {
         if self.is_replicated(cx, key) {
             return cx.reply(request, reply);

@@ -16,12 +16,10 @@ impl Delivery<'_> {
     pub(crate) fn relay(&self, cx: &mut Context, target: Identity, messages: &[ScopeMessage]) -> u64 {
         let relays = cx.membership_mut().sample(RELAYS + 1);
         let bytes = self.encode_relayed(cx, target.instance, messages);
-        let mut sent = 0;
-        for relay in relays.into_iter().filter(|relay| relay.instance != target.instance).take(RELAYS) {
-            sent += 1;
-            cx.ask_through(relay, &Message::Relay(target, bytes.clone()));
-        }
-        sent
+        let relays = relays.iter().filter(|relay| relay.instance != target.instance).take(RELAYS);
+        let message = Message::Relay(target, bytes);
+        relays.clone().for_each(|relay| cx.ask_through(*relay, &message));
+        relays.count() as u64
     }
 
     /// Replies directly, and also through the member that relayed the request.

@@ -165,10 +165,8 @@ impl Delivery<'_> {
     pub(crate) fn queue_removal(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot, notices: Notices) {
         let birth = self.table.desired().top();
         let is_idle = is_idle(&notices);
-        self.requeue_removal(
-            cx,
-            Removal { key: key.clone(), dot, birth, notices, is_idle, first: (dot, birth), followed: 0 },
-        );
+        let removal = Removal { key: key.clone(), dot, birth, notices, is_idle, first: (dot, birth), followed: 0 };
+        self.requeue_removal(cx, removal);
     }
 
     /// Queues a removal that [`follow_removal`](Self::follow_removal) has returned.
@@ -269,9 +267,7 @@ impl Delivery<'_> {
         let Group { removals, acks, is_large } = &self.state.removals.sent[&token];
         cx.count().directs_retried += u64::from(acks.tries() > 1);
         let has_idle = removals.iter().any(|removal| removal.is_idle);
-        let knows_idle = |to: &Identity| {
-            has_idle && self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand))
-        };
+        let knows_idle = |to: &Identity| has_idle && self.roster.supports(to.instance, Capability::OnDemand);
         let (knowing, others): (Vec<_>, Vec<_>) = to.into_iter().partition(knows_idle);
         for (to, knows_idle) in [(others, false), (knowing, true)].into_iter().filter(|(to, _)| !to.is_empty()) {
             let mut messages = self.messages_of(removals.iter(), knows_idle);
@@ -296,7 +292,7 @@ impl Delivery<'_> {
 
     /// Tells a member that has sent a version of an on-demand child that it is over, if this node has seen it and has no record now.
     pub(crate) fn repeat_removal(&mut self, cx: &mut Context, to: Identity, key: &ChildKey, dot: Dot) {
-        let knows_idle = self.roster.get(to.instance).is_some_and(|it| it.capabilities.has(Capability::OnDemand));
+        let knows_idle = self.roster.supports(to.instance, Capability::OnDemand);
         let is_over = self.table.record(key).is_none() && self.table.has_seen(dot);
         if knows_idle && is_over && !cx.lacks(Rule::CallersCheckTheirVersion) {
             let removal = ScopeMessage::DelIdle { key: key.clone(), dot, birth: self.table.desired().top() };

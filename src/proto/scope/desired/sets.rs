@@ -61,7 +61,7 @@ impl Applying {
 
     /// Returns why the stored revision of the set rules this one out.
     pub(crate) fn conflict(&self, table: &Table) -> Option<ApplyError> {
-        let (stored, mine) = (revision_of(table, &self.mark)?, self.set.revision());
+        let (stored, mine) = (table.record(&self.mark)?.revision()?, self.set.revision());
         match stored.number {
             higher if higher > mine.number => Some(ApplyError::Outdated { revision: higher }),
             same if same == mine.number && stored.digest != mine.digest => {
@@ -76,10 +76,6 @@ impl Applying {
         self.refusal.get_or_insert(refusal);
         self.step = Step::Wait;
     }
-}
-
-fn revision_of(table: &Table, mark: &ChildKey) -> Option<Revision> {
-    table.record(mark)?.revision()
 }
 
 /// See the module.
@@ -113,7 +109,7 @@ impl Sets {
 
     /// Handles a record that has lost against the stored one. If it is a higher revision, it will be written again.
     pub(super) fn note_loser(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, loser: &Record<Desired>) {
-        if let Some(stored) = revision_of(table, key)
+        if let Some(stored) = table.record(key).and_then(Record::revision)
             && let Some(loser) = loser.revision().filter(|loser| loser.number > stored.number)
         {
             self.losers.push((key.clone(), loser));

@@ -56,7 +56,7 @@ impl Entry {
 }
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct StartupList {
     pub(super) entries: OrdMap<ChildKey, Entry>,
     hash: u64,
@@ -82,17 +82,7 @@ impl StartupList {
         let entries: OrdMap<_, _> = children.into_iter().map(entry).collect();
         let sum = entries.values().fold(0u64, |sum, entry| sum.wrapping_add(fmix64(entry.name.hash())));
         let hash = if entries.is_empty() { 0 } else { sum.max(1) };
-        StartupList {
-            entries,
-            hash,
-            agreed: Some(hash),
-            was_mixed: false,
-            disappeared: None,
-            removed: OrdSet::new(),
-            next_check: None,
-            turn: 0,
-            is_conflict_logged: false,
-        }
+        StartupList { entries, hash, agreed: Some(hash), ..StartupList::default() }
     }
 
     /// The hash that this node publishes; 0 for an empty list.

@@ -1,6 +1,5 @@
 //! Members that went down recently: their names and how they ended. This explains starts to children; it permits none.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Roster;
@@ -13,23 +12,17 @@ use crate::proto::scope::table::{PreviousRun, RunEnd};
 const DEPARTED_MAX: usize = 256;
 
 #[derive(Debug)]
-struct Departed {
+pub(super) struct Departed {
     instance: InstanceId,
     name: Arc<str>,
     end: RunEnd,
 }
 
-/// The latest first.
-#[derive(Debug, Default)]
-pub(super) struct Departures(VecDeque<Departed>);
-
-impl Departures {
-    fn find(&self, instance: InstanceId) -> Option<&Departed> {
-        self.0.iter().find(|departed| departed.instance == instance)
-    }
-}
-
 impl Roster {
+    fn departed(&self, instance: InstanceId) -> Option<&Departed> {
+        self.departures.iter().find(|departed| departed.instance == instance)
+    }
+
     /// Records how members have ended, before they are removed.
     pub(crate) fn note_departures(&mut self, cx: &Context, down: &OrdSet<InstanceId>) {
         for &instance in down {
@@ -42,27 +35,27 @@ impl Roster {
                 false if has_ended() => RunEnd::Crashed,
                 false => RunEnd::Silent,
             };
-            self.departures.0.push_front(Departed { instance, name: member.record.name.clone(), end });
+            self.departures.push_front(Departed { instance, name: member.record.name.clone(), end });
         }
     }
 
     /// Enforces the limit, after the claims of the departed members have been handled.
     pub(crate) fn trim_departures(&mut self) {
-        self.departures.0.truncate(DEPARTED_MAX);
+        self.departures.truncate(DEPARTED_MAX);
     }
 
     /// Returns how a run ended whose claim has just disappeared from another member.
     pub(crate) fn ended_run(&self, cx: &Context, node: InstanceId) -> PreviousRun {
         let end = match cx.membership().identity_of(node) {
             Some(_) => RunEnd::Stopped,
-            None => self.departures.find(node).map_or(RunEnd::Silent, |departed| departed.end),
+            None => self.departed(node).map_or(RunEnd::Silent, |departed| departed.end),
         };
         PreviousRun { node, end }
     }
 
     /// Returns the name of a current or recent member, or its instance id if the name is unknown.
     pub(crate) fn display_name(&self, instance: InstanceId) -> Arc<str> {
-        let departed = || self.departures.find(instance).map(|departed| departed.name.clone());
+        let departed = || self.departed(instance).map(|departed| departed.name.clone());
         self.name_of(instance).or_else(departed).unwrap_or_else(|| instance.to_string().into())
     }
 }

@@ -227,9 +227,7 @@ impl Roster {
 
     fn take_place(&mut self, cx: &mut Context, table: &mut Table, place: Option<Arc<str>>) {
         self.succession.waits_until = None;
-        self.change_me(cx, table, |record| {
-            record.set_place(place.as_deref());
-        });
+        self.change_me(cx, table, |record| _ = record.set_place(place.as_deref()));
     }
 
     /// Handles a leaving member's request that this node take its place.

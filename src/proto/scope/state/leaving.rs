@@ -80,11 +80,8 @@ impl Transfers<'_> {
             return false;
         }
         // Every node picks the same one, which counts each loss once.
-        let witness = self
-            .roster
-            .iter()
-            .map(|(member, _)| member)
-            .find(|member| self.is_staying(*member) && self.takes_chunks(*member));
+        let mut members = self.roster.iter().map(|(member, _)| member);
+        let witness = members.find(|member| self.is_staying(*member) && self.takes_chunks(*member));
         let (mut waits, mut lost) = (false, Vec::new());
         for key in self.idle_with_state() {
             let owner = self.table.owner(&key);

@@ -41,10 +41,6 @@ pub(super) struct Route {
 }
 
 impl Route {
-    pub(super) fn waiting_len(&self) -> usize {
-        self.waiting.len()
-    }
-
     fn is_busy(&self) -> bool {
         self.outgoing.backlog() > 0 || !self.stops.is_empty()
     }
@@ -139,8 +135,7 @@ pub(super) enum Format {
 impl Transfers<'_> {
     /// Whether both this node and a member have announced that they transfer state in chunks.
     pub(super) fn takes_chunks(&self, member: InstanceId) -> bool {
-        let is_able = |member| self.roster.get(member).is_some_and(|it| it.capabilities.has(Capability::StateTransfer));
-        is_able(member) && is_able(self.table.me())
+        [member, self.table.me()].into_iter().all(|it| self.roster.supports(it, Capability::StateTransfer))
     }
 
     fn format_of(&self, member: InstanceId) -> Option<Format> {
@@ -164,8 +159,7 @@ impl Transfers<'_> {
     /// Whether the permission to start a child has to wait for its state. If so, the state is on its way.
     pub(crate) fn withholds_for_state(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> bool {
         self.drop_outdated_state(cx, key);
-        let Some(stage) = self.offer_state(cx, key, asker.instance) else { return false };
-        if stage != Stage::Sending {
+        if self.offer_state(cx, key, asker.instance) != Some(Stage::Sending) {
             return false;
         }
         let route = self.states.routes.to(cx, asker.instance);
@@ -271,6 +265,11 @@ impl Transfers<'_> {
 }
 
 impl States {
+    /// The number of states that a member waits for.
+    pub(crate) fn sending_len(&self) -> usize {
+        self.routes.iter().map(|(_, route)| route.waiting.len()).sum()
+    }
+
     /// Arranges for unacknowledged chunks to be sent again, after the connection to a member has ended.
     pub(crate) fn connection_lost(&mut self, member: InstanceId) {
         if let Some(route) = self.routes.routes.get_mut(&member) {

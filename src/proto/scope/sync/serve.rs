@@ -139,8 +139,7 @@ impl Syncer<'_> {
     ) -> bool {
         let scope = self.table.scope();
         if members != cx.membership().hash() && !cx.lacks(Rule::ExchangeTable) {
-            let table = cx.membership().table();
-            cx.send(from, &Message::Table(table));
+            cx.send(from, &Message::Table(cx.membership().table()));
         }
         // A peer has only one pull open, so it has abandoned any earlier one.
         self.state.served.retain(|(puller, _), _| *puller != from.instance);

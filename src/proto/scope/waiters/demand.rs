@@ -195,7 +195,7 @@ impl Waiters {
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
         let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
         for host in hosts.iter() {
-            let has_reserve = roster.get(host).is_some_and(|it| it.capabilities.has(Capability::StartReserve));
+            let has_reserve = roster.supports(host, Capability::StartReserve);
             if host == table.me() {
                 self.demand.add_wanted(cx.now(), table, key, level);
             } else if let Some(to) = cx.membership().identity_of(host).filter(|_| has_reserve) {
