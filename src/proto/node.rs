@@ -21,8 +21,7 @@ use super::joining::Joiner;
 use super::joining::member_gate::MemberGate;
 use super::joining::member_tables::MemberTables;
 use super::joining::status::{self, StatusReporter};
-use super::rpc::OtherKinds;
-use super::rpc::{MarkState, RunMark};
+use super::rpc::{MarkState, OtherKinds, RunMark};
 use super::scope::Scope;
 use super::store;
 use super::wire::{Message, Purpose};
@@ -217,36 +216,27 @@ impl Node {
     /// Handles a command of the user. The reply is an output with the same `request`.
     pub fn command(&mut self, now: Time, request: RequestId, command: Command) {
         self.before_input(now);
-        let cx = &mut self.cx;
-        if cx.membership().has_left() {
-            return cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
+        if self.cx.membership().has_left() {
+            return self.cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
         }
-        match command {
-            Command::JoinScope(setup) => {
-                let joined = scopes::join(cx, &mut self.scopes, setup, None);
-                cx.reply(request, Reply::Joined(joined));
-            }
-            Command::JoinScopeWithStore(setup, store) => {
-                let joined = scopes::join(cx, &mut self.scopes, setup, Some(store));
-                cx.reply(request, Reply::Joined(joined));
-            }
-            Command::SetKeyring { keys } => {
-                let set = auth::set_keyring(cx, &keys);
-                cx.reply(request, Reply::KeyringSet(set));
-            }
-            Command::Drain { is_drained } => {
-                let reply =
-                    draining::set(cx, &mut self.scopes, is_drained).map_or_else(Reply::Unavailable, Reply::Drained);
-                cx.reply(request, reply);
-            }
-            Command::Restart { scope, id } => {
-                let scope = self.scopes.get_mut(&scope).ok_or("its node has not joined the scope");
-                let result = scope.and_then(|scope| scope.runner().restart_on_request(cx, &ChildKey::new(id)));
-                cx.reply(request, Reply::Restarting(result));
-            }
+        self.route_command(request, command);
+        self.after_input();
+    }
+
+    fn route_command(&mut self, request: RequestId, command: Command) {
+        let (cx, scopes) = (&mut self.cx, &mut self.scopes);
+        let reply = match command {
+            Command::JoinScope(setup) => Reply::Joined(scopes::join(cx, scopes, setup, None)),
+            Command::JoinScopeWithStore(setup, store) => Reply::Joined(scopes::join(cx, scopes, setup, Some(store))),
+            Command::SetKeyring { keys } => Reply::KeyringSet(auth::set_keyring(cx, &keys)),
+            Command::Drain { is_drained } => draining::set(cx, scopes, is_drained),
+            Command::Restart { scope, id } => Reply::Restarting(match scopes.get_mut(&scope) {
+                Some(scope) => scope.runner().restart_on_request(cx, &ChildKey::new(id)),
+                None => Err("its node has not joined the scope"),
+            }),
             Command::Leave { timeout } => {
                 self.leave.request(cx, request, timeout);
-                self.advance_leave();
+                return self.advance_leave();
             }
             Command::Start { scope, .. }
             | Command::Update { scope, .. }
@@ -259,12 +249,12 @@ impl Node {
             | Command::Seek { scope, .. }
             | Command::SeekOrStart { scope, .. }
             | Command::Watch { scope, .. }
-            | Command::WaitUntilRunning { scope, .. } => match self.scopes.get_mut(&scope) {
-                Some(scope) => scope.api().command(cx, request, command),
-                None => cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)),
+            | Command::WaitUntilRunning { scope, .. } => match scopes.get_mut(&scope) {
+                Some(scope) => return scope.api().command(cx, request, command),
+                None => Reply::Unavailable(Unavailable::NodeGone),
             },
-        }
-        self.after_input();
+        };
+        cx.reply(request, reply);
     }
 
     /// Notes that the user no longer waits for the reply to a command.
@@ -582,8 +572,7 @@ impl Node {
 
     /// Returns the spec of a child as it is replicated.
     pub fn spec(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<Spec>> {
-        let record = self.settled_scope(scope)?.table().record(&ChildKey::new(id.clone()))?;
-        (!record.is_ended()).then(|| record.value.spec.clone())
+        Some(self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?.value.spec.clone())
     }
 
     /// Returns one page of the children that a plan would move, or why the plan is invalid.

@@ -26,7 +26,7 @@ impl DeathVerifier {
         while let Some(member) = cx.membership_mut().poll_death_report() {
             if silence.confirms_death(cx, member.instance) {
                 is_any_confirmed |= cx.update_members(|members, now, stats| members.confirm_down(now, member, stats));
-            } else if !cx.membership().has_left() && !self.reports.contains(member.instance) {
+            } else if !cx.membership().has_left() && self.reports.get(member.instance).is_none() {
                 self.begin(cx, member);
             }
         }

@@ -138,9 +138,7 @@ impl SilenceDetector {
     /// Reports to the jurors that a member does not answer this node.
     fn accuse(&mut self, cx: &mut Context, member: Identity, incarnation: u16) {
         notify_jurors(cx, member, incarnation);
-        if self.join_jury(cx, member, incarnation)
-            && let Some(suspicion) = self.suspicions.get(member.instance)
-        {
+        if let Some(suspicion) = self.join_jury(cx, member, incarnation) {
             suspicion.is_mine = true;
         }
     }
@@ -154,29 +152,28 @@ impl SilenceDetector {
         }
         if is_mine {
             self.accuse(cx, member, incarnation);
-        } else if !self.join_jury(cx, member, incarnation) && should_notify {
+        } else if self.join_jury(cx, member, incarnation).is_none() && should_notify {
             notify_suspect(cx, member, incarnation);
         }
     }
 
-    /// Starts asking a suspect if this node is one of its jurors. Returns whether it is.
-    fn join_jury(&mut self, cx: &mut Context, member: Identity, incarnation: u16) -> bool {
+    /// Starts asking a suspect if this node is one of its jurors. Returns the suspicion if so.
+    fn join_jury(&mut self, cx: &mut Context, member: Identity, incarnation: u16) -> Option<&mut Suspicion> {
         let me = cx.me().instance;
         if !jurors_of(cx, member.instance).iter().any(|juror| juror.instance == me) {
             self.suspicions.remove(member.instance);
-            return false;
+            return None;
         }
         if self.suspicions.get(member.instance).is_none() {
             self.begin(cx, member);
         }
-        if let Some(suspicion) = self.suspicions.get(member.instance)
-            && suspicion.suspected_at.is_none_or(|known| known < incarnation)
-        {
+        let suspicion = self.suspicions.get(member.instance)?;
+        if suspicion.suspected_at.is_none_or(|known| known < incarnation) {
             suspicion.suspect(cx.now(), incarnation);
             self.schedule(cx, member.instance);
             notify_suspect(cx, member, incarnation);
         }
-        true
+        self.suspicions.get(member.instance)
     }
 
     /// Handles the report of a member that `who` does not answer it.
@@ -187,8 +184,7 @@ impl SilenceDetector {
         match cx.membership().incarnation_of(who) {
             Some((known, _)) if known > incarnation => cx.send_datagram(from.addr, &Message::Lives(who, known)),
             Some(_) if cx.update_members(|members, now, stats| members.suspect(now, who, incarnation, stats)) => {
-                if self.join_jury(cx, who, incarnation)
-                    && let Some(suspicion) = self.suspicions.get(who.instance)
+                if let Some(suspicion) = self.join_jury(cx, who, incarnation)
                     && suspicion.suspected_at == Some(incarnation)
                 {
                     suspicion.confirm(from.instance);
@@ -218,7 +214,7 @@ impl SilenceDetector {
         }
         self.suspicions.remove(member.instance);
         match known {
-            Some((incarnation, true)) => drop(self.join_jury(cx, member, incarnation)),
+            Some((incarnation, true)) => _ = self.join_jury(cx, member, incarnation),
             _ => self.suspicions.expect_again(member.instance, cx.now()),
         }
         true
@@ -238,10 +234,7 @@ impl SilenceDetector {
 
     /// Forgets the members that are down or have a new identity.
     pub(crate) fn forget_inactive(&mut self, cx: &Context) {
-        self.suspicions.retain(|instance, member| {
-            let known = cx.membership().identity_of(instance);
-            known.is_some() && member.is_none_or(|member| known == Some(member))
-        });
+        self.suspicions.retain(cx.membership().active());
     }
 }
 

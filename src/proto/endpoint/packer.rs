@@ -101,63 +101,62 @@ fn fill_rumours(cx: &mut Context, packet: &mut Vec<u8>, turn: &mut Turn) -> usiz
 }
 
 fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, packet: &mut Vec<u8>) {
-    let mut writer = Writer::default();
+    let mut writer = Writer::new(batch.to.instance);
     let is_single = cx.fires(Site::SingleBatch);
     packet.clear();
     for (item, bytes) in batch.items() {
         cx.count().note_sent(item.topic, item.messages, bytes.len());
         let (end, written) = (packet.len(), writer);
         if end > 0 {
-            writer.write(cx, scopes, packet, batch.to.instance, &item, bytes);
+            writer.write(cx, scopes, packet, &item, bytes);
             if packet.len() <= OPEN_BYTES_MAX && !is_single {
                 continue;
             }
             packet.truncate(end);
-            written.count(cx.count());
+            writer = written;
+            writer.finish(cx.count());
             cx.transmit(batch.to.addr, packet);
-            writer = Writer::default();
         }
         cx.begin_packet(packet);
-        writer.write(cx, scopes, packet, batch.to.instance, &item, bytes);
+        writer.write(cx, scopes, packet, &item, bytes);
         if packet.len() > OPEN_BYTES_MAX {
             // The headers are too long for a datagram: this member has many kinds or labels.
-            writer.count(cx.count());
+            writer.finish(cx.count());
             cx.send_frame(batch.to, std::mem::take(packet));
-            writer = Writer::default();
         }
     }
     if !packet.is_empty() {
-        writer.count(cx.count());
+        writer.finish(cx.count());
         cx.transmit(batch.to.addr, packet);
     }
 }
 
 fn send_frames(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch) {
     let mut frame = Vec::new();
-    let mut writer = Writer::default();
+    let mut writer = Writer::new(batch.to.instance);
     let bytes_max = if cx.fires(Site::SingleBatch) { 0 } else { FRAME_BYTES_TARGET };
     for (item, bytes) in batch.items() {
         cx.count().note_sent(item.topic, item.messages, bytes.len());
         if frame.len() + bytes.len() > bytes_max && !frame.is_empty() {
-            writer.count(cx.count());
+            writer.finish(cx.count());
             cx.send_frame(batch.to, std::mem::take(&mut frame));
-            writer = Writer::default();
         }
         if frame.is_empty() {
             frame = cx.frame();
             frame.reserve(FRAME_BYTES_TARGET.min(batch.len()));
         }
-        writer.write(cx, scopes, &mut frame, batch.to.instance, &item, bytes);
+        writer.write(cx, scopes, &mut frame, &item, bytes);
     }
     if !frame.is_empty() {
-        writer.count(cx.count());
+        writer.finish(cx.count());
         cx.send_frame(batch.to, frame);
     }
 }
 
 /// Tracks which header messages a packet already contains, so that each is written once.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Writer {
+    to: InstanceId,
     scope: Option<ScopeId>,
     has_members: bool,
     has_lead: bool,
@@ -166,15 +165,11 @@ struct Writer {
 }
 
 impl Writer {
-    fn write(
-        &mut self,
-        cx: &Context,
-        scopes: &impl ScopeHeaders,
-        packet: &mut Vec<u8>,
-        to: InstanceId,
-        item: &Item,
-        bytes: &[u8],
-    ) {
+    fn new(to: InstanceId) -> Self {
+        Writer { to, scope: None, has_members: false, has_lead: false, headers: 0, header_bytes: 0 }
+    }
+
+    fn write(&mut self, cx: &Context, scopes: &impl ScopeHeaders, packet: &mut Vec<u8>, item: &Item, bytes: &[u8]) {
         if item.wants_members && !self.has_members {
             self.has_members = true;
             self.write_header(packet, &Message::Members(cx.membership().summary(RECENT_BESIDE_ANSWER_MAX)));
@@ -189,7 +184,7 @@ impl Writer {
         }
         if item.wants_lead && !self.has_lead {
             self.has_lead = true;
-            if let Some(lead) = item.scope.and_then(|scope| scopes.lead(scope, to)) {
+            if let Some(lead) = item.scope.and_then(|scope| scopes.lead(scope, self.to)) {
                 self.write_header(packet, &Message::Scoped(lead));
             }
         }
@@ -203,8 +198,9 @@ impl Writer {
         self.header_bytes += packet.len() - start;
     }
 
-    /// Adds the headers to the traffic metrics when the packet is sent.
-    fn count(&self, stats: &mut Stats) {
+    /// Adds the headers to the traffic metrics when the packet is sent, and starts over for the next one.
+    fn finish(&mut self, stats: &mut Stats) {
         stats.note_sent(Topic::Handover, self.headers, self.header_bytes);
+        *self = Writer::new(self.to);
     }
 }

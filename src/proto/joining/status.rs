@@ -118,6 +118,5 @@ pub(crate) fn report_refusal(cx: &mut Context, by: SocketAddr, reason: &str) {
     if !matches!(cx.standing(), Standing::Refused { .. }) {
         line!(MEMBERSHIP, [by, reason], warn!(seed = %by, %reason, "a node refused this one; see the reason"));
     }
-    let event = Event::JoinRefused { seed: by, reason: reason.into() };
-    cx.notify_refusal(event);
+    cx.notify_refusal(Event::JoinRefused { seed: by, reason: reason.into() });
 }

@@ -77,9 +77,7 @@ impl Node {
     /// Packs everything that is waiting to be sent.
     pub(super) fn flush(&mut self) {
         self.cx.update_members(|members, now, _| members.forget_old(now));
-        for scope in self.scopes.values_mut() {
-            scope.flush(&mut self.cx);
-        }
+        self.scopes.values_mut().for_each(|scope| scope.flush(&mut self.cx));
         self.packer.flush(&mut self.cx, &self.scopes);
     }
 
@@ -91,9 +89,7 @@ impl Node {
     pub(super) fn sync(&mut self) {
         let cx = &mut self.cx;
         cx.set_timer(cx.config().sync_interval, Wakeup::Sync, Timer::Sync);
-        for scope in self.scopes.values_mut() {
-            scope.sync(cx);
-        }
+        self.scopes.values_mut().for_each(|scope| scope.sync(cx));
         if let Some(member) = cx.membership_mut().pick()
             && !self.scopes.is_empty()
         {

@@ -5,16 +5,17 @@
 
 use super::scopes::Scopes;
 use crate::error::Unavailable;
+use crate::proto::Reply;
 use crate::proto::context::Context;
 
-/// Drains this node, or lets it own children again. Returns whether that has changed anything.
-pub(super) fn set(cx: &mut Context, scopes: &mut Scopes, is_drained: bool) -> Result<bool, Unavailable> {
+/// Drains this node, or lets it own children again. Replies whether that has changed anything.
+pub(super) fn set(cx: &mut Context, scopes: &mut Scopes, is_drained: bool) -> Reply {
     if cx.is_draining() {
-        return Err(Unavailable::Leaving);
+        return Reply::Unavailable(Unavailable::Leaving);
     }
     let has_changed = cx.set_drained(is_drained);
     if has_changed {
         scopes.values_mut().for_each(|scope| scope.publish_drained(cx));
     }
-    Ok(has_changed)
+    Reply::Drained(has_changed)
 }

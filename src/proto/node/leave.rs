@@ -303,9 +303,8 @@ impl Leaving {
             return;
         }
         if owners.to_notify.is_empty() {
-            owners
-                .to_notify
-                .extend(self.draining.keys().filter_map(|(id, key)| Some((scopes.get(id)?.table().owner(key)?, *id))));
+            let all = self.draining.keys().filter_map(|(id, key)| Some((scopes.get(id)?.table().owner(key)?, *id)));
+            owners.to_notify.extend(all);
         }
         for _ in 0..NOTIFIED_MAX {
             let Some((owner, scope)) = owners.to_notify.pop_first() else { break };
@@ -391,7 +390,7 @@ impl Farewell {
         // foca notifies three members and then goes silent, so this node notifies all of them itself.
         let gone = Message::Table(vec![TableEntry { identity: cx.me(), incarnation: 0, state: TableState::Down }]);
         for member in cx.membership().active().values().copied().collect::<Vec<_>>() {
-            cx.outbox().push(member, &gone);
+            cx.send(member, &gone);
         }
         Farewell { requests, lost_states, unsaved }
     }

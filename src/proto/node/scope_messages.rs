@@ -32,7 +32,8 @@ pub(super) struct Inbox<'a> {
 impl Inbox<'_> {
     pub(super) fn deliver(&mut self, envelope: &Envelope, message: ScopeMessage) {
         let (cx, sender) = (&mut *self.cx, envelope.sender);
-        let Some(id) = envelope.scope else {
+        let is_valid = envelope.is_stream || !matches!(message, ScopeMessage::Exchange(_));
+        let Some(id) = envelope.scope.filter(|_| is_valid) else {
             cx.count().refused_malformed += 1;
             return;
         };
@@ -52,15 +53,9 @@ impl Inbox<'_> {
             cx.count().refused_limit += 1;
             return;
         }
-        if matches!(message, ScopeMessage::Exchange(_)) && !envelope.is_stream {
-            cx.count().refused_malformed += 1;
-            return;
-        }
         match self.scopes.get_mut(&id) {
-            Some(scope) => {
-                // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
-                scope.handle(cx, sender, message, !envelope.is_stream);
-            }
+            // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
+            Some(scope) => scope.handle(cx, sender, message, !envelope.is_stream),
             None => answer_for_absent_scope(cx, sender, id, message),
         }
     }

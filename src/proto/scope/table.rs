@@ -106,7 +106,7 @@ impl Table {
     }
 
     /// Returns the record of a child that is meant to run.
-    pub(super) fn live(&self, key: &ChildKey) -> Option<&Record<Desired>> {
+    pub(crate) fn live(&self, key: &ChildKey) -> Option<&Record<Desired>> {
         self.storage.entries.get(key)?.live()
     }
 

@@ -122,14 +122,11 @@ impl Check {
     /// Notes that the connection closed or failed to open. Returns whether to dial again.
     pub(crate) fn closed(&mut self) -> bool {
         self.conn = None;
-        match self.port {
-            // The port still counts as accepting: a connection limit may have caused the close.
-            Port::Accepts => self.dials < DIALS_MAX,
-            _ => {
-                self.port = Port::Unknown;
-                false
-            }
+        // A port that has accepted still counts as accepting: a connection limit may have caused the close.
+        if self.port != Port::Accepts {
+            self.port = Port::Unknown;
         }
+        self.port == Port::Accepts && self.dials < DIALS_MAX
     }
 
     pub(crate) fn answered(&mut self) {

@@ -89,10 +89,6 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    pub(crate) fn contains(&self, instance: InstanceId) -> bool {
-        self.of.contains_key(&instance)
-    }
-
     pub(crate) fn insert(&mut self, report: DeathReport) {
         self.undialled.insert(report.member.instance);
         self.of.insert(report.member.instance, report);

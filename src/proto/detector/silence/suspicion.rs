@@ -181,12 +181,8 @@ impl Suspicions {
 
     /// Takes the members whose heartbeat is overdue.
     pub(crate) fn take_overdue(&mut self, now: Time) -> Vec<InstanceId> {
-        let mut overdue = Vec::new();
-        for (&instance, expected) in self.expected.iter_mut().filter(|(_, it)| it.by.is_some_and(|by| by <= now)) {
-            expected.by = None;
-            overdue.push(instance);
-        }
-        overdue
+        let all = self.expected.iter_mut();
+        all.filter_map(|(&instance, expected)| expected.by.take_if(|by| *by <= now).map(|_| instance)).collect()
     }
 
     /// Restarts all suspicions after a pause. Heartbeats are still expected: an overdue one only causes a probe, and otherwise no node
@@ -195,10 +191,10 @@ impl Suspicions {
         self.suspicions.values_mut().for_each(Suspicion::restart);
     }
 
-    /// Forgets the members for which `keep` is false.
-    pub(crate) fn retain(&mut self, keep: impl Fn(InstanceId, Option<Identity>) -> bool) {
-        self.suspicions.retain(|instance, suspicion| keep(*instance, Some(suspicion.member)));
-        self.expected.retain(|instance, _| keep(*instance, None));
+    /// Forgets the members that are not active, and the suspicions of earlier identities.
+    pub(crate) fn retain(&mut self, active: &OrdMap<InstanceId, Identity>) {
+        self.suspicions.retain(|instance, suspicion| active.get(instance) == Some(&suspicion.member));
+        self.expected.retain(|instance, _| active.contains_key(instance));
     }
 }
 

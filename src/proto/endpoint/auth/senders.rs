@@ -123,15 +123,12 @@ impl Senders {
     /// Trusts the sender of this packet. Returns whether there is room for it.
     pub(crate) fn admit(&mut self, stamp: Stamp) -> bool {
         let Sender { instance, salt } = stamp.sender;
-        let is_full = self.is_full();
-        match self.known.get_mut(&instance) {
-            Some(known) if known.salt == salt => {
-                known.window.enter(stamp.counter);
-            }
-            None if is_full => return false,
-            Some(_) | None => {
-                self.known.insert(instance, Known { salt, window: Window::starting_with(stamp.counter) });
-            }
+        if self.is_full() && !self.known.contains_key(&instance) {
+            return false;
+        }
+        match self.known.get_mut(&instance).filter(|known| known.salt == salt) {
+            Some(known) => _ = known.window.enter(stamp.counter),
+            None => _ = self.known.insert(instance, Known { salt, window: Window::starting_with(stamp.counter) }),
         }
         true
     }
