@@ -224,13 +224,8 @@ impl Admission {
 
     /// Returns the resolved addresses that this node can use, in the order of the seeds.
     pub(crate) fn found(&self) -> impl Iterator<Item = SocketAddr> {
-        self.lookups
-            .iter()
-            .flatten()
-            .flat_map(Lookup::addrs)
-            .chain(self.store_seeds.values().flatten())
-            .copied()
-            .filter(|addr| self.ip_versions.is_usable(*addr))
+        let resolved = self.lookups.iter().flatten().flat_map(Lookup::addrs);
+        resolved.chain(self.store_seeds.values().flatten()).copied().filter(|addr| self.ip_versions.is_usable(*addr))
     }
 
     /// Returns the addresses to visit, possibly with duplicates: the resolved ones, and those that refuse this node. The resolver may have

@@ -500,10 +500,8 @@ impl Membership {
     /// Ends a probe that was answered directly, so that the node does not wake for the timer of the indirect probe.
     fn end_probe(&mut self, stats: &mut Stats) {
         let waits = |tick: &Tick| matches!(tick, Tick::Swim(Timer::SendIndirectProbe { .. }));
-        if let Some(Tick::Swim(timer)) = self.timers.take_first(waits)
-            && self.foca.handle_timer(timer, &mut self.collected).is_err()
-        {
-            stats.swim_errors += 1;
+        if let Some(Tick::Swim(timer)) = self.timers.take_first(waits) {
+            stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
         }
     }
 

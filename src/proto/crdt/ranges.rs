@@ -119,16 +119,11 @@ impl Ranges {
 
     fn put(&mut self, first: u64, last: u64) {
         self.sum = self.sum.wrapping_add(range_hash((first, last)));
-        match self.head {
-            None => self.head = Some((first, last)),
-            Some(head) if first < head.0 => {
-                self.rest.insert(head.0, head.1);
-                self.head = Some((first, last));
-            }
-            Some(_) => {
-                self.rest.insert(first, last);
-            }
-        }
+        let higher = match self.head {
+            Some(head) if head.0 <= first => Some((first, last)),
+            _ => self.head.replace((first, last)),
+        };
+        self.rest.extend(higher);
     }
 
     /// Iterates over the ranges in order.

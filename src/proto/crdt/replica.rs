@@ -14,7 +14,7 @@ use crate::proto::base::ordered::OrdSet;
 use crate::proto::{Dot, InstanceId, Rule, Rules};
 
 /// The value of a record. It may have a *note*: a number that only grows, and that is listed along with the dot.
-pub trait Value {
+pub trait Value: Clone + 'static {
     /// Returns the note.
     fn note(&self) -> u32 {
         0
@@ -24,7 +24,7 @@ pub trait Value {
 }
 
 /// The storage for the records of a replica. It is passed in, so that two replicas can keep all data about a child in one entry.
-pub trait RecordStore<K: Key, V> {
+pub trait RecordStore<K: Key, V: Value> {
     /// Returns the number of records.
     fn len(&self) -> usize;
 
@@ -46,17 +46,10 @@ pub trait RecordStore<K: Key, V> {
     fn remove(&mut self, key: &K) -> Option<Record<V>>;
 
     /// Iterates in order over the records from `key` on. The key need not be present.
-    fn from<'a>(&'a self, key: K) -> impl Iterator<Item = (K, &'a Record<V>)>
-    where
-        K: 'a,
-        V: 'a;
+    fn from(&self, key: K) -> impl Iterator<Item = (K, &Record<V>)>;
 
     /// Iterates over all records in order.
-    fn iter<'a>(&'a self) -> impl Iterator<Item = (K, &'a Record<V>)>
-    where
-        K: 'a,
-        V: 'a,
-    {
+    fn iter(&self) -> impl Iterator<Item = (K, &Record<V>)> {
         self.from(K::first_at(0))
     }
 
@@ -73,7 +66,7 @@ pub trait RecordStore<K: Key, V> {
     }
 }
 
-impl<K: Key, V> RecordStore<K, V> for BucketMap<K, Record<V>> {
+impl<K: Key, V: Value> RecordStore<K, V> for BucketMap<K, Record<V>> {
     fn len(&self) -> usize {
         BucketMap::len(self)
     }
@@ -94,11 +87,7 @@ impl<K: Key, V> RecordStore<K, V> for BucketMap<K, Record<V>> {
         BucketMap::remove(self, key)
     }
 
-    fn from<'a>(&'a self, key: K) -> impl Iterator<Item = (K, &'a Record<V>)>
-    where
-        K: 'a,
-        V: 'a,
-    {
+    fn from(&self, key: K) -> impl Iterator<Item = (K, &Record<V>)> {
         BucketMap::from(self, &key).map(|(key, record)| (key.clone(), record))
     }
 
@@ -189,14 +178,14 @@ fn is_preferred<V>(held: &Record<V>, other: &Record<V>, rules: Rules) -> bool {
     is_higher != rules.lacks(Rule::HigherBirthWins)
 }
 
-fn within<'a, K: Key + 'a, V: 'a>(
-    store: &'a impl RecordStore<K, V>,
+fn within<K: Key, V: Value>(
+    store: &impl RecordStore<K, V>,
     (first, last): (u64, u64),
-) -> impl Iterator<Item = (K, &'a Record<V>)> {
+) -> impl Iterator<Item = (K, &Record<V>)> {
     store.from(K::first_at(first)).take_while(move |(key, _)| key.position() <= last)
 }
 
-impl<K: Key, V: Value + Clone> Replica<K, V> {
+impl<K: Key, V: Value> Replica<K, V> {
     /// Creates an empty map whose own writer is `me`.
     pub fn new(me: InstanceId, rules: Rules) -> Self {
         Replica {

@@ -84,8 +84,7 @@ impl SetHashes {
 
     /// Whether every member of this set is known as active or gone.
     pub(super) fn covers(&self, hash: u64) -> bool {
-        let (front, back) = self.sets.as_slices();
-        front.contains(&hash) || back.contains(&hash)
+        self.sets.contains(&hash)
     }
 
     /// Forgets all sets. Needed when a down member is evicted, because it would be new again.

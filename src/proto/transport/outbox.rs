@@ -210,9 +210,7 @@ impl Gossip {
     }
 
     fn note_seen(&mut self, scope: ScopeId, bytes: &[u8]) {
-        if self.heard.is_empty() {
-            self.heard = vec![0; HEARD_MAX];
-        }
+        self.heard.resize(HEARD_MAX, 0);
         let hash = rumour_hash(scope, bytes);
         self.heard[hash as usize / 2 % HEARD_MAX] = hash;
     }

@@ -14,7 +14,7 @@ pub(super) const LEVEL_MAX: u8 = DEPTH_MAX as u8;
 
 /// Compares the peer's sums with this replica's, one level down. A child node that differs is listed if it is at `depth` or empty on
 /// one side, and is otherwise descended into. Returns `None` if the peer named an invalid node.
-pub(super) fn descend<K: Key, V: Value + Clone>(
+pub(super) fn descend<K: Key, V: Value>(
     replica: &Replica<K, V>,
     store: &impl RecordStore<K, V>,
     depth: u8,

@@ -33,14 +33,14 @@ impl Pull {
     }
 }
 
-fn begin<K: Key, V: Value + Clone>(replica: &mut Replica<K, V>, store: &impl RecordStore<K, V>) -> Opening {
+fn begin<K: Key, V: Value>(replica: &mut Replica<K, V>, store: &impl RecordStore<K, V>) -> Opening {
     let (comparison, seen) = Comparison::begin(replica.seen().clone());
     replica.begin_pull(comparison);
     Opening { seen, records: replica.sums_below(store, 0, 0) }
 }
 
 /// Takes the peer's snapshot of one replica, and returns the next turn.
-fn take_snapshot<K: Key, V: Value + Clone>(
+fn take_snapshot<K: Key, V: Value>(
     (replica, store): (&mut Replica<K, V>, &impl RecordStore<K, V>),
     mut first: Sums,
     depth: u8,
@@ -64,7 +64,7 @@ fn take_snapshot<K: Key, V: Value + Clone>(
 }
 
 /// Answers the peer's turn for one replica.
-fn take_turn<K: Key, V: Value + Clone>(
+fn take_turn<K: Key, V: Value>(
     (replica, store): (&mut Replica<K, V>, &impl RecordStore<K, V>),
     depth: u8,
     theirs: Turn,

@@ -50,7 +50,7 @@ struct Listing {
 
 impl Listing {
     /// Takes the snapshot, and queues the spans that are known to differ. Returns `None` if the request is invalid.
-    fn begin<K: Key, V: Value + Clone>(
+    fn begin<K: Key, V: Value>(
         (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
         theirs: &Opening,
         bytes_max: usize,
@@ -64,7 +64,7 @@ impl Listing {
     }
 
     /// Answers the peer's turn. Returns `None` if it is invalid.
-    fn take_turn<K: Key, V: Value + Clone>(
+    fn take_turn<K: Key, V: Value>(
         &mut self,
         (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
         theirs: Turn,
@@ -88,7 +88,7 @@ impl Listing {
     }
 
     /// Lists queued spans until `room` bytes are used up.
-    fn next_spans<K: Key, V: Value + Clone>(
+    fn next_spans<K: Key, V: Value>(
         &mut self,
         (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
         room: &mut usize,

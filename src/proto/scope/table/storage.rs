@@ -107,11 +107,7 @@ impl RecordStore<ChildKey, Desired> for Storage {
         Some(removed)
     }
 
-    fn from<'a>(&'a self, key: ChildKey) -> impl Iterator<Item = (ChildKey, &'a Record<Desired>)>
-    where
-        ChildKey: 'a,
-        Desired: 'a,
-    {
+    fn from(&self, key: ChildKey) -> impl Iterator<Item = (ChildKey, &Record<Desired>)> {
         self.entries.from(&key).filter_map(|(key, entry)| Some((key.clone(), entry.record.as_ref()?)))
     }
 
@@ -160,11 +156,7 @@ impl RecordStore<OwnedKey, Owned> for Storage {
     }
 
     /// Member records sort among the claims by their hash, so this merges two ordered walks.
-    fn from<'a>(&'a self, key: OwnedKey) -> impl Iterator<Item = (OwnedKey, &'a Record<Owned>)>
-    where
-        OwnedKey: 'a,
-        Owned: 'a,
-    {
+    fn from(&self, key: OwnedKey) -> impl Iterator<Item = (OwnedKey, &Record<Owned>)> {
         let first = key.child().cloned().unwrap_or_else(|| ChildKey::first_at(key.position()));
         let claims = self.entries.from(&first).flat_map(|(child, entry)| {
             entry.claim_records().map(move |(instance, record)| (OwnedKey::claim(child, instance), record))
