@@ -132,16 +132,7 @@ impl Greeting {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::InstanceId;
-
-    fn at(millis: u64) -> Time {
-        Time::ZERO + Duration::from_millis(millis)
-    }
-
-    fn member(number: u8) -> Identity {
-        let addr = SocketAddr::from(([10, 0, 0, number], 7946));
-        Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
-    }
+    use crate::proto::testing::{at, member};
 
     /// Goal: a firewall that lets in answers can't hide that it blocks everything else. Method: one of five members is asked. Whichever
     /// seed lists the members, this node presents itself only to the other four.

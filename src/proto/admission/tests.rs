@@ -1,16 +1,12 @@
 use super::*;
-
-fn at(millis: u64) -> Time {
-    Time::ZERO + Duration::from_millis(millis)
-}
+use crate::proto::testing::{at, member};
 
 fn addr(number: u8) -> SocketAddr {
-    SocketAddr::from(([10, 0, 0, number], 7946))
+    member(number.into()).addr
 }
 
 fn accepts(number: u8, is_settled: bool) -> SeedReply {
-    let who = Identity { addr: addr(number), bump: 0, instance: InstanceId::new(number.into()) };
-    SeedReply::Accepts { who, is_settled, calls_back: true }
+    SeedReply::Accepts { who: member(number.into()), is_settled, calls_back: true }
 }
 
 fn refuses(is_settled: bool) -> SeedReply {
@@ -76,7 +72,6 @@ fn a_seed_is_joined_when_datagrams_pass_both_ways() {
 /// itself to the other until it is greeted.
 #[test]
 fn a_seed_that_only_answers_is_joined_after_a_greeting() {
-    let member = |number| Identity { addr: addr(number), bump: 0, instance: InstanceId::new(number.into()) };
     let old = |number| SeedReply::Accepts { who: member(number), is_settled: true, calls_back: false };
     let mut admission = visited(&[old(0), old(1)]);
     admission.greeting.choose_hosts(member(0), vec![member(0), member(1)], &mut |_| 0);

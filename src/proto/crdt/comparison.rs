@@ -230,8 +230,8 @@ fn weight((_, ranges): &(InstanceId, Ranges)) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::Dot;
     use crate::proto::base::hash::fmix64 as mix;
+    use crate::proto::testing::dot;
 
     /// Plenty for any step of these tests.
     const ROOM: usize = 1 << 16;
@@ -242,10 +242,6 @@ mod tests {
             (1..=upto).for_each(|n| assert!(seen.insert(dot(writer, n))));
         }
         seen
-    }
-
-    fn dot(writer: u64, n: u64) -> Dot {
-        Dot { writer: InstanceId::new(writer), n }
     }
 
     fn bytes(step: &SeenStep) -> usize {

@@ -295,10 +295,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-
-    fn dot(writer: u64, n: u64) -> Dot {
-        Dot { writer: InstanceId::new(writer), n }
-    }
+    use crate::proto::testing::dot;
 
     /// Goal: equal content gives equal roots and sums regardless of history, and snapshots don't change. Method: fill two sets in opposite
     /// orders, past the sizes at which nodes split and merge.

@@ -302,18 +302,16 @@ fn ask_witnesses(cx: &mut Context, check: &mut Check, number: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::InstanceId;
+    use crate::proto::testing::member;
 
     /// Goal: checks on request are bounded in number and rate, and leave room for this node's own.
     #[test]
     fn checks_on_request_are_bounded_and_leave_room_for_others() {
-        let suspect = Identity { addr: ([127, 0, 0, 1], 1).into(), bump: 0, instance: InstanceId::new(1) };
         let mut detector = CrashDetector::default();
         for (is_asked, expected) in [(true, ASKED_MAX), (false, CHECKS_MAX)] {
             while detector.len() <= CHECKS_MAX && detector.reserve(Time::ZERO, is_asked) {
-                detector
-                    .checks
-                    .insert(detector.len() as u64, Check::new(suspect, Time::ZERO, TIMEOUT_MIN, TIMEOUT_MIN));
+                let check = Check::new(member(1), Time::ZERO, TIMEOUT_MIN, TIMEOUT_MIN);
+                detector.checks.insert(detector.len() as u64, check);
             }
             assert_eq!(detector.len(), expected);
         }

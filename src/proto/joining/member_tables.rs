@@ -135,17 +135,13 @@ pub(crate) fn merge(cx: &mut Context, from: Identity, table: &[TableEntry]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::crdt::ChildKey;
+    use crate::proto::testing::{dot, key, member};
     use crate::proto::wire::{Fate, Verdict};
-    use crate::proto::{Dot, InstanceId};
 
     const TTL: Duration = Duration::from_secs(1);
 
     fn free(from: u64) -> (Identity, ScopeId, Answer) {
-        let addr = format!("10.0.0.{from}:7946").parse().expect("an address");
-        let identity = Identity { addr, bump: 0, instance: InstanceId::new(from) };
-        let key = ChildKey::new("child".try_into().expect("an id"));
-        let asked = Dot { writer: identity.instance, n: 1 };
+        let (identity, key, asked) = (member(from), key(0), dot(from, 1));
         let (verdict, fate) = (Verdict::Free, Fate::Fine);
         let answer = Answer { key, to: identity.instance, round: 1, attempt: 1, verdict, asked, fate, run: 0 };
         (identity, ScopeId::of("scope"), answer)

@@ -93,38 +93,32 @@ impl Membership {
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use super::*;
     use crate::config::{Config, Limits};
+    use crate::proto::Rules;
     use crate::proto::membership::Presence;
-    use crate::proto::{Identity, InstanceId, Rules};
-
-    fn identity(number: u16) -> Identity {
-        let addr = SocketAddr::from(([10, 0, 0, 1], number));
-        Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
-    }
+    use crate::proto::testing::member;
 
     /// Goal: only live members count against the limit. Method: a limit of ten, a hundred members that come and go, then ten that stay, and
     /// one more.
     #[test]
     fn only_live_members_count_against_the_limit() {
         let config = Config { limits: Limits { members_max: 10, ..Limits::default() }, ..Config::default() };
-        let mut members = Membership::new(identity(1), &config, Rules::default(), [7; 32], Time::ZERO);
+        let mut members = Membership::new(member(1), &config, Rules::default(), [7; 32], Time::ZERO);
         let mut stats = Stats::default();
         for number in 2..102 {
-            let now = Time::ZERO + Duration::from_secs(number.into());
-            assert_eq!(members.ensure_active(now, identity(number), &mut stats), Presence::Active, "{number}");
-            assert!(members.declare_down(now, identity(number), &mut stats));
-            assert_eq!(members.known(), 10.min(usize::from(number) - 1));
+            let now = Time::ZERO + Duration::from_secs(number);
+            assert_eq!(members.ensure_active(now, member(number), &mut stats), Presence::Active, "{number}");
+            assert!(members.declare_down(now, member(number), &mut stats));
+            assert_eq!(members.known(), 10.min(number as usize - 1));
         }
         let now = Time::ZERO + Duration::from_secs(200);
-        assert_eq!(members.presence(identity(101)), Presence::Gone, "the last to go is remembered");
-        assert_eq!(members.presence(identity(2)), Presence::Unknown, "the first to go is forgotten");
+        assert_eq!(members.presence(member(101)), Presence::Gone, "the last to go is remembered");
+        assert_eq!(members.presence(member(2)), Presence::Unknown, "the first to go is forgotten");
         for number in 202..212 {
-            assert_eq!(members.ensure_active(now, identity(number), &mut stats), Presence::Active, "{number}");
+            assert_eq!(members.ensure_active(now, member(number), &mut stats), Presence::Active, "{number}");
         }
-        assert_eq!(members.ensure_active(now, identity(212), &mut stats), Presence::Unknown);
+        assert_eq!(members.ensure_active(now, member(212), &mut stats), Presence::Unknown);
         assert_eq!((members.known(), members.active().len()), (10, 10));
     }
 }

@@ -100,6 +100,7 @@ fn halved(left: Duration, after: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::testing::at;
 
     #[test]
     fn health_saturates_on_both_sides() {
@@ -126,7 +127,6 @@ mod tests {
     /// and two pauses.
     #[test]
     fn only_repeated_lag_stretches_timeouts() {
-        let at = |millis: u64| Time::ZERO + Duration::from_millis(millis);
         let mut health = Health::default();
         let strain = |health: &mut Health, now, late| {
             health.note_lateness(at(now), at(now - late));

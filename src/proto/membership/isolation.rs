@@ -47,10 +47,7 @@ impl Isolation {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn at(millis: u64) -> Time {
-        Time::ZERO + Duration::from_millis(millis)
-    }
+    use crate::proto::testing::at;
 
     /// Goal: accusations are withheld after three silent heartbeat periods, or at once after a pause, for three suspicion timeouts. Any
     /// datagram ends that.

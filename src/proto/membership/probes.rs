@@ -136,6 +136,7 @@ impl Membership {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::testing::{at, member};
 
     /// Goal: only a delay that lasts and is not one member's counts. Method: answers as (millisecond, member, round trip).
     #[test]
@@ -159,12 +160,6 @@ mod tests {
     /// earlier number, the right one, and the right one again.
     #[test]
     fn only_the_answer_to_the_last_probe_is_measured() {
-        let member = |n: u16| Identity {
-            addr: std::net::SocketAddr::from(([127, 0, 0, 1], n)),
-            bump: 0,
-            instance: InstanceId::new(n.into()),
-        };
-        let at = |millis: u64| Time::from_nanos(millis * 1_000_000);
         let (mut probes, mut stats) = (Probes::default(), Stats::default());
         probes.sent(at(0), member(1), 7, &mut stats);
         probes.answered(at(1), member(2), 7, &mut stats);

@@ -214,15 +214,14 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::proto::Rules;
+    use crate::proto::testing::member;
 
     fn entry(number: u64, state: TableState) -> TableEntry {
-        let addr = SocketAddr::from(([10, 0, number as u8, 1], 7946));
-        let identity = Identity { addr, bump: 0, instance: InstanceId::new(number) };
-        TableEntry { identity, incarnation: 0, state }
+        TableEntry { identity: member(number), incarnation: 0, state }
     }
 
     fn membership() -> Membership {
-        Membership::new(entry(1, TableState::Alive).identity, &Config::default(), Rules::default(), [0; 32], Time::ZERO)
+        Membership::new(member(1), &Config::default(), Rules::default(), [0; 32], Time::ZERO)
     }
 
     fn set(table: &[TableEntry]) -> (u64, u64) {

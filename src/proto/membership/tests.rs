@@ -1,16 +1,11 @@
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Change, Membership};
 use crate::config::Config;
-use crate::proto::{Identity, InstanceId, Rules, Stats, Time};
+use crate::proto::testing::member as identity;
+use crate::proto::{Rules, Stats, Time};
 
-fn identity(number: u16) -> Identity {
-    let addr = SocketAddr::from(([127, 0, 0, 1], number));
-    Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
-}
-
-fn member(number: u16) -> Membership {
+fn member(number: u64) -> Membership {
     Membership::new(identity(number), &Config::default(), Rules::default(), [number as u8; 32], Time::ZERO)
 }
 

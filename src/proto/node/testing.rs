@@ -1,16 +1,16 @@
 //! A few nodes without sockets or tasks, for unit tests. Packets arrive at once, and time jumps from timer to timer. Use the simulator for
-//! clusters under faults.
+//! clusters under faults. The sample values that unit tests share are here too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::config::Config;
-use crate::proto::crdt::MemberRecord;
 use crate::proto::crdt::records::LABELS_MAX;
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, MemberRecord, Owned};
 use crate::proto::{
-    ChildEvent, Command, ConnId, Epoch, InstanceId, Node, NodeParams, Output, Reply, RequestId, RunId, ScopeId,
-    ScopeSetup, StreamEvent, Time,
+    ChildEvent, Command, ConnId, Dot, Epoch, Identity, InstanceId, Node, NodeParams, Output, Reply, RequestId, RunId,
+    ScopeId, ScopeSetup, StreamEvent, Time,
 };
 use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::reasons::{StartReason, StopReason};
@@ -20,6 +20,7 @@ use crate::status::{Event, Location, Outcome};
 pub(crate) const SCOPE: &str = "scope";
 
 /// The nodes and the network between them.
+#[derive(Default)]
 pub(crate) struct Nodes {
     pub(crate) nodes: Vec<Node>,
     pub(crate) now: Time,
@@ -74,6 +75,35 @@ pub(crate) fn spec(id: &str) -> ChildSpec {
     ChildSpec::raw(id, "kind", "").expect("short names")
 }
 
+/// Returns the setup of a scope without kinds or children.
+pub(crate) fn setup(name: &str) -> ScopeSetup {
+    let (kinds, types, labels, version, children, on_demand_max) = Default::default();
+    ScopeSetup { name: name.into(), weight: 1, members_min: 1, kinds, types, labels, version, children, on_demand_max }
+}
+
+pub(crate) fn at(millis: u64) -> Time {
+    Time::ZERO + Duration::from_millis(millis)
+}
+
+/// Returns an identity whose instance and port are this number.
+pub(crate) fn member(number: u64) -> Identity {
+    Identity { addr: ([10, 0, 0, 1], number as u16).into(), bump: 0, instance: InstanceId::new(number) }
+}
+
+pub(crate) fn dot(writer: u64, n: u64) -> Dot {
+    Dot { writer: InstanceId::new(writer), n }
+}
+
+pub(crate) fn key(number: usize) -> ChildKey {
+    ChildKey::new(ChildId::new(format!("child-{number}")).expect("a short id"))
+}
+
+/// Returns the claim on a running version.
+pub(crate) fn claim(version: Dot) -> Owned {
+    let (state, epoch) = (ClaimState::Running, Epoch::default());
+    Owned::Claim(Claim { state, version, epoch, since_ms: 0, restarts: 0, last_error: None })
+}
+
 impl Nodes {
     /// Creates nodes that have found each other and have settled in one scope.
     pub(crate) fn settled(count: usize) -> Self {
@@ -97,20 +127,7 @@ impl Nodes {
 
     fn made(count: usize, make: impl Fn(usize, Time) -> Node) -> Self {
         let now = Time::from_nanos(1);
-        let mut nodes = Nodes {
-            nodes: (0..count).map(|node| make(node, now)).collect(),
-            now,
-            cut_off: BTreeSet::new(),
-            failing: BTreeSet::new(),
-            hanging: BTreeSet::new(),
-            running: BTreeMap::new(),
-            started: Vec::new(),
-            stopped: Vec::new(),
-            events: Vec::new(),
-            calls: 0,
-            replies: BTreeMap::new(),
-            ends: BTreeMap::new(),
-        };
+        let mut nodes = Nodes { nodes: (0..count).map(|node| make(node, now)).collect(), now, ..Nodes::default() };
         nodes.carry_all();
         nodes
     }
@@ -149,18 +166,8 @@ impl Nodes {
             fanout: Default::default(),
         };
         let mut node = Node::new(&config, birth, now).expect("a valid configuration");
-        let setup = ScopeSetup {
-            name: SCOPE.into(),
-            kinds: vec![Kind::new("kind").expect("a short kind")],
-            weight: 1,
-            labels,
-            version: String::new(),
-            children,
-            types: Vec::new(),
-            on_demand_max: Vec::new(),
-            members_min: 1,
-        };
-        node.command(now, RequestId(0), Command::JoinScope(setup));
+        let kinds = vec![Kind::new("kind").expect("a short kind")];
+        node.command(now, RequestId(0), Command::JoinScope(ScopeSetup { kinds, labels, children, ..setup(SCOPE) }));
         node
     }
 

@@ -1,11 +1,10 @@
 use std::time::Duration;
 
-use crate::proto::ScopeId;
 use crate::proto::crdt::ChildKey;
 use crate::proto::packet::seal_plaintext;
-use crate::proto::testing::Nodes;
+use crate::proto::testing::{Nodes, setup};
 use crate::proto::wire::{Ask, Delta, Message, ScopeMessage, encode};
-use crate::proto::{Command, ScopeSetup};
+use crate::proto::{Command, ScopeId};
 use crate::spec::ChildId;
 use crate::status::Event;
 
@@ -22,8 +21,7 @@ fn nodes_find_each_other_by_a_seed() {
 #[test]
 fn a_node_of_another_cluster_learns_why_it_is_refused() {
     let mut nodes = Nodes::settled(1);
-    let now = nodes.now;
-    nodes.nodes.push(Nodes::node(1, "another", now));
+    nodes.nodes.push(Nodes::node(1, "another", nodes.now));
     nodes.carry_all();
     nodes.run_for(Duration::from_secs(5));
     assert!(nodes.nodes.iter().all(|node| node.active().is_empty()));
@@ -32,22 +30,7 @@ fn a_node_of_another_cluster_learns_why_it_is_refused() {
 
     // The refusal is not reported again for a minute, so a scope that is joined now is told at once.
     nodes.events.clear();
-    let (name, version) = ("later".into(), String::new());
-    let (kinds, labels, children) = Default::default();
-    nodes.call(
-        1,
-        Command::JoinScope(ScopeSetup {
-            name,
-            kinds,
-            weight: 1,
-            labels,
-            version,
-            children,
-            members_min: 1,
-            types: Vec::new(),
-            on_demand_max: Vec::new(),
-        }),
-    );
+    nodes.call(1, Command::JoinScope(setup("later")));
     assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
 }
 

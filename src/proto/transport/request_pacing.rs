@@ -90,16 +90,11 @@ impl RequestPacer {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
-    use std::net::{Ipv4Addr, SocketAddr};
 
     use super::*;
     use crate::proto::ScopeId;
+    use crate::proto::testing::member;
     use crate::proto::wire::ScopeMessage;
-
-    fn member(number: u64) -> Identity {
-        let addr = SocketAddr::from((Ipv4Addr::from(number as u32), 7946));
-        Identity { addr, bump: 0, instance: InstanceId::new(number) }
-    }
 
     fn questions(me: u64, fanout: usize) -> RequestPacer {
         RequestPacer::new(InstanceId::new(me), Fanout::at_most(fanout))

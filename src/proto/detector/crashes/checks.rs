@@ -298,12 +298,7 @@ impl Check {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::InstanceId;
-
-    fn member(number: u16) -> Identity {
-        let addr = std::net::SocketAddr::from(([127, 0, 0, 1], number));
-        Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
-    }
+    use crate::proto::testing::member;
 
     /// Returns a check on this node's own initiative, with members 2, 3 and 4 as witnesses.
     fn check(sign: impl FnOnce(&mut Check), ticks: u32) -> Check {
@@ -321,7 +316,7 @@ mod tests {
     #[test]
     fn a_crash_needs_a_refusal_silence_a_witness_and_no_contradiction() {
         type Sign = fn(&mut Check);
-        type Row = (Sign, &'static [(u16, bool)], u32, Conclusion);
+        type Row = (Sign, &'static [(u64, bool)], u32, Conclusion);
         let closed: Sign = |check| assert!(!check.closed());
         let refused: Sign = |check| check.refused(Time::ZERO);
         let refused_but_answered: Sign = |check| {

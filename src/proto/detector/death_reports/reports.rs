@@ -139,13 +139,12 @@ impl Reports {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::testing::member;
 
     const TIMEOUT: Duration = Duration::from_millis(10);
 
     fn report() -> DeathReport {
-        let addr = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
-        let member = Identity { addr, bump: 0, instance: InstanceId::new(1) };
-        DeathReport::new(member, 7, Time::ZERO, TIMEOUT, TIMEOUT * 30)
+        DeathReport::new(member(1), 7, Time::ZERO, TIMEOUT, TIMEOUT * 30)
     }
 
     fn confirmed_after(report: &mut DeathReport) -> Duration {
@@ -177,8 +176,7 @@ mod tests {
         let instance = |n: usize| InstanceId::new(n as u64);
         let mut reports = Reports::default();
         for n in 1..=DIALS_MAX + 4 {
-            let member = Identity { instance: instance(n), ..report().member };
-            reports.insert(DeathReport { member, ..report() });
+            reports.insert(DeathReport { member: member(n as u64), ..report() });
         }
         let mut conns = (1..).map(ConnId);
         let mut dial_all = |reports: &mut Reports| -> usize {

@@ -201,14 +201,10 @@ impl Suspicions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::testing::member;
 
     const PERIOD: Duration = Duration::from_millis(100);
     const MAX: Duration = Duration::from_secs(4);
-
-    fn member(number: u16) -> Identity {
-        let addr = std::net::SocketAddr::from(([127, 0, 0, 1], number));
-        Identity { addr, bump: 0, instance: InstanceId::new(number.into()) }
-    }
 
     fn suspected() -> Suspicion {
         let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, PERIOD);

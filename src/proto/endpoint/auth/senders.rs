@@ -181,6 +181,7 @@ impl Senders {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::testing::at;
 
     fn sender(instance: u64, salt: u8) -> Sender {
         Sender { instance: InstanceId::new(instance), salt: [salt; 8] }
@@ -188,10 +189,6 @@ mod tests {
 
     fn stamp(counter: u64) -> Stamp {
         Stamp { sender: sender(1, 1), counter }
-    }
-
-    fn at(millis: u64) -> Time {
-        Time::from_nanos(millis * 1_000_000)
     }
 
     /// Goal: every counter passes once, in any order within the window, and none that is older. Method: counters that rise

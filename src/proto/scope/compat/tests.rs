@@ -34,8 +34,7 @@ fn names_are_removed_for_an_old_member_without_restarts() {
     assert_eq!(with_names(&nodes, 1), (ids.len(), ids.len()));
     let (before, events) = (nodes.running.clone(), nodes.events.len());
 
-    let old = Nodes::old_node(2, nodes.now);
-    nodes.nodes.push(old);
+    nodes.nodes.push(Nodes::old_node(2, nodes.now));
     nodes.run_until(|nodes| nodes.nodes[2].is_quiet());
     nodes.run_for(Duration::from_secs(30));
     assert_eq!((0..3).map(|node| with_names(&nodes, node)).collect::<Vec<_>>(), [(0, ids.len()); 3]);
@@ -54,8 +53,7 @@ fn names_are_removed_for_an_old_member_without_restarts() {
 #[test]
 fn a_repeated_start_restores_missing_names() {
     let mut nodes = Nodes::settled(2);
-    let old = Nodes::old_node(2, nodes.now);
-    nodes.nodes.push(old);
+    nodes.nodes.push(Nodes::old_node(2, nodes.now));
     nodes.run_until(|nodes| nodes.nodes[2].is_quiet());
     let start = |nodes: &mut Nodes, id: &str| nodes.start(0, named(id, "plain"));
     for id in ["one", "two", "three", "four", "five", "six"] {

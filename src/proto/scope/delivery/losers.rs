@@ -61,7 +61,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::proto::InstanceId;
+    use crate::proto::testing::dot;
     use crate::spec::{ChildId, ChildSpec};
 
     /// Goal: losers are remembered for a limited time, and in a limited number. Method: two of one
@@ -70,8 +70,7 @@ mod tests {
     fn losers_are_remembered_for_a_while() {
         let spec = ChildSpec::raw("x", "kind", Vec::new()).unwrap();
         let value = Desired { spec: Arc::new(spec.spec().clone()), run: 0 };
-        let lost =
-            |n| Record { dot: Dot { writer: InstanceId::new(1), n }, birth: 1, over: None, value: value.clone() };
+        let lost = |n| Record { dot: dot(1, n), birth: 1, over: None, value: value.clone() };
         let (mut losers, key) = (Losers::default(), ChildKey::new(spec.id().clone()));
         (1..3).for_each(|n| losers.note(Time::ZERO, &key, lost(n)));
         losers.forget(&key, lost(1).dot);

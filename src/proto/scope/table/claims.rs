@@ -96,21 +96,13 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::proto::Dot;
     use crate::proto::base::hash::fmix64 as mix;
-    use crate::proto::crdt::{Claim, ClaimState};
-    use crate::proto::{Dot, Epoch};
+    use crate::proto::testing::claim;
 
     fn record(writer: InstanceId, n: u64) -> Record<Owned> {
         let dot = Dot { writer, n };
-        let claim = Claim {
-            state: ClaimState::Running,
-            version: dot,
-            epoch: Epoch::default(),
-            since_ms: 0,
-            restarts: 0,
-            last_error: None,
-        };
-        Record { dot, birth: 0, over: None, value: Owned::Claim(claim) }
+        Record { dot, birth: 0, over: None, value: claim(dot) }
     }
 
     /// Goal: the last claim of each member is found, in order. Method: pseudo-random puts and

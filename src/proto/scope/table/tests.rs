@@ -1,20 +1,11 @@
 use super::children::STABLE_LISTED_MAX;
 use super::*;
-use crate::proto::Epoch;
 use crate::proto::crdt::Key;
-use crate::spec::{ChildId, ChildSpec};
-
-fn key(n: usize) -> ChildKey {
-    ChildKey::new(ChildId::new(format!("child-{n}")).unwrap())
-}
+use crate::proto::testing::{claim, dot, key};
+use crate::spec::ChildSpec;
 
 fn table() -> Table {
     Table::new(ScopeId::of("scope"), "scope".into(), InstanceId::new(1), Rules::default())
-}
-
-fn claim() -> Owned {
-    let (version, epoch) = (Dot { writer: InstanceId::new(1), n: 1 }, Epoch::default());
-    Owned::Claim(Claim { state: ClaimState::Running, version, epoch, since_ms: 0, restarts: 0, last_error: None })
 }
 
 /// Goal: a child that runs elsewhere costs at most the promised 250 bytes. Method: check the size of a map entry. A child also takes 14
@@ -31,7 +22,7 @@ fn an_entry_is_small() {
 fn unstable_children_are_listed_once() {
     let mut table = table();
     let wait = |table: &mut Table, n| {
-        let round = Round::new(1, Dot { writer: InstanceId::new(1), n: 1 });
+        let round = Round::new(1, dot(1, 1));
         table.insert_child(&key(n));
         table.set_round(&key(n), round);
     };
@@ -61,7 +52,7 @@ fn stable_children_are_pruned_from_the_list() {
     let mut table = table();
     for n in 0..3 * STABLE_LISTED_MAX {
         table.insert_child(&key(n));
-        table.set_round(&key(n), Round::new(1, Dot { writer: InstanceId::new(1), n: 1 }));
+        table.set_round(&key(n), Round::new(1, dot(1, 1)));
         assert!(n == 0 || table.take_round(&key(n)).is_some());
     }
     assert!(table.counts.listed.len() < 2 * STABLE_LISTED_MAX);
@@ -95,7 +86,7 @@ fn claims_and_members_are_iterated_in_key_order() {
     let claims = (0..300).map(|n| OwnedKey::claim(&key(n % 200), InstanceId::new(n as u64 / 200 + 1)));
     let mut keys: Vec<OwnedKey> = claims.chain((1..41).map(|n| OwnedKey::member(InstanceId::new(n)))).collect();
     for key in &keys {
-        Replica::new(key.instance(), Rules::default()).write(&mut storage, key.clone(), claim());
+        Replica::new(key.instance(), Rules::default()).write(&mut storage, key.clone(), claim(dot(1, 1)));
     }
     keys.sort();
     for from in 0..keys.len() {

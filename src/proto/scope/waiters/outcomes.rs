@@ -47,12 +47,11 @@ impl Outcomes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::ChildId;
+    use crate::proto::testing::key;
 
     /// Goal: a node that completes children for ever keeps only the latest outcomes. Method: one too many, and the first child twice.
     #[test]
     fn the_oldest_outcome_makes_room() {
-        let key = |number: usize| ChildKey::new(ChildId::new(number.to_string()).unwrap());
         let mut outcomes = Outcomes::default();
         for number in (0..OUTCOMES_MAX).chain([0, OUTCOMES_MAX]) {
             outcomes.note(&key(number), Epoch::default(), Outcome::Success);

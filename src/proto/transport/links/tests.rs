@@ -1,16 +1,11 @@
-use std::net::SocketAddr;
-
 use super::*;
 use crate::config::key::Key;
+use crate::proto::Stats;
 use crate::proto::packet::{Refused, Sender};
-use crate::proto::{Identity, Stats};
+use crate::proto::testing::member;
 
 const CONN: ConnId = ConnId(1);
 const ACCEPTED: ConnId = ConnId::accepted(1);
-
-fn identity(instance: u64) -> Identity {
-    Identity { addr: SocketAddr::from(([10, 0, 0, 1], 7946)), bump: 0, instance: InstanceId::new(instance) }
-}
 
 /// One end of an encrypted connection.
 struct Side {
@@ -66,7 +61,7 @@ fn after_handshake(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -
     let [mut a, mut b] = [Side::new(1), Side::new(2)];
     for _ in 0..queued {
         let frame = a.frame();
-        a.connections().send(identity(2), frame);
+        a.connections().send(member(2), frame);
     }
     assert!(a.sent().is_empty(), "nothing is sent before it is dialled");
     let hello = a.frame();
@@ -74,7 +69,7 @@ fn after_handshake(queued: usize, dialler: StreamNonce, acceptor: StreamNonce) -
     let hello = a.sent();
     assert_eq!(hello.len(), 1, "what is queued waits for the other's nonce");
 
-    b.connections().accepted(ACCEPTED, identity(1).addr);
+    b.connections().accepted(ACCEPTED, member(1).addr);
     b.greet(ACCEPTED, &hello[0]);
     b.links.awaits_proof(ACCEPTED, Purpose::Messages, dialler, acceptor);
     let welcome = b.frame();
@@ -117,11 +112,11 @@ fn encrypted_frames_are_bound_to_their_connection_and_direction() {
 fn an_accepted_connection_is_used_only_after_the_proof() {
     let ([_, mut b], frames) = after_handshake(1, [1; 16], [2; 16]);
     let frame = b.frame();
-    b.connections().send(identity(1), frame.clone());
+    b.connections().send(member(1), frame.clone());
     assert!(matches!(b.out.pop_front(), Some(Output::Connect { .. })) && b.sent().is_empty());
     let mut b = after_handshake(1, [1; 16], [2; 16]).0.into_iter().nth(1).expect("the acceptor");
     assert_eq!(b.take(ACCEPTED, &frames[0]), Ok(true));
     b.connections().greeted(ACCEPTED, InstanceId::new(1), Purpose::Messages);
-    b.connections().send(identity(1), frame);
+    b.connections().send(member(1), frame);
     assert_eq!(b.sent().len(), 1, "on the stream that is there");
 }

@@ -7,14 +7,10 @@ use rand_core::{Rng, SeedableRng};
 use super::*;
 use crate::config::Profile;
 use crate::proto::crdt::ChildKey;
+use crate::proto::testing::{at, key};
 use crate::proto::{STATE_TIMEOUT, Time};
-use crate::spec::ChildId;
 
 const STEP: Duration = Duration::from_millis(1);
-
-fn key(number: usize) -> ChildKey {
-    ChildKey::new(ChildId::new(format!("child-{number}").as_str()).unwrap())
-}
 
 fn state(number: usize, len: usize) -> Content {
     Content::State((0..len).map(|at| (at / 251 + number) as u8).collect())
@@ -98,7 +94,6 @@ fn a_transfer_resumes_where_the_receiver_is() {
 #[test]
 fn a_retry_comes_before_the_timeout() {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
-    let at = |millis| Time::ZERO + Duration::from_millis(millis);
     outgoing.add(at(0), &key(0), state(0, 10), false);
     outgoing.poll_chunks(at(0));
     outgoing.acknowledge(at(1_000), &key(0), Receipt::Complete);

@@ -60,7 +60,7 @@ fn only_higher_revisions_are_applied() {
 #[test]
 fn large_sets_take_several_turns() {
     let mut nodes = Nodes::settled(2);
-    let children: Vec<_> = (0..9_000).map(|n| spec(&format!("set/{n}"))).collect();
+    let children = many(9_000);
     assert_eq!(apply(&mut nodes, 0, 1, children.clone()), applied(9_000, 0, 0, 0));
     assert_eq!(apply(&mut nodes, 0, 2, children[..4_500].to_vec()), applied(0, 0, 4_500, 4_500));
     nodes.run_for(A_WHILE);
@@ -104,8 +104,7 @@ fn the_higher_revision_survives_a_partition() {
 fn no_revision_is_stored_with_a_node_of_0_1_0() {
     let mut nodes = Nodes::settled(2);
     assert_eq!(apply(&mut nodes, 0, 5, vec![spec("set/a")]), applied(1, 0, 0, 0));
-    let old = Nodes::old_node(2, nodes.now);
-    nodes.nodes.push(old);
+    nodes.nodes.push(Nodes::old_node(2, nodes.now));
     nodes.run_until(|nodes| nodes.nodes.iter().all(|node| node.active().len() == 2));
     nodes.run_for(A_WHILE);
     assert_eq!(apply(&mut nodes, 1, 4, vec![spec("set/b")]), applied(1, 0, 1, 0));
@@ -117,7 +116,7 @@ fn no_revision_is_stored_with_a_node_of_0_1_0() {
 #[test]
 fn each_turn_starts_a_limited_number_of_children() {
     let mut nodes = Nodes::settled(1);
-    let set = ChildSet::new("set", 1, (0..2_000).map(|n| spec(&format!("set/{n}")))).unwrap();
+    let set = ChildSet::new("set", 1, many(2_000)).unwrap();
     nodes.begin(0, Command::Apply { scope: ScopeId::of(SCOPE), set });
     for _ in 0..3 {
         let before = nodes.running.len();
