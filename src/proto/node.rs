@@ -481,7 +481,7 @@ impl Node {
     pub fn why_not_running(&self, scope: ScopeId, id: &ChildId) -> Result<Option<NotRunning>, Unknown> {
         let scope = self.scopes.get(&scope).filter(|_| !self.cx.membership().has_left()).ok_or(Unknown::Scope)?;
         let key = ChildKey::new(id.clone());
-        if scope.is_settled() && scope.table().record(&key).is_none() {
+        if scope.is_settled() && scope.table().live(&key).is_none() {
             return Err(Unknown::Child);
         }
         Ok(scope.why_not_running(&self.cx, &key))

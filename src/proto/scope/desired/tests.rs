@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::proto::testing::{Nodes, spec};
+use crate::proto::ScopeId;
+use crate::proto::testing::{Nodes, SCOPE, spec};
 use crate::spec::ChildSpec;
 use crate::spec::argument_forms::both;
 
@@ -34,4 +35,5 @@ fn children_with_maps_stay_terminated() {
     nodes.terminate(0, "map");
     nodes.run_for(Duration::from_secs(30));
     assert_eq!(nodes.runs_of("map"), []);
+    assert!(nodes.nodes[1].why_not_running(ScopeId::of(SCOPE), spec("map").id()).is_err(), "it is not found");
 }
