@@ -157,9 +157,7 @@ impl Syncer<'_> {
     /// Answers a request for this node's status. Only unsettled nodes ask, so the request is also an answer.
     pub(crate) fn handle_status_request(&mut self, cx: &mut Context, from: Identity) {
         cx.send_scoped(from, self.table.scope(), self.state.status());
-        if let Some(settling) = &mut self.state.settling {
-            settling.note(cx.now(), from.instance, Status::Unsettled);
-        }
+        self.handle_status(cx, from.instance, Status::Unsettled);
     }
 
     /// Returns whether this node settles now, without the state of another member. Otherwise it asks again.
