@@ -230,6 +230,10 @@ impl Nodes {
         self.carry_all();
     }
 
+    pub(crate) fn scope(&mut self, node: usize) -> &mut crate::proto::scope::Scope {
+        self.nodes[node].scopes.get_mut(&ScopeId::of(SCOPE)).unwrap()
+    }
+
     /// Advances the time.
     pub(crate) fn run_for(&mut self, duration: Duration) {
         let end = self.now + duration;
