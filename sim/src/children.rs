@@ -170,9 +170,10 @@ impl Children {
     }
 
     /// Returns the state that the run at this journal index hands over. By default, one in five takes several chunks, and one in 25
-    /// several windows.
-    pub(crate) fn state_of(&self, entry: usize) -> Option<Vec<u8>> {
-        let bytes = self.state_bytes.unwrap_or(match entry % 25 {
+    /// several windows. The word `state:BYTES` sets the size for one child.
+    pub(crate) fn state_of(&self, entry: usize, spec: &Spec) -> Option<Vec<u8>> {
+        let own = word(spec, "state:").and_then(|bytes| bytes.parse().ok());
+        let bytes = own.or(self.state_bytes).unwrap_or(match entry % 25 {
             15 => 300_000,
             0 | 5 | 10 | 20 => 20_000,
             _ => 0,
@@ -245,7 +246,8 @@ impl Children {
     pub(crate) fn begin(&mut self, node: NodeIdx, start: &StartChild, now: Time, timeout: Duration) -> SimulatedRun {
         let lacking = self.lacking.contains(&node).then(|| Plan::failing("the host lacks something"));
         let lacking = lacking.or_else(|| self.is_misread(node, &start.spec).then(|| Plan::declining(MISREAD)));
-        let misreads_state = start.inherited.is_some() && self.misreading_states.contains(&node);
+        let misreads_state = start.inherited.is_some()
+            && (self.misreading_states.contains(&node) || word(&start.spec, "state:") == Some("unreadable"));
         let lacking = lacking.or_else(|| misreads_state.then(|| Plan::failing(MISREAD_STATE)));
         let lacking = lacking.or_else(|| failure(&start.spec));
         let planned =

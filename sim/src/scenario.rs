@@ -15,6 +15,7 @@ mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use haulout::proto::{Fanout, Rule, Rules, Site, nearest};
@@ -34,6 +35,17 @@ use crate::network::Link;
 
 /// More nodes must be a typo. They would exhaust the machine's memory before anything runs.
 const NODES_MAX: usize = 10_000;
+
+/// The label that replaces the seeds of a node with these addresses, separated by spaces. It is not passed to the node.
+pub(crate) const SEEDS_LABEL: &str = "@seeds";
+
+fn check_seeds(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
+    let lists = nodes.iter().filter_map(|node| node.labels.get(SEEDS_LABEL));
+    match lists.flat_map(|list| list.split_whitespace()).find(|seed| seed.parse::<SocketAddr>().is_err()) {
+        Some(wrong) => Err(ScenarioError(format!("{SEEDS_LABEL} must list IP addresses with ports, not {wrong}"))),
+        None => Ok(()),
+    }
+}
 
 /// The complete description of a run.
 ///
@@ -433,6 +445,7 @@ impl Scenario {
         }
         self.check_scopes(&nodes)?;
         self.check_kinds(&nodes)?;
+        check_seeds(&nodes)?;
         self.check_store()?;
         self.check_on_demand(&nodes)?;
         let is_keyed = matches!(self.config.security, Security::Keyring { .. });

@@ -247,7 +247,7 @@ impl Process {
             }
             ChildEvent::Exited(outcome) => {
                 let was_up = journal.runs()[entry].started.is_some() && *outcome != Outcome::Aborted;
-                if let Some(state) = children.state_of(entry).filter(|_| was_up) {
+                if let Some(state) = children.state_of(entry, &journal.runs()[entry].spec).filter(|_| was_up) {
                     journal.leave(entry);
                     self.left.insert(run, state);
                 }

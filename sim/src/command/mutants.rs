@@ -15,7 +15,7 @@ use haulout_sim::{Scenario, Verdict, crew};
 
 use super::Wrong;
 use super::args::Given;
-use expectations::{HARMLESS, QUICK, RARE, TOGETHER, UNCOVERED};
+use expectations::{HARMLESS, QUICK, RARE, TOGETHER};
 use profiles::PROFILES;
 
 /// The arguments of `mutants`.
@@ -36,7 +36,7 @@ pub(crate) struct Mutants {
     /// Only rules that random runs rarely depend on. Each has its own scenario.
     #[arg(long, conflicts_with = "only_quick")]
     only_rare: bool,
-    /// Only the mutants that must be detected: no harmless or uncovered rule, and redundant rules only in pairs.
+    /// Only the mutants that must be detected: no harmless rule, and redundant rules only in pairs.
     #[arg(long, conflicts_with_all = ["only_quick", "only_rare"])]
     only_necessary: bool,
     /// Only the rules given with `--without`, each on its own.
@@ -71,10 +71,7 @@ impl Mutants {
             }
         }
         if missed.is_empty() && failing == 0 {
-            println!(
-                "PASSED the absence of every necessary rule that was tried was detected; {} rules are uncovered",
-                UNCOVERED.len()
-            );
+            println!("PASSED the absence of every necessary rule that was tried was detected");
             return Ok(0);
         }
         println!("FAILED undetected: {missed:?}; seeds that fail with all rules enabled: {failing}");
@@ -144,12 +141,10 @@ impl Mutants {
 
 /// Returns why the absence of a rule alone need not be detected.
 fn excuse(rule: Rule) -> Option<String> {
-    let listed = |list: &[(Rule, &str)], as_what: &str| {
-        list.iter().find(|(other, _)| *other == rule).map(|(_, why)| format!("{as_what}: {why}"))
-    };
+    let harmless = HARMLESS.iter().find(|(other, _)| *other == rule).map(|(_, why)| format!("harmless: {why}"));
     let pair = TOGETHER.iter().find(|(one, ..)| *one == rule);
     let pair = pair.map(|(_, other, why)| format!("{other:?} upholds the invariant too: {why}"));
-    listed(HARMLESS, "harmless").or(listed(UNCOVERED, "UNCOVERED")).or(pair)
+    harmless.or(pair)
 }
 
 impl Findings {

@@ -17,7 +17,7 @@ use crate::base::random::Random;
 use crate::base::trace::TraceText;
 use crate::cluster::{Cluster, Firewall, HostNetwork, NameService, NodeState, Options, Sieve};
 use crate::network::{Class, Link};
-use crate::scenario::{Act, Direction, How, LinkName, NodePlan, Scenario, SpecPlan, Timed, Wrong};
+use crate::scenario::{Act, Direction, How, LinkName, NodePlan, SEEDS_LABEL, Scenario, SpecPlan, Timed, Wrong};
 use crate::{NodeIdx, Request};
 
 /// The pending steps and the active faults.
@@ -142,6 +142,9 @@ pub(super) fn add(
     options.scopes.values_mut().for_each(|weight| *weight = plan.weight);
     plan.scopes.iter().for_each(|scopes| options.scopes.clone_from(scopes));
     options.labels.clone_from(&plan.labels);
+    if let Some(seeds) = options.labels.remove(SEEDS_LABEL) {
+        options.config.seeds = seeds.split_whitespace().map(String::from).collect();
+    }
     if let Some(store) = scenario.store() {
         options.labels.retain(|label, _| !NodePlan::is_store_label(label));
         if cluster.now() >= Time::ZERO + scenario.store_host().map_or(Duration::ZERO, |host| host.at) {

@@ -109,28 +109,6 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     ),
 ];
 
-/// Rules that uphold a promise, but that neither random runs nor a scenario depend on, with what is missing. These are gaps in the tests.
-pub(super) const UNCOVERED: &[(Rule, &str)] = &[
-    (Rule::FailedChildrenTakeNoRoom, "needs failing children to fill a node for a whole call, which is rare"),
-    (Rule::AwaitedStartsExceedLimit, "needs callers to fill the node of the child that they call, which is rare"),
-    (Rule::LastRunLeaves, "needs a child that moves to a 0.1.0 node and back before the next sync, which is rare"),
-    (Rule::DownEndsCalls, "few runs have a member that replies within a second of being declared down"),
-    (Rule::DependenciesGoFirst, "needs more called children at once than the reserve holds, which no random run has"),
-    (Rule::UnusableSeedsAreAwaited, "needs a seed with an IPv6 address, which no random run has"),
-    (Rule::StateIsChunked, "nodes behave like 0.1.1, and no random run has a state above 1 MiB"),
-    (Rule::StateHasWindow, "needs megabytes of state to delay a heartbeat, which no random run has"),
-    (Rule::ProgressResetsStateTimeout, "no transfer of a random run takes as long as state_timeout"),
-    (Rule::StateIsAnnounced, "needs a leave that times out during a transfer without a fault, which is rare"),
-    (Rule::StateIsOfferedAgain, "needs a cancelled move followed by a failed start, which is rare"),
-    (Rule::UnreadableStateIsDropped, "no random run has a state that does not decode"),
-    (
-        Rule::StateFollowsRecord,
-        "needs a rollback of a list or two equal concurrent starts, which is rare in runs with state",
-    ),
-    (Rule::SurvivorHasNewestState, "needs a duplicate that never finishes starting, which is rare"),
-    (Rule::DeletesEndLaterRuns, "needs a load between the first two steps of a delete, which is rare"),
-];
-
 /// Pairs of redundant rules, with the reason. Either one upholds the invariant alone, but disabling both must be detected.
 pub(super) const TOGETHER: &[(Rule, Rule, &str)] = &[
     (
@@ -171,6 +149,21 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::SupersededJobsComplete, include_str!("../../../regressions/store-job-ends-as-it-is-superseded.toml")),
     (Rule::RefusalOutlastsResets, include_str!("../../../regressions/resets-hide-a-refusal.toml")),
     (Rule::PausedChildrenAreNotStuck, include_str!("../../../regressions/pause-during-a-leave.toml")),
+    (Rule::FailedChildrenTakeNoRoom, include_str!("../../../regressions/on-demand-failing-child-fills-a-node.toml")),
+    (Rule::AwaitedStartsExceedLimit, include_str!("../../../regressions/on-demand-caller-fills-a-node.toml")),
+    (Rule::LastRunLeaves, include_str!("../../../regressions/state-outdated-by-an-old-node.toml")),
+    (Rule::DownEndsCalls, include_str!("../../../regressions/reply-from-a-member-that-is-down.toml")),
+    (Rule::DependenciesGoFirst, include_str!("../../../regressions/init-calls-fill-the-reserve.toml")),
+    (Rule::UnusableSeedsAreAwaited, include_str!("../../../regressions/seeds-of-the-other-ip-version.toml")),
+    (Rule::StateIsChunked, include_str!("../../../regressions/state-larger-than-a-message.toml")),
+    (Rule::ProgressResetsStateTimeout, include_str!("../../../regressions/state-slower-than-its-timeout.toml")),
+    (Rule::StateHasWindow, include_str!("../../../regressions/state-fills-a-link.toml")),
+    (Rule::StateIsAnnounced, include_str!("../../../regressions/state-outlasts-a-leave.toml")),
+    (Rule::StateIsOfferedAgain, include_str!("../../../regressions/state-after-a-cancelled-move.toml")),
+    (Rule::UnreadableStateIsDropped, include_str!("../../../regressions/state-does-not-decode.toml")),
+    (Rule::StateFollowsRecord, include_str!("../../../regressions/state-through-a-rollback.toml")),
+    (Rule::SurvivorHasNewestState, include_str!("../../../regressions/state-of-a-run-that-outlives-a-duplicate.toml")),
+    (Rule::DeletesEndLaterRuns, include_str!("../../../regressions/on-demand-call-during-a-delete.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.
@@ -202,3 +195,17 @@ pub(super) const QUICK: &[Rule] = &[
     Rule::LostStreamsFail,
     Rule::DrainedNodesAreNotAwaited,
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_rule_is_listed_twice() {
+        let alone = HARMLESS.iter().chain(RARE).map(|(rule, _)| rule).chain(QUICK);
+        let listed: Vec<&Rule> = alone.chain(TOGETHER.iter().map(|(rule, ..)| rule)).collect();
+        for (index, rule) in listed.iter().enumerate() {
+            assert!(!listed[..index].contains(rule), "{rule:?}");
+        }
+    }
+}

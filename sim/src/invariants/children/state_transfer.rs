@@ -21,7 +21,7 @@ pub(in crate::invariants) fn states_go_along(evidence: &Evidence<'_>) -> Checked
 
 /// Checks that a run receives only the state of the last run that started before it, as far as its node can know. A run that begins
 /// after a move must receive state, unless a fault affected either node. If the earlier node could not wait, the run must learn that
-/// the state is lost.
+/// the state is lost. A start-up child must also keep its state when its list changes.
 fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: impl Fn(&Run) -> bool) -> Checked {
     let mut cases = Cases::default();
     if !journal.hands_over() {
@@ -67,7 +67,10 @@ fn what_is_wrong(
     let holder = failed.clone().rfind(|(at, _)| journal.inherited(*at) == Some(last_place)).map_or(last, |(_, it)| it);
     let is_first_release = failed.map(|(_, it)| it).chain([last, run]).any(|it| facts.is_first_release(it.instance));
     let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
-    if is_first_release || !has_moved || !cases.judges(is_touched(ended)) {
+    let is_relisted = is_relisted(last, run);
+    // A fault anywhere may hide a run between the two, or a removal.
+    let is_excused = || is_touched(ended) || is_relisted && facts.disturbed(ended - facts.bounds.reach, run.began);
+    if is_first_release || !(has_moved || is_relisted) || !cases.judges(is_excused()) {
         return None;
     }
     if has_waited_for(facts, holder, run) {
@@ -75,6 +78,11 @@ fn what_is_wrong(
     }
     let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);
     is_silent.then(|| format!("began {} and was told that {} had handed over no state", run.epoch, last.epoch))
+}
+
+/// Whether a start-up child was replaced on its node because the list has another spec for it.
+fn is_relisted(last: &Run, run: &Run) -> bool {
+    run.epoch.birth == 0 && run.reason == StartReason::Updated && last.instance == run.instance && last.spec != run.spec
 }
 
 /// Whether the node of the last run had to keep the state for this one. A leaving node must keep it until its timeout, if this run's
