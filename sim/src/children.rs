@@ -72,7 +72,7 @@ impl Plan {
 const MISREAD: &str = "arguments of another version do not decode";
 
 /// The error for state that a run can't decode.
-const MISREAD_STATE: &str = "the state of another version does not decode";
+pub(crate) const MISREAD_STATE: &str = "the state of another version does not decode";
 
 /// Returns the state of the run at a journal index: the index, then a different value for each KiB, so that a misplaced chunk is
 /// noticed.

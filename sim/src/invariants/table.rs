@@ -114,8 +114,8 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "states-go-along",
         state_transfer::states_go_along,
-        "a child that moves starts with the state that its last run handed over, never with older state, and is not told that \
-         there was none, unless a fault affected one of the two nodes",
+        "a child that moves, or whose start-up list changes, starts with the state that its last run handed over, never with older \
+         state, and is not told that there was none, unless a fault affected one of the two nodes",
     ),
     row!(
         Safety,

@@ -12,6 +12,7 @@ use crate::base::trace::At;
 use crate::checker::history::{FaultKind, LifeEnd};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
+use crate::children::MISREAD_STATE;
 use crate::invariants::awareness::Awareness;
 use crate::invariants::command_index::{What, by_child};
 use crate::invariants::facts::{Facts, Report, paused_within};
@@ -168,7 +169,9 @@ fn newcomers(facts: &Facts<'_>, from: Time, to: Time) -> bool {
 fn is_next_in_place(before: &Run, run: &Run) -> bool {
     let failed = matches!(before.ending, Some(Ending::Exited(_))) && before.signalled.is_none();
     let is_next = run.epoch.birth == before.epoch.birth && run.epoch.run == before.epoch.run + 1;
-    failed && is_next && run.spec == before.spec
+    // A start that has failed because of its state is repeated at once, without that state.
+    let is_misread = matches!(&before.ending, Some(Ending::Exited(Outcome::Error(error))) if **error == *MISREAD_STATE);
+    failed && !is_misread && is_next && run.spec == before.spec
 }
 
 /// Checks that a run is stopped as its spec says, and ends within its shutdown timeout plus its abort delay. Time in which its process
