@@ -65,7 +65,7 @@ pub(in crate::runtime) async fn answer(dispatcher: &Arc<Dispatcher>, request: &r
         ($($type:ident => $method:ident,)*) => {
             match std::str::from_utf8(request.name.as_bytes()) {
                 $(Ok($type::NAME) => {
-                    let request: $type = values::read(&request.body).map_err(Ended::Unreadable)?;
+                    let request: $type = values::read_own(&request.body).map_err(Ended::Unreadable)?;
                     let reply: Result<<$type as Request>::Reply, _> = Answers(dispatcher).$method(request).await;
                     reply.and_then(|reply| values::write_compact(&reply))
                 })*

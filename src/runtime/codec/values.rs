@@ -14,12 +14,12 @@ mod cache;
 mod reader;
 #[cfg(test)]
 pub(crate) mod samples;
+mod scalar;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 use std::any::type_name;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -28,6 +28,7 @@ use serde::de::DeserializeOwned;
 
 use self::reader::Report;
 use self::writer::{Decide, Place, Risk};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::runtime::child::kinds::panic_text;
 
@@ -68,8 +69,13 @@ pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
 }
 
+/// Like [`read`], but slower and with half the machine code. Every service links the readers of the requests that a node answers itself.
+pub(crate) fn read_own<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes)).0
+}
+
 /// Whether each place gets its mark.
-type Marks = BTreeMap<Place, bool>;
+type Marks = OrdMap<Place, bool>;
 
 /// Writes one value, with the marks that its argument selects.
 type Write<'a> = &'a dyn Fn(Decide<'_>) -> Result<Vec<u8>, String>;
@@ -104,7 +110,7 @@ pub(crate) struct Check {
 
 struct ReadBack {
     /// The places of the value that was read.
-    places: Result<BTreeSet<Place>, String>,
+    places: Result<OrdSet<Place>, String>,
     report: Report,
 }
 
@@ -120,7 +126,7 @@ impl Check {
 
     /// Returns the check for a type that is only known to implement `Deserialize`.
     pub(crate) fn of_reader<T: DeserializeOwned>() -> Self {
-        Check { read: |bytes| read_back(bytes, |_: T| Ok(BTreeSet::new())), finds_places: false }
+        Check { read: |bytes| read_back(bytes, |_: T| Ok(OrdSet::new())), finds_places: false }
     }
 
     /// Identifies the type in the cache. Two types share an address only if they are read by the same code.
@@ -129,7 +135,7 @@ impl Check {
     }
 }
 
-fn read_back<T: DeserializeOwned>(bytes: &[u8], places: impl FnOnce(T) -> Result<BTreeSet<Place>, String>) -> ReadBack {
+fn read_back<T: DeserializeOwned>(bytes: &[u8], places: impl FnOnce(T) -> Result<OrdSet<Place>, String>) -> ReadBack {
     let read = catch_unwind(AssertUnwindSafe(|| {
         let (value, report) = reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes));
         ReadBack { places: value.and_then(places), report }
@@ -141,8 +147,8 @@ fn read_back<T: DeserializeOwned>(bytes: &[u8], places: impl FnOnce(T) -> Result
 }
 
 /// Writes a value with all marks, except for a `Some` where `marks_some` says no. Also returns its places.
-fn trial(write: Write<'_>, marks_some: &dyn Fn(Place) -> bool) -> Result<(Vec<u8>, BTreeSet<Place>), String> {
-    let mut places = BTreeSet::new();
+fn trial(write: Write<'_>, marks_some: &dyn Fn(Place) -> bool) -> Result<(Vec<u8>, OrdSet<Place>), String> {
+    let mut places = OrdSet::new();
     let bytes = write(&mut |place| {
         places.insert(place);
         Ok(place.risk != Risk::Nil || marks_some(place))
@@ -156,7 +162,7 @@ fn choose_marks(write: Write<'_>, check: Check) -> Result<Marks, String> {
     let (bytes, places) = trial(write, &|_| false)?;
     let mut back = (check.read)(&bytes);
     let is_lost = |back: &ReadBack, place: &Place| !back.places.as_ref().is_ok_and(|back| back.contains(place));
-    let somes: BTreeSet<Place> =
+    let somes: OrdSet<Place> =
         places.iter().copied().filter(|place| place.risk == Risk::Nil && is_lost(&back, place)).collect();
     if !somes.is_empty() {
         back = (check.read)(&trial(write, &|place| somes.contains(&place))?.0);

@@ -12,7 +12,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::client_requests::{self, Change, ChangeBy, Changed, Delete, List, Listed, Watch};
 use super::dispatcher::Dispatcher;
-use super::request::{self, Request};
+use super::request::Request;
 use crate::error::{DurabilityError, NOT_DURABLE, StartError, TerminateError, Unavailable, UpdateError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
@@ -20,7 +20,7 @@ use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::admin;
 use crate::runtime::api::node::unexpected;
 use crate::runtime::api::supervisor::PEEKED_MAX;
-use crate::runtime::codec::values::write_compact;
+use crate::runtime::codec::values::{read_own, write_compact};
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::Which;
 
@@ -176,7 +176,7 @@ fn read<R: Request>(request: rpc::Request) -> Result<R, Failure> {
     if request.body.len() > REQUEST_BYTES_MAX {
         return Err(refused(format_args!("a client request is limited to {REQUEST_BYTES_MAX} bytes")));
     }
-    request::read(&request.body).map_err(|why| Failure::Ended(Ended::Unreadable(why)))
+    read_own(&request.body).map_err(|why| Failure::Ended(Ended::Unreadable(why)))
 }
 
 /// Validates a client's spec like a local one.

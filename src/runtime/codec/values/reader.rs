@@ -1,15 +1,17 @@
-//! The deserializer for values with marks, which also reports the field in which it failed. It leaves scalars to rmp-serde.
+//! The deserializer for values with marks, which also reports the field in which it failed.
 
 use std::any::type_name;
 use std::cell::Cell;
-use std::collections::BTreeSet;
 
-use rmp_serde::decode::{Error, ReadRefReader};
+use rmp_serde::decode::Error;
+use serde::de::value::SeqDeserializer;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
+use super::scalar::{Rmp, Scalar};
 use super::{Step, field_name, in_field, option_content};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 
 /// The limits of the search for fields that reject their marks: the number of decoding passes, and roughly their total bytes.
@@ -30,38 +32,47 @@ pub(super) struct Report {
 /// A field with `deserialize_with` may turn a plain nil into `Some(None)`, and fail if it is given a `Some`. After a failure, the marks for
 /// `Some` are therefore used only in the fields that accept them.
 pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Report) {
-    let first = attempt::<T>(bytes, None);
-    if first.value.is_ok() || first.fields.is_empty() {
-        return (first.value, first.report);
+    let mut value = None;
+    let (result, report) = search(bytes, &mut |reader| T::deserialize(reader).map(|read| value = Some(read)));
+    (result.and_then(|()| value.ok_or_else(|| malformed().to_string())), report)
+}
+
+/// Decodes a value, and keeps it if that succeeds. It hides the type, so that the search is compiled only once.
+type Decode<'a> = &'a mut dyn FnMut(&mut Reader<'_, '_>) -> Result<(), Error>;
+
+fn search(bytes: &[u8], decode: Decode<'_>) -> (Result<(), String>, Report) {
+    let first = attempt(bytes, decode, None);
+    if first.result.is_ok() || first.fields.is_empty() {
+        return (first.result, first.report);
     }
-    let mut accepted = BTreeSet::new();
-    let mut best = attempt::<T>(bytes, Some(&accepted));
+    let mut accepted = OrdSet::new();
+    let mut best = attempt(bytes, decode, Some(&accepted));
     let fields = Vec::from_iter(std::mem::take(&mut best.fields));
-    let mut untried = if best.value.is_ok() && fields.len() > 1 { vec![&fields[..]] } else { Vec::new() };
+    let mut untried = if best.result.is_ok() && fields.len() > 1 { vec![&fields[..]] } else { Vec::new() };
     for _ in 0..(ATTEMPTED_BYTES_MAX / bytes.len()).clamp(8, ATTEMPTS_MAX) {
         let Some(some) = untried.pop() else { break };
         let more = accepted.iter().chain(some).copied().collect();
-        let next = attempt::<T>(bytes, Some(&more));
-        if next.value.is_ok() {
+        let next = attempt(bytes, decode, Some(&more));
+        if next.result.is_ok() {
             (best, accepted) = (next, more);
         } else if some.len() > 1 {
             untried.extend(some.chunks(some.len().div_ceil(2)));
         }
     }
-    (best.value, best.report)
+    (best.result, best.report)
 }
 
 /// Encoded field names.
-type Fields<'de> = BTreeSet<&'de [u8]>;
+type Fields<'de> = OrdSet<&'de [u8]>;
 
-struct Attempt<'de, T> {
-    value: Result<T, String>,
+struct Attempt<'de> {
+    result: Result<(), String>,
     report: Report,
     /// The fields that had a mark for `Some`.
     fields: Fields<'de>,
 }
 
-fn attempt<'de, T: DeserializeOwned>(bytes: &'de [u8], accepted: Option<&Fields<'de>>) -> Attempt<'de, T> {
+fn attempt<'de>(bytes: &'de [u8], decode: Decode<'_>, accepted: Option<&Fields<'de>>) -> Attempt<'de> {
     let mut reader = Reader {
         rest: bytes,
         path: Vec::new(),
@@ -72,8 +83,8 @@ fn attempt<'de, T: DeserializeOwned>(bytes: &'de [u8], accepted: Option<&Fields<
         fields: Fields::new(),
         report: Report::default(),
     };
-    let value = T::deserialize(&mut reader).map_err(|error| in_field(&reader.field(), error));
-    Attempt { value, report: reader.report, fields: reader.fields }
+    let result = decode(&mut reader).map_err(|error| in_field(&reader.field(), error));
+    Attempt { result, report: reader.report, fields: reader.fields }
 }
 
 enum Inside<'de> {
@@ -96,8 +107,6 @@ struct Reader<'a, 'de> {
     fields: Fields<'de>,
     report: Report,
 }
-
-type Scalar<'de> = rmp_serde::Deserializer<ReadRefReader<'de, [u8]>>;
 
 /// Whether `T` is an `Option` whose content is not another one.
 fn is_single_option<T>() -> bool {
@@ -154,10 +163,10 @@ impl<'de> Reader<'_, 'de> {
         &mut self,
         (token, bytes): (Token, &'de [u8]),
         visitor: V,
-        scalar: impl FnOnce(&mut Scalar<'de>, V) -> Result<V::Value, Error>,
+        scalar: impl FnOnce(&'de [u8], V) -> Result<V::Value, Error>,
     ) -> Result<V::Value, Error> {
         let (Token::Array(len) | Token::Map(len)) = token else {
-            return scalar(&mut Scalar::from_read_ref(bytes), visitor);
+            return scalar(bytes, visitor);
         };
         self.deeper(|reader| {
             let mut parts = Parts { reader, len, taken: 0, key: &[] };
@@ -193,11 +202,24 @@ impl<'de> Reader<'_, 'de> {
     }
 }
 
-macro_rules! typed {
-    ($($method:ident($($argument:ident: $type:ty),*)),* $(,)?) => {
-        $(fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, Error> {
+fn visit_scalar<'de, V: Visitor<'de>>(bytes: &'de [u8], visitor: V) -> Result<V::Value, Error> {
+    Scalar::of(bytes).visit(visitor)
+}
+
+/// Numbers have few visitors, so they are left to rmp-serde.
+macro_rules! numbers {
+    ($($method:ident),*) => {
+        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             let token = self.take_typed()?;
-            self.visit(token, visitor, |scalar, visitor| scalar.$method($($argument,)* visitor))
+            self.visit(token, visitor, |bytes, visitor| Rmp::from_read_ref(bytes).$method(visitor))
+        })*
+    };
+}
+
+macro_rules! same_as {
+    ($other:ident: $($method:ident($($unused:ty),*)),*) => {
+        $(fn $method<V: Visitor<'de>>(self, $(_: $unused,)* visitor: V) -> Result<V::Value, Error> {
+            self.$other(visitor)
         })*
     };
 }
@@ -205,15 +227,25 @@ macro_rules! typed {
 impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     type Error = Error;
 
-    typed!(
-        deserialize_bool(), deserialize_char(), deserialize_f32(), deserialize_f64(),
-        deserialize_i8(), deserialize_i16(), deserialize_i32(), deserialize_i64(), deserialize_i128(),
-        deserialize_u8(), deserialize_u16(), deserialize_u32(), deserialize_u64(), deserialize_u128(),
-        deserialize_str(), deserialize_string(), deserialize_bytes(), deserialize_byte_buf(),
-        deserialize_unit(), deserialize_seq(), deserialize_map(), deserialize_tuple(len: usize),
-        deserialize_tuple_struct(name: &'static str, len: usize),
-        deserialize_struct(name: &'static str, fields: &'static [&'static str]),
-    );
+    numbers!(deserialize_bool, deserialize_f32, deserialize_f64);
+    numbers!(deserialize_i8, deserialize_i16, deserialize_i32, deserialize_i64, deserialize_i128);
+    numbers!(deserialize_u8, deserialize_u16, deserialize_u32, deserialize_u64, deserialize_u128);
+    same_as!(deserialize_map: deserialize_char(), deserialize_str(), deserialize_string());
+    same_as!(deserialize_map: deserialize_bytes(), deserialize_byte_buf(), deserialize_unit());
+    same_as!(deserialize_seq: deserialize_tuple(usize), deserialize_tuple_struct(&str, usize), deserialize_struct(&str, &[&str]));
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let token = self.take_typed()?;
+        self.visit(token, visitor, visit_scalar)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let token = self.take_typed()?;
+        self.visit(token, visitor, |bytes, visitor| match Scalar::of(bytes) {
+            Scalar::Bytes(bytes) => visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied())),
+            scalar => scalar.visit(visitor),
+        })
+    }
 
     fn is_human_readable(&self) -> bool {
         self.was_asked.set(true);
@@ -240,7 +272,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
                 (Token::Mark(Mark::Wide), _) => self.report.buffered_wide = Some(self.field()),
                 token => {
                     self.was_asked.set(false);
-                    return self.visit(token, visitor, |scalar, visitor| scalar.deserialize_any(visitor));
+                    return self.visit(token, visitor, visit_scalar);
                 }
             }
         }
@@ -284,31 +316,28 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match self.take_typed()? {
             (Token::Array(0), _) => visitor.visit_unit(),
-            token => self.visit(token, visitor, |scalar, visitor| scalar.deserialize_any(visitor)),
+            token => self.visit(token, visitor, visit_scalar),
         }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         if name == rmp_serde::MSGPACK_EXT_STRUCT_NAME {
-            return Scalar::from_read_ref(self.take_typed()?.1).deserialize_newtype_struct(name, visitor);
+            return Rmp::from_read_ref(self.take_typed()?.1).deserialize_newtype_struct(name, visitor);
         }
         visitor.visit_newtype_struct(self)
     }
 
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
         match self.take_typed()? {
             (Token::Map(1), _) => visitor.visit_enum(Parts { reader: self, len: 1, taken: 0, key: &[] }),
-            (_, bytes) => Scalar::from_read_ref(bytes).deserialize_enum(name, variants, visitor),
+            (Token::Map(len), _) => Err(Error::LengthMismatch(len as u32)),
+            (_, name) => visitor.visit_enum(Parts { reader: self, len: 0, taken: 0, key: name }),
         }
     }
 }
 
-/// The elements of an array, the entries of a map, or the name and content of a variant.
+/// The elements of an array, the entries of a map, or the name and content of a variant. A variant without content has
+/// the length 0, and its name is already in `key`.
 struct Parts<'r, 'a, 'de> {
     reader: &'r mut Reader<'a, 'de>,
     len: usize,
@@ -321,6 +350,10 @@ impl Parts<'_, '_, '_> {
     /// Every part takes at least a byte, so a wrong length can't cause an allocation larger than the input.
     fn left(&self) -> usize {
         (self.len - self.taken).min(self.reader.rest.len())
+    }
+
+    fn expect_content(&self, expected: &str) -> Result<(), Error> {
+        if self.len == 0 { Err(de::Error::invalid_type(de::Unexpected::UnitVariant, &expected)) } else { Ok(()) }
     }
 }
 
@@ -367,6 +400,12 @@ impl<'de> EnumAccess<'de> for Parts<'_, '_, 'de> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), Error> {
+        if self.len == 0 {
+            let rest = std::mem::replace(&mut self.reader.rest, self.key);
+            let variant = seed.deserialize(&mut *self.reader);
+            self.reader.rest = rest;
+            return Ok((variant?, self));
+        }
         let (variant, key) = self.reader.key(seed)?;
         Ok((variant, Parts { key, ..self }))
     }
@@ -376,18 +415,24 @@ impl<'de> VariantAccess<'de> for Parts<'_, '_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
+        if self.len == 0 {
+            return Ok(());
+        }
         self.reader.inside(Inside::Key(self.key), |reader| de::Deserialize::deserialize(reader))
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
+        self.expect_content("newtype variant")?;
         self.reader.inside(Inside::Key(self.key), |reader| seed.deserialize(reader))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        self.expect_content("tuple variant")?;
         self.reader.inside(Inside::Key(self.key), |reader| reader.deserialize_tuple(len, visitor))
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
+        self.expect_content("struct variant")?;
         self.tuple_variant(fields.len(), visitor)
     }
 }

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -296,6 +297,27 @@ fn damaged_values_do_not_panic() {
             let damaged = ChildSpec::raw("job", "job", Forms { order: Some(order), ..spec.forms() }.joined()).unwrap();
             let error = damaged.child::<Job<Value>>().unwrap_err().to_string();
             assert!(error.contains("malformed"), "seed {seed}: {error}");
+        }
+    }
+}
+
+/// Goal: the reader accepts the same scalars as rmp-serde, with the same results. Method: every marker that begins a scalar, before
+/// lengths of each width and invalid UTF-8, read as several types.
+#[test]
+fn scalars_are_read_as_rmp_serde_reads_them() {
+    fn check<T: DeserializeOwned + Debug>(bytes: &[u8]) {
+        let (own, theirs) = (read_own::<T>(bytes).ok(), rmp_serde::from_slice::<T>(bytes).ok());
+        assert_eq!(format!("{own:?}"), format!("{theirs:?}"), "{bytes:x?}");
+    }
+    for marker in (0..=0x7f).chain(0xa0..=0xc0).chain(0xc2..=0xdb).chain(0xe0..=0xff) {
+        for rest in
+            [&b""[..], b"\x02ab", b"\0\x02ab", b"\0\0\0\x02ab", b"\x01\xff", b"\xf1234567890", b"brutal", b"timeout"]
+        {
+            let bytes = [&[marker], rest].concat();
+            check::<serde_json::Value>(&bytes);
+            check::<Bytes>(&bytes);
+            check::<Vec<u8>>(&bytes);
+            check::<crate::Shutdown>(&bytes);
         }
     }
 }
