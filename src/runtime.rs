@@ -13,6 +13,7 @@ pub(crate) mod net;
 pub(crate) mod observe;
 mod rpc;
 pub(crate) mod store;
+mod sync;
 
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};

@@ -14,6 +14,7 @@ use crate::proto::InstanceId;
 use crate::proto::rpc::{self, Ended, RunMark, Taken, Target};
 use crate::runtime::codec::values;
 use crate::runtime::rpc::{Dispatcher, Request};
+use crate::runtime::sync::erased;
 
 /// How many requests are answered at once. Further ones wait in the inbox.
 const CONCURRENT_MAX: usize = 32;
@@ -27,7 +28,7 @@ impl Server {
     pub(in crate::runtime) fn spawn(user: &Handle, dispatcher: Arc<Dispatcher>, me: InstanceId) -> Self {
         let to = Target::of_node(me);
         dispatcher.with(|calls, now| calls.open_inbox(now, to.clone(), RunMark::NONE));
-        Server(user.spawn(serve(dispatcher, to)).abort_handle())
+        Server(user.spawn(erased(serve(dispatcher, to))).abort_handle())
     }
 }
 
@@ -49,10 +50,10 @@ async fn serve(dispatcher: Arc<Dispatcher>, to: Target) {
             taken.map_or(Poll::Pending, Poll::Ready)
         });
         let (Taken { back, request }, dispatcher) = (next.await, dispatcher.clone());
-        tasks.spawn(async move {
+        tasks.spawn(erased(async move {
             let reply = answer(&dispatcher, &request).await;
             dispatcher.with(|calls, now| calls.reply(now, back, reply));
-        });
+        }));
     }
 }
 

@@ -17,6 +17,7 @@ use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknow
 use crate::runtime::admin::Admin;
 use crate::runtime::clock::Clock;
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Request};
+use crate::runtime::sync::lock;
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreStatus, Which};
 
@@ -587,7 +588,7 @@ impl Supervisor {
     /// ```
     #[doc(alias = "subscribe")]
     pub fn events(&self) -> broadcast::Receiver<Event> {
-        let first = self.inner.first_events.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).take();
+        let first = lock(&self.inner.first_events).take();
         first.unwrap_or_else(|| match self.inner.events.upgrade() {
             Some(events) => events.subscribe(),
             None => broadcast::channel(1).1,

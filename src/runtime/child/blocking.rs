@@ -6,10 +6,11 @@
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use crate::proto::{RunId, Time};
+use crate::runtime::sync::lock;
 
 /// A poll that lasts this long is reported. It is far above any normal poll, so a report always points to a real problem.
 const BLOCKING_THRESHOLD: Duration = Duration::from_secs(1);
@@ -77,7 +78,7 @@ impl Polls {
         local.retain(|(polls, _)| polls.strong_count() > 0);
         let thread = Arc::<Thread>::default();
         local.push((Arc::downgrade(self), thread.clone()));
-        self.new.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&thread));
+        lock(&self.new).push(Arc::downgrade(&thread));
         thread
     }
 }
@@ -130,7 +131,7 @@ impl Threads {
             return Vec::new();
         }
         self.last_check = now;
-        let new = std::mem::take(&mut *self.polls.new.lock().unwrap_or_else(PoisonError::into_inner));
+        let new = std::mem::take(&mut *lock(&self.polls.new));
         let seen = |thread| Seen { thread, turn: 0, since: now, reported: Duration::ZERO };
         self.seen.extend(new.into_iter().map(seen));
         let mut blocking = Vec::new();

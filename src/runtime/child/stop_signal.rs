@@ -4,8 +4,8 @@
 
 use std::future::Future;
 use std::pin::{Pin, pin};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use smallvec::SmallVec;
@@ -16,6 +16,7 @@ use super::state_use::StateUse;
 use crate::proto::Time;
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::runtime::rpc::InboxReader;
+use crate::runtime::sync::lock;
 use crate::status::reasons::StopReason;
 
 /// What the supervisor wants of a run.
@@ -121,7 +122,7 @@ impl StopSignal {
 
     /// Raises the signal. The level never falls, and the first reason is kept.
     pub(crate) fn raise(&self, stop_level: StopLevel, notice: StopNotice) -> PendingWakes {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         match &mut inner.extras.get_or_insert_default().notice {
             Some(known) => known.abort_at = notice.abort_at,
             none => *none = Some(notice),
@@ -136,13 +137,13 @@ impl StopSignal {
 
     /// Changes the deadline in the notice of a signal that was raised.
     pub(crate) fn set_abort_at(&self, abort_at: Option<Time>) {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         inner.extras.iter_mut().flat_map(|extras| &mut extras.notice).for_each(|notice| notice.abort_at = abort_at);
     }
 
     /// Stores the run's task, or aborts it if the abort came first.
     pub(crate) fn spawned(&self, task: AbortHandle) {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         if self.get() < StopLevel::Abort {
             inner.task = Some(task);
         } else {
@@ -155,28 +156,28 @@ impl StopSignal {
     pub(crate) fn wake(&self) {
         // Each slot stays occupied, or a new future would take it while its owner still has the index.
         let take = |waker: &mut Waker| std::mem::replace(waker, Waker::noop().clone());
-        let wakers: SmallVec<[Waker; 1]> = self.inner().wakers.iter_mut().flatten().map(take).collect();
+        let wakers: SmallVec<[Waker; 1]> = lock(&self.inner).wakers.iter_mut().flatten().map(take).collect();
         wakers.into_iter().for_each(Waker::wake);
     }
 
     /// Returns the reason and deadline, if the signal was raised.
     pub(crate) fn notice(&self) -> Option<StopNotice> {
-        self.inner().extras.as_ref()?.notice.clone()
+        lock(&self.inner).extras.as_ref()?.notice.clone()
     }
 
     /// Updates the run's record of state. The result of `note` is dropped outside the lock, so it may be large.
     pub(crate) fn use_state<T>(&self, note: impl FnOnce(&mut StateUse) -> T) -> T {
-        note(&mut self.inner().extras.get_or_insert_default().state)
+        note(&mut lock(&self.inner).extras.get_or_insert_default().state)
     }
 
     /// Takes the record of state when the run ends.
     pub(crate) fn take_state_use(&self) -> Option<StateUse> {
-        Some(std::mem::take(&mut self.inner().extras.as_mut()?.state))
+        Some(std::mem::take(&mut lock(&self.inner).extras.as_mut()?.state))
     }
 
     /// Registers a new reader of the inbox, replacing the previous one. Returns `None` if the inbox is closed.
     pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         let inbox = &mut inner.extras.get_or_insert_default().inbox;
         let generation = match inbox {
             InboxState::Unopened => 0,
@@ -190,7 +191,7 @@ impl StopSignal {
 
     /// Opens the inbox before the run reads it. Returns whether it is open.
     pub(crate) fn open_inbox_early(&self, to: &Target, run: RunMark) -> bool {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         let inbox = &mut inner.extras.get_or_insert_default().inbox;
         if matches!(inbox, InboxState::Unopened) {
             *inbox = InboxState::Open(InboxReader { to: to.clone(), run, generation: 0 });
@@ -200,19 +201,19 @@ impl StopSignal {
 
     /// Notes that the run has a stream. Returns `false` if the run has ended.
     pub(crate) fn note_stream(&self) -> bool {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         let extras = inner.extras.get_or_insert_default();
         extras.has_streams = true;
         !matches!(extras.inbox, InboxState::Ended { .. })
     }
 
     pub(crate) fn take_has_streams(&self) -> bool {
-        self.inner().extras.as_mut().is_some_and(|extras| std::mem::take(&mut extras.has_streams))
+        lock(&self.inner).extras.as_mut().is_some_and(|extras| std::mem::take(&mut extras.has_streams))
     }
 
     /// Closes the inbox, and returns its reader.
     pub(crate) fn close_inbox(&self) -> Option<InboxReader> {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         // A run that never opened an inbox allocates nothing here.
         let extras = inner.extras.as_mut()?;
         if matches!(extras.inbox, InboxState::Closed(_) | InboxState::Ended { .. }) {
@@ -226,7 +227,7 @@ impl StopSignal {
 
     /// Marks the run as ended. Returns the reader of its inbox, or the requests that it has dropped unread since the inbox was closed.
     pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(ReplyAddress, Ended)>) {
-        let mut inner = self.inner();
+        let mut inner = lock(&self.inner);
         let inbox = inner.extras.as_mut().map(|extras| &mut extras.inbox);
         let inbox = inbox.filter(|inbox| !matches!(inbox, InboxState::Ended { .. }));
         match inbox.map(|inbox| std::mem::replace(inbox, InboxState::Ended { has_failed })) {
@@ -238,7 +239,7 @@ impl StopSignal {
 
     /// Decides what happens to a request that the run has dropped unread.
     pub(crate) fn leave_unread(&self, back: ReplyAddress, how: Ended) -> Unread {
-        match self.inner().extras.as_mut().map(|extras| &mut extras.inbox) {
+        match lock(&self.inner).extras.as_mut().map(|extras| &mut extras.inbox) {
             Some(InboxState::Closed(unread)) => {
                 unread.push((back, how));
                 Unread::Kept
@@ -250,7 +251,7 @@ impl StopSignal {
 
     /// Returns the run and the generation of the current reader of the inbox.
     pub(crate) fn reader(&self) -> Option<(RunMark, u32)> {
-        match self.inner().extras.as_ref()?.inbox {
+        match lock(&self.inner).extras.as_ref()?.inbox {
             InboxState::Open(InboxReader { run, generation, .. }) => Some((run, generation)),
             InboxState::Unopened | InboxState::Closed(_) | InboxState::Ended { .. } => None,
         }
@@ -259,11 +260,6 @@ impl StopSignal {
     /// Resolves when the signal is raised, at any level.
     pub(crate) fn stopping(&self) -> Stopping<'_> {
         Stopping { signal: self, slot: None }
-    }
-
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Nothing panics while the lock is held.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -280,7 +276,7 @@ impl Future for Stopping<'_> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let signal = self.signal;
         let waker = cx.waker().clone();
-        let mut inner = signal.inner();
+        let mut inner = lock(&signal.inner);
         // Checked under the lock, so that a concurrent `raise` finds the waker.
         if signal.get() != StopLevel::Run {
             drop(inner);
@@ -306,7 +302,7 @@ impl Drop for Stopping<'_> {
     fn drop(&mut self) {
         let Some(slot) = self.slot else { return };
         // The slot is gone if the signal was raised.
-        let waker = self.signal.inner().wakers.get_mut(slot as usize).and_then(Option::take);
+        let waker = lock(&self.signal.inner).wakers.get_mut(slot as usize).and_then(Option::take);
         drop(waker);
     }
 }
@@ -368,7 +364,7 @@ mod tests {
         for _ in 0..1_000 {
             assert!(poll(&mut signal.stopping(), &counter).is_pending());
         }
-        assert_eq!(signal.inner().wakers.len(), 2);
+        assert_eq!(lock(&signal.inner).wakers.len(), 2);
         assert_eq!(Arc::strong_count(&counter), 2);
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
@@ -11,6 +11,7 @@ use super::state_codec::StateType;
 use crate::error::{LoadError, SaveError};
 use crate::proto::Time;
 use crate::runtime::clock::Clock;
+use crate::runtime::sync::lock;
 
 /// The end of a node's lease in one scope. Runs compare it with the clock themselves, because after a pause of the process they resume
 /// before the protocol loop can stop them.
@@ -75,11 +76,6 @@ impl StoreUse {
         }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Nothing panics while the lock is held.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn token(&self) -> Option<u64> {
         Some(self.token.load(Ordering::Acquire)).filter(|token| *token != 0)
     }
@@ -119,11 +115,11 @@ impl StoreUse {
     }
 
     pub(crate) fn note_load(&self, loaded_as: &'static StateType, is_decoded: bool) {
-        self.inner().loaded_as = is_decoded.then_some(loaded_as);
+        lock(&self.inner).loaded_as = is_decoded.then_some(loaded_as);
     }
 
     pub(crate) fn loaded_as(&self) -> Option<&'static StateType> {
-        self.inner().loaded_as
+        lock(&self.inner).loaded_as
     }
 
     /// Waits for the previous load or save, even one whose future was dropped, then calls `send` and waits for its result. Returns `None`
@@ -131,7 +127,7 @@ impl StoreUse {
     pub(crate) async fn request(&self, send: impl FnOnce()) -> Option<Completed> {
         self.turn.acquire().await.ok()?.forget();
         let (sender, result) = oneshot::channel();
-        self.inner().pending = Some(sender);
+        lock(&self.inner).pending = Some(sender);
         // Checked after the sender is registered, so that `end` either finds it or is noticed here.
         if self.turn.is_closed() {
             return None;
@@ -145,7 +141,7 @@ impl StoreUse {
         if let Completed::Load(Ok((token, _))) = completed {
             self.token.store(token, Ordering::Release);
         }
-        let pending = self.inner().pending.take();
+        let pending = lock(&self.inner).pending.take();
         move || {
             if let Some(pending) = pending {
                 self.turn.add_permits(1);
@@ -158,7 +154,7 @@ impl StoreUse {
     pub(crate) fn end(&self) {
         self.revoke();
         self.turn.close();
-        let pending = self.inner().pending.take();
+        let pending = lock(&self.inner).pending.take();
         drop(pending);
     }
 }

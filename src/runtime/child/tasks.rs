@@ -28,6 +28,7 @@ use crate::runtime::clock::Clock;
 use crate::runtime::driver::wake_batches::WakeBatches;
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::Dispatcher;
+use crate::runtime::sync::erased;
 use crate::spec::{Kind, Shutdown, Spec};
 use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
@@ -199,7 +200,7 @@ impl Tasks {
     pub(crate) fn read(&self, run: RunId, runner: &Runner, spec: Arc<Spec>) {
         let Some(read) = runner.read else { return drop(self.services.reports.send((run, ChildEvent::Readable))) };
         let services = self.services.clone();
-        self.user.spawn(async move {
+        self.user.spawn(erased(async move {
             let result = catch_unwind(AssertUnwindSafe(|| read(&spec)));
             let event = match result.unwrap_or_else(|panic| Err(panic_text(&*panic).to_owned())) {
                 Ok(()) => ChildEvent::Readable,
@@ -207,7 +208,7 @@ impl Tasks {
             };
             // Fails only if the node is gone.
             let _ = services.reports.send((run, event));
-        });
+        }));
     }
 
     /// Reports a child that can't be run here.

@@ -22,6 +22,7 @@ use crate::runtime::api::node::LoopRequest;
 use crate::runtime::driver::launch;
 use crate::runtime::net::keyring;
 use crate::runtime::rpc::{Dispatcher, Gateway, Upgrade};
+use crate::runtime::sync::erased;
 
 /// How long a node may take to accept a client.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
@@ -59,7 +60,7 @@ pub(super) async fn connect(
     let mut dialler = Dialler { caller, seeds, members, dispatcher: dispatcher.clone(), outage, dialled: 0 };
     dispatcher.with(|calls, _| calls.dialling(Dispatcher::GATEWAY));
     dialler.dial().await.map_err(ConnectError::NoNode)?;
-    user.spawn(dialler.run(requests));
+    user.spawn(erased(dialler.run(requests)));
     Ok(Gateway::new(dispatcher, outage_receiver, learn, to_loop))
 }
 

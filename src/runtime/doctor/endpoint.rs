@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -22,6 +22,7 @@ use crate::proto::{Identity, InstanceId};
 use crate::runtime::clock::{self, Clock};
 use crate::runtime::driver::launch;
 use crate::runtime::net::{keyring, sockets};
+use crate::runtime::sync::lock;
 
 /// The round-trip timeout of a datagram: enough for the other side of the world and a slow host.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
@@ -187,9 +188,4 @@ impl Endpoint {
             _ => None,
         }
     }
-}
-
-/// Ignores poisoning: nothing here panics while it holds a lock.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -34,6 +34,7 @@ use crate::runtime::net::sockets::{self, Sockets};
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::Dispatcher;
+use crate::runtime::sync::erased;
 use crate::status::Standing;
 
 /// How long a node that has left waits for worker threads that are blocked, for example by a log that accepts no lines.
@@ -258,10 +259,10 @@ fn log_start(about: &NodeInfo, buffer_bytes: usize, wanted: usize) {
 /// Spawns a task that ends only when the user's runtime shuts down, and returns a receiver that is closed then.
 fn watch_runtime(user: &Handle) -> (tokio::task::AbortHandle, oneshot::Receiver<()>) {
     let (alive, gone) = oneshot::channel::<()>();
-    let task = user.spawn(async move {
+    let task = user.spawn(erased(async move {
         let _alive = alive;
         std::future::pending::<()>().await;
-    });
+    }));
     (task.abort_handle(), gone)
 }
 

@@ -4,12 +4,13 @@
 //! from inside the runtime. The loop does not depend on that task: after a short time it runs the remaining jobs itself.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
 
 use crate::proto::Time;
+use crate::runtime::sync::{erased, lock};
 
 /// The number of jobs in each turn of the loop that run immediately, so that a single start and its reply are not delayed.
 const AT_ONCE_MAX: usize = 2;
@@ -18,19 +19,9 @@ const FALLBACK_AFTER: Duration = Duration::from_millis(10);
 
 type Job = Box<dyn FnOnce(&Handle) + Send>;
 
-/// Jobs that the task or the loop runs, whichever comes first. The lock is never held while a job runs.
-#[derive(Default)]
-struct Offered(Mutex<Vec<Job>>);
-
-impl Offered {
-    fn jobs(&self) -> MutexGuard<'_, Vec<Job>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn run_all(&self, user: &Handle) {
-        let jobs = std::mem::take(&mut *self.jobs());
-        jobs.into_iter().for_each(|job| job(user));
-    }
+fn run_all(offered: &Mutex<Vec<Job>>, user: &Handle) {
+    let jobs = std::mem::take(&mut *lock(offered));
+    jobs.into_iter().for_each(|job| job(user));
 }
 
 /// Collects jobs into batches. Dropping it runs all remaining jobs.
@@ -38,7 +29,8 @@ pub(crate) struct WakeBatches {
     user: Handle,
     done_at_once: usize,
     gathered: Vec<Job>,
-    offered: Arc<Offered>,
+    /// Jobs that the task or the loop runs, whichever comes first. The lock is never held while a job runs.
+    offered: Arc<Mutex<Vec<Job>>>,
     /// When the loop runs the jobs that the task has not taken.
     due: Option<Time>,
 }
@@ -67,19 +59,19 @@ impl WakeBatches {
     pub(crate) fn end_turn(&mut self, now: Time) {
         self.done_at_once = 0;
         if self.due.take_if(|due| *due <= now).is_some() {
-            self.offered.run_all(&self.user);
+            run_all(&self.offered, &self.user);
         }
         if self.gathered.is_empty() {
             return;
         }
-        let mut offered = self.offered.jobs();
+        let mut offered = lock(&self.offered);
         let is_first = offered.is_empty();
         offered.append(&mut self.gathered);
         drop(offered);
         if is_first {
             self.due = Some(now + FALLBACK_AFTER);
             let (offered, user) = (self.offered.clone(), self.user.clone());
-            self.user.spawn(async move { offered.run_all(&user) });
+            self.user.spawn(erased(async move { run_all(&offered, &user) }));
         }
     }
 
@@ -90,8 +82,8 @@ impl WakeBatches {
 
     /// Runs all remaining jobs.
     pub(crate) fn finish(&mut self) {
-        self.offered.jobs().append(&mut self.gathered);
-        self.offered.run_all(&self.user);
+        lock(&self.offered).append(&mut self.gathered);
+        run_all(&self.offered, &self.user);
     }
 }
 

@@ -24,6 +24,7 @@ use crate::config::Limits;
 use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ConnId, HALF_OPEN_MAX, MAX_FRAME_BYTES};
+use crate::runtime::sync::erased;
 
 /// The capacity of the channel to the protocol loop: 136 MiB with the largest frames, usually far less.
 pub(crate) const INBOX_MAX: usize = 128;
@@ -127,7 +128,7 @@ impl Connections {
     /// Accepts connections and sends them to the inbox, until `self` is dropped.
     pub(crate) fn listen(&mut self, listener: TcpListener) {
         let inbox = self.inbox.clone();
-        self.tasks.spawn(accept(listener, inbox));
+        self.tasks.spawn(erased(accept(listener, inbox)));
     }
 
     /// Registers an accepted connection and returns its id. If there are too many, closes it and returns `None`.
@@ -185,7 +186,7 @@ impl Connections {
         let (upgrade_signal, upgrade_requested) = oneshot::channel();
         let link =
             Link { conn, inbox: self.inbox.clone(), queued, backlog_bytes: backlog_bytes.clone(), upgrade_requested };
-        let task = self.tasks.spawn(task(link));
+        let task = self.tasks.spawn(erased(task(link)));
         self.conns.insert(
             conn,
             Conn { queue, backlog_bytes, task, trusted, upgrade_signal: Some(upgrade_signal), has_sent: false },
@@ -243,10 +244,10 @@ impl Connections {
         if !has_sent {
             return task.abort();
         }
-        tokio::spawn(async move {
+        tokio::spawn(erased(async move {
             sleep(FLUSH_MAX).await;
             task.abort();
-        });
+        }));
     }
 
     /// Whether the state machine still expects events for this connection.

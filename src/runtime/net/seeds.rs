@@ -16,6 +16,7 @@ use crate::config::host_port::{HostPort, HostPortError};
 use crate::logging::line;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Lookup, Time};
+use crate::runtime::sync::erased;
 
 /// The minimum interval between warnings about one seed.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
@@ -76,11 +77,11 @@ impl Seeds {
         for (seed, name) in self.seeds.iter().enumerate() {
             if self.resolving.insert(seed) {
                 let (name, inbox, bound) = (name.clone(), inbox.clone(), self.bound);
-                tokio::spawn(async move {
+                tokio::spawn(erased(async move {
                     let addrs = resolve(&name).await;
                     let local = local_among(bound, addrs.as_deref().unwrap_or_default()).await;
                     let _ = inbox.send(Inbound::Seed(Resolved { seed, addrs, local })).await;
-                });
+                }));
             }
         }
     }

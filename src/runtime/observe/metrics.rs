@@ -2,13 +2,14 @@
 //! recorder of its own.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::histogram::Durations;
 use super::snapshot::{HISTOGRAMS, Snapshot};
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
+use crate::runtime::sync::lock;
 
 /// The minimum interval between publications. Scrapers poll less often.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -28,13 +29,13 @@ impl Metrics {
         let mut before = None;
         let recorder = workers.queue(move |snapshot: Snapshot| {
             let is_first = before.is_none();
-            let before = before.get_or_insert_with(|| counted().get(&snapshot.node).cloned().unwrap_or_default());
+            let before = before.get_or_insert_with(|| lock(&COUNTED).get(&snapshot.node).cloned().unwrap_or_default());
             let total = before.and(&snapshot);
             #[cfg(feature = "metrics")]
             v0_24::record(&snapshot, &total, is_first);
             #[cfg(feature = "metrics-0-25")]
             v0_25::record(&snapshot, &total, is_first);
-            counted().insert(snapshot.node, total);
+            lock(&COUNTED).insert(snapshot.node, total);
         });
         Metrics { recorder, published: None }
     }
@@ -68,10 +69,6 @@ impl Counted {
         total.histograms.iter_mut().zip(histograms).for_each(|(total, durations)| total.add(durations));
         total
     }
-}
-
-fn counted() -> MutexGuard<'static, BTreeMap<Arc<str>, Counted>> {
-    COUNTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the names of a metric: one, or an older and a newer one.

@@ -12,9 +12,11 @@ use std::fmt;
 use std::io;
 use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
+
+use crate::runtime::sync::lock;
 
 /// The workers of a node: one that may be blocked, and one for everything else.
 const WORKERS: usize = 2;
@@ -139,6 +141,7 @@ pub(crate) struct DeliveryQueue<T: Send + 'static> {
     pool: Arc<Pool>,
 }
 
+/// No user code runs under these locks, except under that of `handler`, for which nobody waits.
 struct QueueShared<T> {
     waiting: Mutex<Waiting<T>>,
     /// Locked only by the worker that serves this queue. `None` after the queue has ended.
@@ -216,11 +219,6 @@ impl<T> Deref for DeferredDrop<T> {
     fn deref(&self) -> &T {
         &self.value
     }
-}
-
-/// Ignores poisoning. No user code runs under these locks, except under that of `handler`, for which nobody waits.
-fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use crate::proto::rpc::{self, RequestName, RequestOptions, Target};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{RunId, ScopeId};
 use crate::runtime::api::supervisor::BoxCall;
+use crate::runtime::sync::erased;
 use crate::spec::{ChildId, ChildSpec, Spec};
 
 /// The default timeout of a call.
@@ -230,7 +231,7 @@ impl<R> CallChild<R> {
     pub(in crate::runtime) fn in_background(self) {
         let runtime = self.call.handle.as_ref().map(|handle| handle.access.dispatcher.user.clone()).ok();
         if let Some((runtime, mut call)) = runtime.zip(self.call.start().ok()) {
-            runtime.spawn(async move { call.finish().await });
+            runtime.spawn(erased(async move { drop(call.finish().await) }));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The registry of connection tasks, through which the protocol loop drains, closes and checks connections for calls.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
@@ -12,6 +12,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::LINGER;
 use crate::proto::{ConnId, InstanceId};
 use crate::runtime::api::node::LoopRequest;
+use crate::runtime::sync::{erased, lock};
 
 /// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.
 const CONFIRM_AFTER: Duration = Duration::from_millis(50);
@@ -43,12 +44,6 @@ pub(super) struct Check {
     token: u64,
 }
 
-impl CallConnections {
-    fn open(&self) -> MutexGuard<'_, OrdMap<ConnId, Connection>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Dispatcher {
     /// Spawns the task of a connection, and registers it so that the protocol can end it.
     pub(super) fn spawn_connection<F>(
@@ -60,10 +55,10 @@ impl Dispatcher {
         F: Future<Output = ()> + Send + 'static,
     {
         let ((checks, checked), (drains, drained)) = (mpsc::channel(1), watch::channel(false));
-        self.connections.open().insert(conn, Connection { task: None, peer, checks, drains });
-        let task = self.user.spawn(serve(Signals { checks: checked, drains: drained })).abort_handle();
+        lock(&self.connections.open).insert(conn, Connection { task: None, peer, checks, drains });
+        let task = self.user.spawn(erased(serve(Signals { checks: checked, drains: drained }))).abort_handle();
         // If the task has already ended, its entry is gone.
-        self.connections.open().entry(conn).and_modify(|kept| kept.task = Some(task));
+        lock(&self.connections.open).entry(conn).and_modify(|kept| kept.task = Some(task));
         if !self.with(|calls, _| calls.is_open(conn)) {
             self.abort(conn);
         }
@@ -72,7 +67,7 @@ impl Dispatcher {
     /// Cleans up after the task of a connection has ended.
     pub(super) fn ended(self: &Arc<Self>, conn: ConnId) {
         let (ended, is_last) = {
-            let mut open = self.connections.open();
+            let mut open = lock(&self.connections.open);
             (open.remove(&conn), open.is_empty())
         };
         drop(ended);
@@ -84,7 +79,7 @@ impl Dispatcher {
     }
 
     pub(super) fn abort(&self, conn: ConnId) {
-        let task = self.connections.open().get(&conn).and_then(|open| open.task.clone());
+        let task = lock(&self.connections.open).get(&conn).and_then(|open| open.task.clone());
         task.into_iter().for_each(|task| task.abort());
     }
 
@@ -96,13 +91,13 @@ impl Dispatcher {
 
     /// Drains a connection, if it is one for calls. Must be called on the protocol loop, whose runtime runs the timer.
     pub(in crate::runtime) fn drain(self: &Arc<Self>, conn: ConnId) {
-        let Some(drains) = self.connections.open().get(&conn).map(|open| open.drains.clone()) else { return };
+        let Some(drains) = lock(&self.connections.open).get(&conn).map(|open| open.drains.clone()) else { return };
         self.with(|calls, now| calls.part(now, conn));
         if drains.send_replace(true) || !conn.is_accepted() {
             return;
         }
         let dispatcher = self.clone();
-        tokio::spawn(async move {
+        tokio::spawn(erased(async move {
             let is_idle = || dispatcher.with(|calls, _| calls.is_idle(conn));
             // The peer closes it, unless it has stalled.
             loop {
@@ -112,7 +107,7 @@ impl Dispatcher {
                     return dispatcher.close(conn);
                 }
             }
-        });
+        }));
     }
 
     /// Drains all calls before the node leaves.
@@ -124,10 +119,10 @@ impl Dispatcher {
     pub(in crate::runtime) fn member_down(self: &Arc<Self>, member: InstanceId, has_left: bool) {
         for conn in self.with(|calls, now| calls.member_down(now, member, has_left)) {
             let dispatcher = self.clone();
-            tokio::spawn(async move {
+            tokio::spawn(erased(async move {
                 sleep(LINGER).await;
                 dispatcher.close(conn);
-            });
+            }));
         }
     }
 
@@ -135,12 +130,12 @@ impl Dispatcher {
     pub(in crate::runtime) async fn finish(self: &Arc<Self>) {
         self.with(|calls, now| calls.leave(now));
         let wait = async {
-            while !self.connections.open().is_empty() {
+            while !lock(&self.connections.open).is_empty() {
                 self.connections.all_ended.notified().await;
             }
         };
         if timeout(LINGER, wait).await.is_err() {
-            let open: Vec<_> = self.connections.open().keys().copied().collect();
+            let open: Vec<_> = lock(&self.connections.open).keys().copied().collect();
             open.into_iter().for_each(|conn| self.abort(conn));
         }
     }
@@ -149,7 +144,7 @@ impl Dispatcher {
     pub(in crate::runtime) fn check(&self, caller: InstanceId, token: u64) {
         let check = Arc::new(Check { caller, token });
         let tasks: Vec<_> = {
-            let open = self.connections.open();
+            let open = lock(&self.connections.open);
             let of_caller = open.iter().filter(|(conn, open)| conn.is_accepted() && open.peer == caller);
             of_caller.map(|(_, open)| open.checks.clone()).collect()
         };

@@ -1,7 +1,7 @@
 //! Sends that nobody waits for. Their number is bounded, and their failures are counted and logged.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tracing::warn;
@@ -13,6 +13,7 @@ use crate::logging::{Escaped, target};
 use crate::proto::Time;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{REQUESTS_MAX, Target, WAITING_BYTES_MAX};
+use crate::runtime::sync::{erased, lock};
 
 /// How often failures are logged, at most.
 const WARN_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,12 +27,6 @@ pub(super) struct Detached {
     warned: Mutex<Option<Time>>,
 }
 
-impl Detached {
-    fn pending(&self) -> MutexGuard<'_, OrdMap<Target, (usize, usize)>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// One send's share of the limits, which is released on drop.
 struct Reservation {
     handle: Arc<ChildHandle>,
@@ -40,7 +35,7 @@ struct Reservation {
 
 impl Reservation {
     fn take(handle: Arc<ChildHandle>, bytes: usize) -> Result<Reservation, Undelivered> {
-        let mut pending = handle.access.dispatcher.detached.pending();
+        let mut pending = lock(&handle.access.dispatcher.detached.pending);
         let (count, total) = pending.entry(handle.to.clone()).or_default();
         if *count >= REQUESTS_MAX || *total >= WAITING_BYTES_MAX {
             return Err(Undelivered::InboxFull);
@@ -54,7 +49,7 @@ impl Reservation {
         let dispatcher = &self.handle.access.dispatcher;
         let failed = dispatcher.detached.failed.fetch_add(1, Ordering::Relaxed) + 1;
         let now = dispatcher.clock.now();
-        let mut warned = dispatcher.detached.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warned = lock(&dispatcher.detached.warned);
         if warned.is_none_or(|warned| now.since(warned) >= WARN_INTERVAL) {
             *warned = Some(now);
             drop(warned);
@@ -65,7 +60,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut pending = self.handle.access.dispatcher.detached.pending();
+        let mut pending = lock(&self.handle.access.dispatcher.detached.pending);
         match pending.get_mut(&self.handle.to) {
             Some((count, total)) if *count > 1 => (*count, *total) = (*count - 1, *total - self.bytes),
             _ => drop(pending.remove(&self.handle.to)),
@@ -81,10 +76,10 @@ pub(super) fn send(asked: PreparedCall) -> Result<(), CallError> {
     if let Some(ended) = call.try_finish() {
         return ended.map(drop);
     }
-    reservation.handle.access.dispatcher.user.clone().spawn(async move {
+    reservation.handle.access.dispatcher.user.clone().spawn(erased(async move {
         if let Err(error) = call.finish().await {
             reservation.report(&error);
         }
-    });
+    }));
     Ok(())
 }

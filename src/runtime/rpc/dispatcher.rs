@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use crate::runtime::clock::Clock;
 use crate::runtime::driver::LoopAccess;
 use crate::runtime::driver::shared_state::StateView;
 use crate::runtime::observe::histogram::Durations;
+use crate::runtime::sync::{erased, lock};
 use crate::spec::Spec;
 use crate::status::{ChildStatus, NotRunning};
 
@@ -120,7 +121,7 @@ impl Dispatcher {
         let now = self.clock.now();
         let mut outputs = SmallVec::<[Output; 4]>::new();
         let done = {
-            let mut calls = self.calls();
+            let mut calls = lock(&self.calls);
             let done = act(&mut calls, now);
             while let Some(output) = calls.poll_output() {
                 outputs.push(output);
@@ -150,7 +151,7 @@ impl Dispatcher {
         stats.call_connections_dead += self.dead_connections.load(Ordering::Relaxed);
         stats.detached_sends_failed += self.detached.failed.load(Ordering::Relaxed);
         self.outcomes.measure(stats);
-        self.calls().measure(stats);
+        lock(&self.calls).measure(stats);
     }
 
     pub(in crate::runtime) fn call_durations(&self) -> Durations {
@@ -160,11 +161,6 @@ impl Dispatcher {
     /// Returns the tokio runtime of the children, or of the client.
     pub(in crate::runtime) fn runtime(&self) -> &Handle {
         &self.user
-    }
-
-    fn calls(&self) -> MutexGuard<'_, Calls<Caller, Waker>> {
-        // Only a bug panics while the lock is held.
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn perform(self: &Arc<Self>, output: Output) {
@@ -209,7 +205,7 @@ impl Dispatcher {
         }
         by.into_iter().for_each(|by| _ = self.send_to_loop(LoopRequest::Dependency(by, to.clone())));
         let dispatcher = self.clone();
-        self.user.spawn(async move {
+        self.user.spawn(erased(async move {
             if !pause.is_zero() {
                 dispatcher.timers.sleep(pause).await;
             }
@@ -221,7 +217,7 @@ impl Dispatcher {
                 },
             };
             dispatcher.found(&to, found);
-        });
+        }));
     }
 
     /// With `may_start`, a child that can't run is left to the protocol loop, which may replace it.

@@ -15,6 +15,7 @@ use super::reply_to::Answering;
 use super::request::{self, Request};
 use crate::error::{SendItemError, StreamError};
 use crate::proto::rpc::ItemResult;
+use crate::runtime::sync::erased;
 
 /// A run that fails drops its streams first. Their subscribers are told this much later, so that they learn of the failure instead.
 const DROP_DELAY: Duration = Duration::from_millis(20);
@@ -163,10 +164,10 @@ impl<R> Drop for StreamSender<R> {
             None => {
                 self.answering.back = None;
                 let dispatcher = self.answering.ctx.dispatcher().clone();
-                dispatcher.user.clone().spawn(async move {
+                dispatcher.user.clone().spawn(erased(async move {
                     dispatcher.timers.sleep(DROP_DELAY).await;
                     dispatcher.with(|calls, now| calls.end_stream(now, back, Some(StreamError::Dropped)));
-                });
+                }));
             }
         }
     }

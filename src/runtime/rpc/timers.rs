@@ -12,6 +12,8 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, Timeout};
 
+use crate::runtime::sync::erased;
+
 /// Shorter than the timeout of most calls, and long enough to cost nothing.
 const EARLY_TIMER: Duration = Duration::from_millis(100);
 
@@ -45,10 +47,10 @@ impl Timers {
     pub(super) fn keep_early_timer(&self) {
         if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
             let has_early_timer = self.has_early_timer.clone();
-            self.runtime().spawn(async move {
+            self.runtime().spawn(erased(async move {
                 tokio::time::sleep(EARLY_TIMER).await;
                 has_early_timer.store(false, Ordering::Relaxed);
-            });
+            }));
         }
     }
 

@@ -6,7 +6,7 @@ mod traffic;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,6 +23,7 @@ use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::password::Password;
 use crate::runtime::store::thread_ended;
+use crate::runtime::sync::lock;
 pub(super) use connection::{Backend, Connection, ON_PRIMARY, micros};
 use race::{first_success, repeat_while_silent};
 use traffic::Metered;
@@ -58,12 +59,12 @@ pub(super) struct Sockets(Mutex<Vec<Weak<Traffic>>>);
 impl Sockets {
     /// Whether a server has sent anything on a socket that is still open.
     pub(super) fn is_answered(&self) -> bool {
-        let sockets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let sockets = lock(&self.0);
         sockets.iter().filter_map(Weak::upgrade).any(|traffic| traffic.heard_at().is_some())
     }
 
     fn add(&self, traffic: &Arc<Traffic>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(traffic));
+        lock(&self.0).push(Arc::downgrade(traffic));
     }
 }
 

@@ -2,13 +2,15 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use crate::runtime::sync::lock;
 
 /// The end of an upload is still in the buffers of proxies and of the server when its last byte is written. It counts as moving for as
 /// long again as it has taken, up to this limit.
@@ -50,38 +52,34 @@ impl Traffic {
         Traffic { state: Mutex::default(), answered }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// When the last byte arrived.
     pub(crate) fn heard_at(&self) -> Option<Instant> {
-        self.state().heard_at
+        lock(&self.state).heard_at
     }
 
     /// When the last byte moved in either direction. After an upload this may be in the future.
     pub(crate) fn moved_at(&self) -> Option<Instant> {
-        let state = self.state();
+        let state = lock(&self.state);
         state.writes.map(|(first, last)| last + (last - first).min(DRAIN_TIME_MAX)).or(state.heard_at)
     }
 
     pub(crate) fn note_encryption(&self) {
-        self.state().is_encrypted = true;
+        lock(&self.state).is_encrypted = true;
     }
 
     pub(crate) fn note_decrypted(&self, bytes: &[u8]) {
-        self.state().record(bytes);
+        lock(&self.state).record(bytes);
     }
 
     /// Returns the process id that the server named in the login, which tokio-postgres keeps to itself.
     pub(super) fn take_announced_pid(&self) -> Option<i32> {
-        let greeting = self.state().greeting.take()?;
+        let greeting = lock(&self.state).greeting.take()?;
         let pid = greeting.windows(KEY_DATA.len() + 4).find_map(|window| window.strip_prefix(KEY_DATA))?;
         pid.try_into().ok().map(i32::from_be_bytes)
     }
 
     fn note_read(&self, bytes: &[u8]) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.writes = None;
         if state.heard_at.replace(Instant::now()).is_none() {
             self.answered.notify_one();
@@ -92,7 +90,7 @@ impl Traffic {
     }
 
     fn note_write(&self) {
-        let (mut state, now) = (self.state(), Instant::now());
+        let (mut state, now) = (lock(&self.state), Instant::now());
         state.writes = Some((state.writes.map_or(now, |(first, _)| first), now));
     }
 }
@@ -103,7 +101,7 @@ pub(super) struct Metered<S>(S, Arc<Traffic>);
 impl<S> Metered<S> {
     pub(super) fn new(socket: S, traffic: Arc<Traffic>) -> Metered<S> {
         let heard_at = traffic.heard_at();
-        *traffic.state() = State { heard_at, greeting: Some(Vec::new()), ..State::default() };
+        *lock(&traffic.state) = State { heard_at, greeting: Some(Vec::new()), ..State::default() };
         Metered(socket, traffic)
     }
 }
