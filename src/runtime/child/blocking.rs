@@ -116,10 +116,6 @@ impl Threads {
         Threads { polls, ..Threads::default() }
     }
 
-    pub(crate) fn polls(&self) -> Arc<Polls> {
-        self.polls.clone()
-    }
-
     /// Restarts all measurements after the process was paused, which is not the fault of any child.
     pub(crate) fn discount_pause(&mut self, now: Time) {
         self.seen.iter_mut().for_each(|seen| seen.since = now);
@@ -170,7 +166,7 @@ mod tests {
     #[test]
     fn a_long_poll_is_reported_and_short_ones_are_not() {
         let mut threads = Threads::default();
-        let polls = threads.polls();
+        let polls = threads.polls.clone();
         for turn in 1..20 {
             polls.during(RunId(7), || assert_eq!(threads.check(at(turn * 500)), []));
         }
@@ -188,7 +184,7 @@ mod tests {
     #[test]
     fn blocking_after_a_nested_poll_counts_for_the_outer_run() {
         let mut threads = Threads::default();
-        let polls = threads.polls();
+        let polls = threads.polls.clone();
         polls.during(RunId(1), || {
             polls.during(RunId(2), || assert_eq!(threads.check(at(1_000)), []));
             assert_eq!(threads.check(at(2_000)), []);
@@ -201,7 +197,7 @@ mod tests {
     #[test]
     fn pauses_are_discounted_and_exited_threads_are_forgotten() {
         let mut threads = Threads::default();
-        let polls = threads.polls();
+        let polls = threads.polls.clone();
         polls.during(RunId(1), || {
             threads.check(at(1_000));
             threads.discount_pause(at(9_000));

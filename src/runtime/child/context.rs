@@ -11,10 +11,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
 use tracing::{Span, error_span};
 
-use super::blocking::Polls;
 use super::state_codec::{self, StateType};
 use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
@@ -121,13 +119,10 @@ struct Inner {
     epoch: Epoch,
     run: RunId,
     signal: StopSignal,
-    /// The type as which the run first read its state.
-    state_type: OnceLock<&'static StateType>,
     start_info: Arc<StartInfo>,
 }
 
 /// The data shared by runs that were started in the same scope of a node for the same reason.
-#[derive(Debug)]
 pub(crate) struct StartInfo {
     pub(crate) scope: Arc<str>,
     pub(crate) reason: StartReason,
@@ -142,7 +137,6 @@ pub(crate) struct StartInfo {
 }
 
 /// The final values for a run whose `init` ran before it had start permission.
-#[derive(Debug)]
 pub(crate) struct Permission {
     pub(crate) epoch: Epoch,
     pub(crate) reason: StartReason,
@@ -157,15 +151,12 @@ impl StartInfo {
 }
 
 /// The services and settings that all runs of a node use.
-#[derive(Debug)]
 pub(crate) struct NodeServices {
     pub(crate) clock: Clock,
     pub(crate) node: NodeSpan,
     pub(crate) reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
     /// How long an `init` may take.
     pub(crate) start_timeout: Duration,
-    /// Tracks which run is being polled on which thread.
-    pub(crate) polls: Arc<Polls>,
     /// Receives the requests for the node's children.
     pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) state_bytes_max: usize,
@@ -174,16 +165,7 @@ pub(crate) struct NodeServices {
 impl ChildContext {
     pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>) -> Self {
         let (id, epoch, run) = (start.id.clone(), start.epoch, start.run);
-        ChildContext {
-            inner: Arc::new(Inner {
-                id,
-                epoch,
-                run,
-                signal: StopSignal::new(),
-                state_type: OnceLock::new(),
-                start_info,
-            }),
-        }
+        ChildContext { inner: Arc::new(Inner { id, epoch, run, signal: StopSignal::default(), start_info }) }
     }
 
     /// Creates the span for the child's log output. Returns `None` if the span is disabled, which then costs only a pointer.
@@ -201,7 +183,7 @@ impl ChildContext {
 
     /// Polls the child and records the poll for the detection of blocked threads.
     pub(crate) fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
-        self.inner.start_info.services.polls.during(self.inner.run, poll)
+        self.dispatcher().polls.during(self.inner.run, poll)
     }
 
     /// Polls the child. An exclusive run whose lease has ended is aborted instead.
@@ -216,7 +198,8 @@ impl ChildContext {
     /// Aborts an exclusive run whose lease has ended.
     pub(crate) fn revoke(&self) -> PendingWakes {
         self.store_use().inspect(|store| store.revoke());
-        self.raise(StopLevel::Abort, StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) })
+        self.signal()
+            .raise(StopLevel::Abort, StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) })
     }
 
     pub(crate) fn store_use(&self) -> Option<&Arc<StoreUse>> {
@@ -225,7 +208,7 @@ impl ChildContext {
 
     /// Sends an event of this run to the protocol loop. That fails only if the node is gone, and then the event is irrelevant.
     pub(crate) fn send_event(&self, event: ChildEvent) {
-        let _ = self.inner.start_info.services.reports.send((self.inner.run, event));
+        let _ = self.services().reports.send((self.inner.run, event));
     }
 
     /// Returns the child's id.
@@ -243,7 +226,7 @@ impl ChildContext {
 
     /// Returns the name of the node on which the child is running.
     pub fn node(&self) -> &str {
-        self.inner.start_info.services.node.name()
+        self.services().node.name()
     }
 
     /// Returns the name of the child's scope.
@@ -321,7 +304,7 @@ impl ChildContext {
     #[doc(alias = "deadline", alias = "grace_period")]
     pub fn time_left(&self) -> Option<Duration> {
         let abort_at = self.inner.signal.notice()?.abort_at?;
-        Some(abort_at.since(self.inner.start_info.services.clock.now()))
+        Some(abort_at.since(self.services().clock.now()))
     }
 
     /// Passes state to the next run of this child, on whichever node that starts. The next run reads it with
@@ -366,8 +349,8 @@ impl ChildContext {
     /// ```
     #[doc(alias = "handoff", alias = "save_state", alias = "state_transfer")]
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
-        let read_as = self.inner.state_type.get().copied();
-        let written = state_codec::write(state, read_as, self.inner.start_info.services.state_bytes_max);
+        let read_as = self.inner.signal.use_state(|state| state.read_as);
+        let written = state_codec::write(state, read_as, self.services().state_bytes_max);
         let written = written.inspect_err(|_| self.inner.signal.use_state(StateUse::note_refusal))?;
         self.inner.signal.use_state(|state| state.hand_over(written));
         Ok(())
@@ -385,7 +368,6 @@ impl ChildContext {
     /// same ways as [arguments](Child#how-arguments-may-change).
     #[doc(alias = "previous_state", alias = "restore_state")]
     pub fn inherited<S: DeserializeOwned>(&self) -> Result<Option<S>, StateError> {
-        self.inner.state_type.get_or_init(StateType::of::<S>);
         let start_info = &self.inner.start_info;
         let inherited = start_info.permitted().map_or(&start_info.inherited, |permission| &permission.inherited);
         let state = inherited.as_deref().map(state_codec::read).transpose();
@@ -394,7 +376,7 @@ impl ChildContext {
             Ok(Some(_)) => Reading::Decoded,
             Err(error) => Reading::Failed(shortened(&error.to_string())),
         };
-        if self.inner.signal.use_state(|state| state.note_reading(reading)) {
+        if self.inner.signal.use_state(|state| state.note_reading(StateType::of::<S>(), reading)) {
             self.send_event(ChildEvent::UsesState);
         }
         state
@@ -427,16 +409,12 @@ impl ChildContext {
         self.inner.signal.get()
     }
 
-    pub(crate) fn raise(&self, stop_level: StopLevel, notice: StopNotice) -> PendingWakes {
-        self.inner.signal.raise(stop_level, notice)
+    pub(crate) fn signal(&self) -> &StopSignal {
+        &self.inner.signal
     }
 
-    pub(crate) fn spawned(&self, task: AbortHandle) {
-        self.inner.signal.spawned(task);
-    }
-
-    pub(crate) fn start_timeout(&self) -> Duration {
-        self.inner.start_info.services.start_timeout
+    pub(super) fn services(&self) -> &NodeServices {
+        &self.inner.start_info.services
     }
 
     /// Returns the child's inbox, which receives the requests of [calls](crate::ChildRef::call).
@@ -482,7 +460,7 @@ impl ChildContext {
     /// ```
     #[doc(alias = "mailbox")]
     pub fn inbox(&self) -> Inbox {
-        Inbox::new(self.clone(), self.inner.start_info.services.dispatcher.clone())
+        Inbox::new(self.clone())
     }
 
     /// Returns a handle for calling another child of this scope, wherever it runs. An invalid id is reported by the first call.
@@ -504,7 +482,7 @@ impl ChildContext {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        Access::of_node(&self.inner.start_info.services.dispatcher, self.scope_id()).child(id)
+        Access::of_node(self.dispatcher(), self.scope_id()).child(id)
     }
 
     /// Returns a handle whose calls start another child of this scope if there is none. See
@@ -515,11 +493,7 @@ impl ChildContext {
 
     /// Runs the child's `init` and records its calls as dependencies.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
-        self.inner.start_info.services.dispatcher.in_init(self.inner.run, init)
-    }
-
-    pub(crate) fn set_abort_at(&self, abort_at: Option<Time>) {
-        self.inner.signal.set_abort_at(abort_at);
+        self.dispatcher().in_init(self.inner.run, init)
     }
 
     pub(crate) fn scope_id(&self) -> ScopeId {
@@ -529,22 +503,11 @@ impl ChildContext {
     /// Opens the inbox of this run and returns its reader, or `None` if the run has ended. The first call names the run's kind.
     pub(crate) fn open_inbox(&self, to: Target, run: RunMark, kind: Option<&Kind>) -> Option<InboxReader> {
         let reader = self.inner.signal.open_inbox(to, run)?;
-        let dispatcher = &self.inner.start_info.services.dispatcher;
-        dispatcher.with(|calls, now| {
+        self.dispatcher().with(|calls, now| {
             calls.open_inbox(now, reader.to.clone(), run);
             kind.into_iter().for_each(|kind| calls.set_kind(&reader.to, kind));
         });
         Some(reader)
-    }
-
-    /// Whether the reader of this generation still owns the inbox.
-    pub(crate) fn has_inbox(&self, generation: u32) -> bool {
-        self.inner.signal.reader().is_some_and(|(_, current)| current == generation)
-    }
-
-    /// Returns the mark under which the inbox is open.
-    pub(crate) fn inbox_run(&self) -> Option<RunMark> {
-        self.inner.signal.reader().map(|(run, _)| run)
     }
 
     /// Opens the inbox of an on-demand run that is starting.
@@ -570,14 +533,14 @@ impl ChildContext {
         })
     }
 
-    fn target(&self) -> Target {
+    pub(crate) fn target(&self) -> Target {
         Target::new(self.scope_id(), self.id().clone())
     }
 
     /// Stops accepting requests. Queued requests go to the next run.
     pub(crate) fn close_inbox(&self) {
         if let Some(InboxReader { to, run, .. }) = self.inner.signal.close_inbox() {
-            self.inner.start_info.services.dispatcher.with(|calls, now| calls.close_inbox(now, &to, run, false));
+            self.dispatcher().with(|calls, now| calls.close_inbox(now, &to, run, false));
         }
     }
 
@@ -607,23 +570,17 @@ impl ChildContext {
     }
 
     pub(crate) fn dispatcher(&self) -> &Arc<Dispatcher> {
-        &self.inner.start_info.services.dispatcher
+        &self.services().dispatcher
     }
 
-    /// Reports the state that this run leaves to the next one. Called when the run ends.
-    pub(crate) fn report_state(&self, has_failed: bool) {
+    /// Reports the end of this run, after the state that it leaves to the next one.
+    pub(crate) fn report_end(&self, event: ChildEvent, has_failed: bool) {
         if let Some(event) = self.inner.signal.take_state_use().and_then(|state| state.into_event(has_failed)) {
             self.send_event(event);
         }
-    }
-
-    /// Reports a step in the life cycle of this run.
-    pub(crate) fn report(&self, event: ChildEvent) {
-        if !matches!(event, ChildEvent::Started | ChildEvent::Prepared) {
-            // Close the inbox before reporting the end, because the next run may start on this node.
-            self.end_inbox(self.stop_level() == StopLevel::StartTimeout);
-            self.store_use().inspect(|store| store.end());
-        }
+        // Close the inbox before reporting the end, because the next run may start on this node.
+        self.end_inbox(self.stop_level() == StopLevel::StartTimeout);
+        self.store_use().inspect(|store| store.end());
         self.send_event(event);
     }
 
@@ -639,7 +596,7 @@ impl ChildContext {
     /// stop signal in the meantime and must not run.
     pub(crate) async fn begins(&self) -> bool {
         if self.inner.start_info.permission.is_some() {
-            self.report(ChildEvent::Prepared);
+            self.send_event(ChildEvent::Prepared);
             let mut stopping = self.inner.signal.stopping();
             // Poll first and check afterwards, so that a permission that arrives in between finds the waker registered.
             poll_fn(|cx| match Pin::new(&mut stopping).poll(cx) {
@@ -648,14 +605,9 @@ impl ChildContext {
             })
             .await;
         }
-        self.report_started()
-    }
-
-    /// Reports that `init` has finished. Returns `false` if the child has received the stop signal in the meantime and must not run.
-    pub(crate) fn report_started(&self) -> bool {
         let is_wanted = !self.is_stopping();
         if is_wanted {
-            self.report(ChildEvent::Started);
+            self.send_event(ChildEvent::Started);
         }
         is_wanted
     }

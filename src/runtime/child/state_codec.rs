@@ -10,6 +10,7 @@ use crate::error::StateError;
 use crate::runtime::codec::values::{self, Check};
 
 /// The type as which a run reads its state. `hand_over` requires no `Deserialize`, so this is the only way to check what it writes.
+#[derive(Debug)]
 pub(crate) struct StateType {
     name: fn() -> &'static str,
     check: fn() -> Check,

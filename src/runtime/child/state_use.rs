@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::state_codec::StateType;
 use crate::proto::ChildEvent;
 
 /// Whether a run has read the state of the previous run.
@@ -23,6 +24,8 @@ pub(crate) enum Reading {
 /// The state that a run has read and handed over.
 #[derive(Debug, Default)]
 pub(crate) struct StateUse {
+    /// The type as which the run first read its state.
+    pub(super) read_as: Option<&'static StateType>,
     reading: Reading,
     handed_over: Option<Bytes>,
     is_refused: bool,
@@ -30,7 +33,8 @@ pub(crate) struct StateUse {
 
 impl StateUse {
     /// Records that the run has asked for its state. Returns whether this was the first time.
-    pub(crate) fn note_reading(&mut self, result: Reading) -> bool {
+    pub(crate) fn note_reading(&mut self, read_as: &'static StateType, result: Reading) -> bool {
+        self.read_as.get_or_insert(read_as);
         !matches!(self.reading, Reading::Decoded)
             && matches!(std::mem::replace(&mut self.reading, result), Reading::Never)
     }

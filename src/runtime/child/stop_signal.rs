@@ -100,17 +100,13 @@ impl PendingWakes {
 }
 
 /// Tells a run to stop.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct StopSignal {
     stop_level: AtomicU8,
     inner: Mutex<Inner>,
 }
 
 impl StopSignal {
-    pub(crate) fn new() -> Self {
-        StopSignal { stop_level: AtomicU8::new(StopLevel::Run as u8), inner: Mutex::default() }
-    }
-
     pub(crate) fn get(&self) -> StopLevel {
         match self.stop_level.load(Ordering::Acquire) {
             0 => StopLevel::Run,
@@ -337,7 +333,7 @@ mod tests {
     /// twice, and one is dropped before the signal.
     #[test]
     fn every_waiting_future_is_woken_once() {
-        let (signal, counters) = (StopSignal::new(), [(); 3].map(|()| Arc::new(Counter::default())));
+        let (signal, counters) = (StopSignal::default(), [(); 3].map(|()| Arc::new(Counter::default())));
         let mut wakers = [(); 3].map(|()| signal.stopping());
         for (stopping, counter) in wakers.iter_mut().zip(&counters) {
             assert!(poll(stopping, counter).is_pending());
@@ -358,7 +354,7 @@ mod tests {
     /// sequence, beside one that stays.
     #[test]
     fn slots_are_reused() {
-        let (signal, counter) = (StopSignal::new(), Arc::new(Counter::default()));
+        let (signal, counter) = (StopSignal::default(), Arc::new(Counter::default()));
         let mut stays = signal.stopping();
         assert!(poll(&mut stays, &counter).is_pending());
         for _ in 0..1_000 {
@@ -371,7 +367,7 @@ mod tests {
     /// Goal: the level never falls, and the notice has the first reason and the last deadline. Method: lower levels after a high one.
     #[test]
     fn the_stop_level_never_falls() {
-        let signal = StopSignal::new();
+        let signal = StopSignal::default();
         assert_eq!(signal.notice(), None);
         for (secs, given) in (1..).zip([StopLevel::Abort, StopLevel::Stop, StopLevel::Stop]) {
             signal.raise(given, notice(secs)).wake();
@@ -384,7 +380,7 @@ mod tests {
     /// is polled again.
     #[test]
     fn a_wake_up_without_a_signal_frees_no_slot() {
-        let (signal, counters) = (StopSignal::new(), [(); 2].map(|()| Arc::new(Counter::default())));
+        let (signal, counters) = (StopSignal::default(), [(); 2].map(|()| Arc::new(Counter::default())));
         let (mut first, mut second) = (signal.stopping(), signal.stopping());
         assert!(poll(&mut first, &counters[0]).is_pending());
         signal.wake();

@@ -1,6 +1,5 @@
 //! What a run in a scope with a store shares with the protocol loop: its token, its authority and its load or save in progress.
 
-use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -156,11 +155,5 @@ impl StoreUse {
         self.turn.close();
         let pending = lock(&self.inner).pending.take();
         drop(pending);
-    }
-}
-
-impl fmt::Debug for StoreUse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StoreUse").field("token", &self.token()).field("lease", &self.lease).finish_non_exhaustive()
     }
 }

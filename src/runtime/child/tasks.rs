@@ -11,7 +11,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
 use tracing::{Span, warn};
 
 use super::blocking::Threads;
@@ -24,10 +23,7 @@ use crate::logging::{Escaped, line, target};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::rpc::RunMark;
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
-use crate::runtime::clock::Clock;
 use crate::runtime::driver::wake_batches::WakeBatches;
-use crate::runtime::observe::log_writer::NodeSpan;
-use crate::runtime::rpc::Dispatcher;
 use crate::runtime::sync::erased;
 use crate::spec::{Kind, Shutdown, Spec};
 use crate::status::Outcome;
@@ -52,7 +48,6 @@ pub(crate) type Place<'a> = (&'a Arc<str>, Option<&'a Arc<SharedLease>>);
 const START_INFOS_MAX: usize = 64;
 
 /// The runs of children on this node. Dropping it aborts them, so children never outlive their node.
-#[derive(Debug)]
 pub(crate) struct Tasks {
     user: Handle,
     services: Arc<NodeServices>,
@@ -65,7 +60,6 @@ pub(crate) struct Tasks {
     pub(crate) wake_batches: WakeBatches,
 }
 
-#[derive(Debug)]
 struct Run {
     ctx: ChildContext,
     phase: Phase,
@@ -85,32 +79,15 @@ enum Phase {
 }
 
 impl Tasks {
-    pub(crate) fn new(
-        (clock, dispatcher, state_bytes_max): (Clock, Arc<Dispatcher>, usize),
-        node: NodeSpan,
-        user: Handle,
-        reports: mpsc::UnboundedSender<(RunId, ChildEvent)>,
-        start_timeout: Duration,
-    ) -> Self {
-        let threads = Threads::new(dispatcher.polls.clone());
-        let services = Arc::new(NodeServices {
-            clock,
-            node,
-            reports,
-            start_timeout,
-            polls: threads.polls(),
-            dispatcher,
-            state_bytes_max,
-        });
-        let wake_batches = WakeBatches::new(user.clone());
+    pub(crate) fn new(user: Handle, services: NodeServices) -> Self {
         Tasks {
+            threads: Threads::new(services.dispatcher.polls.clone()),
+            wake_batches: WakeBatches::new(user.clone()),
             user,
-            services,
+            services: Arc::new(services),
             start_infos: Vec::new(),
             runs: RunTable::default(),
             deadlines: OrdSet::new(),
-            threads,
-            wake_batches,
         }
     }
 
@@ -121,17 +98,9 @@ impl Tasks {
     }
 
     /// Runs the `init` of a child, which then waits for [`permit`](Self::permit).
-    pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, (scope, lease): Place<'_>) {
-        let (scope, reason, services) = (scope.clone(), start.reason.clone(), self.services.clone());
-        let start_info = StartInfo {
-            scope,
-            reason,
-            inherited: None,
-            state_status: start.state_status,
-            permission: Some(OnceLock::new()),
-            store: lease.map(|lease| Arc::new(StoreUse::new(lease, None))),
-            services,
-        };
+    pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, place: Place<'_>) {
+        let start = StartChild { inherited: None, token: None, ..start };
+        let start_info = StartInfo { permission: Some(OnceLock::new()), ..self.new_start_info(place, &start) };
         self.begin(now, start, runner, Arc::new(start_info));
     }
 
@@ -153,16 +122,28 @@ impl Tasks {
 
     fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, start_info: Arc<StartInfo>) {
         let ctx = ChildContext::new(&start, start_info);
-        let (report, spawn) = (Report::new(ctx.clone()), runner.run.clone());
+        let (report, spawn) = (Report { ctx: ctx.clone(), is_sent: false, span: None }, runner.run.clone());
         self.wake_batches.add(move |user| {
             let ctx = report.ctx.clone();
             if ctx.stop_level() < StopLevel::Abort {
-                ctx.spawned(spawn(user, report, start.spec));
+                ctx.signal().spawned(spawn(user, report, start.spec));
             }
         });
         let deadline = now + self.services.start_timeout;
         self.deadlines.insert((deadline, start.run));
         self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
+    }
+
+    fn new_start_info(&self, (scope, lease): Place<'_>, start: &StartChild) -> StartInfo {
+        StartInfo {
+            scope: scope.clone(),
+            reason: start.reason.clone(),
+            inherited: start.inherited.clone(),
+            state_status: start.state_status,
+            permission: None,
+            store: lease.map(|lease| Arc::new(StoreUse::new(lease, start.token))),
+            services: self.services.clone(),
+        }
     }
 
     /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
@@ -174,17 +155,7 @@ impl Tasks {
         if let Some(start_info) = self.start_infos.iter().find(is_same).filter(|_| start.inherited.is_none()) {
             return start_info.clone();
         }
-        let (scope, inherited, services) = (scope.clone(), start.inherited.clone(), self.services.clone());
-        let store = lease.map(|lease| Arc::new(StoreUse::new(lease, start.token)));
-        let start_info = Arc::new(StartInfo {
-            scope,
-            reason: reason.clone(),
-            inherited,
-            state_status,
-            permission: None,
-            store,
-            services,
-        });
+        let start_info = Arc::new(self.new_start_info((scope, lease), start));
         // Errors differ from child to child.
         if start.inherited.is_none() && lease.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
             if self.start_infos.len() >= START_INFOS_MAX {
@@ -223,7 +194,7 @@ impl Tasks {
         *phase = Phase::Stopping;
         let new_deadline = match shutdown {
             Shutdown::Brutal => {
-                ctx.raise(StopLevel::Abort, StopNotice { reason, abort_at: Some(now) }).wake();
+                ctx.signal().raise(StopLevel::Abort, StopNotice { reason, abort_at: Some(now) }).wake();
                 None
             }
             Shutdown::Timeout(_) | Shutdown::Infinity => {
@@ -232,22 +203,20 @@ impl Tasks {
                     // `init` keeps its own deadline even with `Shutdown::Infinity`.
                     _ => deadline.filter(|_| starting),
                 };
-                let pending_wakes = ctx.raise(StopLevel::Stop, StopNotice { reason, abort_at });
+                let pending_wakes = ctx.signal().raise(StopLevel::Stop, StopNotice { reason, abort_at });
                 self.wake_batches.add(|_| pending_wakes.wake());
                 abort_at
             }
         };
-        let old_deadline = std::mem::replace(deadline, new_deadline);
-        self.replace_deadline(run, old_deadline, new_deadline);
+        self.set_deadline(run, new_deadline);
     }
 
     /// Replaces the time at which a stopping run is aborted, unless it has been already.
     pub(crate) fn set_stop_deadline(&mut self, run: RunId, abort_at: Option<Time>) {
         let stopping = self.runs.get_mut(run).filter(|run| run.ctx.stop_level() == StopLevel::Stop);
-        let Some(Run { ctx, phase: Phase::Stopping, deadline, .. }) = stopping else { return };
-        ctx.set_abort_at(abort_at);
-        let old_deadline = std::mem::replace(deadline, abort_at);
-        self.replace_deadline(run, old_deadline, abort_at);
+        let Some(Run { ctx, phase: Phase::Stopping, .. }) = stopping else { return };
+        ctx.signal().set_abort_at(abort_at);
+        self.set_deadline(run, abort_at);
     }
 
     /// Returns the child of a run.
@@ -257,11 +226,10 @@ impl Tasks {
 
     /// Aborts an exclusive run whose lease has ended. Does nothing if it has ended.
     pub(crate) fn revoke(&mut self, now: Time, run: RunId) {
-        let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, .. }) = self.runs.get_mut(run) else { return };
         ctx.revoke().wake();
         *phase = Phase::Revoked;
-        let old_deadline = deadline.replace(now + OVERRUN_MAX);
-        self.replace_deadline(run, old_deadline, Some(now + OVERRUN_MAX));
+        self.set_deadline(run, Some(now + OVERRUN_MAX));
     }
 
     /// Passes the result of a load or save to its run.
@@ -282,7 +250,7 @@ impl Tasks {
 
     /// Reports a revoked run that still executes, and aborts the process if the run has asked for that.
     fn check_overrun(&mut self, now: Time, run: RunId) {
-        let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, .. }) = self.runs.get_mut(run) else { return };
         let Some(store) = ctx.store_use().filter(|store| store.is_executing()) else { return };
         if *phase == Phase::Fatal {
             std::process::abort();
@@ -293,8 +261,8 @@ impl Tasks {
             error!(scope, child = %Escaped(&id), aborts_process, "exclusive child still runs after its lease has ended, so it may run twice; let it await")
         );
         if store.aborts_process() {
-            (*phase, *deadline) = (Phase::Fatal, Some(now + ABORT_DELAY));
-            self.deadlines.insert((now + ABORT_DELAY, run));
+            *phase = Phase::Fatal;
+            self.set_deadline(run, Some(now + ABORT_DELAY));
         }
     }
 
@@ -312,34 +280,29 @@ impl Tasks {
             | ChildEvent::StateRefused
             | ChildEvent::StateUnsaved => {}
             // A prepared run waits for the previous run, which may take as long as its shutdown policy allows.
-            ChildEvent::Prepared => {
-                let deadline = self.runs.get_mut(run).and_then(|prepared| prepared.deadline.take());
-                self.replace_deadline(run, deadline, None);
-            }
+            ChildEvent::Prepared => self.set_deadline(run, None),
             ChildEvent::Started => {
                 let Some(running) = self.runs.get_mut(run) else { return };
                 if running.phase == Phase::Starting {
                     running.phase = Phase::Running;
-                    let old_deadline = running.deadline.take();
-                    self.replace_deadline(run, old_deadline, None);
+                    self.set_deadline(run, None);
                 }
             }
             ChildEvent::Declined(_) | ChildEvent::Exited(_) => {
+                self.set_deadline(run, None);
                 let ended = self.runs.remove(run);
                 // The run may have ended just before its inbox was opened for it.
                 ended.iter().filter(|ended| ended.is_on_demand).for_each(|ended| ended.ctx.end_inbox(false));
-                self.replace_deadline(run, ended.and_then(|ended| ended.deadline), None);
             }
         }
     }
 
-    fn replace_deadline(&mut self, run: RunId, old: Option<Time>, new: Option<Time>) {
-        if let Some(old) = old {
+    fn set_deadline(&mut self, run: RunId, new: Option<Time>) {
+        let Some(Run { deadline, .. }) = self.runs.get_mut(run) else { return };
+        if let Some(old) = std::mem::replace(deadline, new) {
             self.deadlines.remove(&(old, run));
         }
-        if let Some(new) = new {
-            self.deadlines.insert((new, run));
-        }
+        self.deadlines.extend(new.map(|new| (new, run)));
     }
 
     /// Returns the children that block a thread, with a lower bound of the duration: after a second, and each time that doubles. Call it at
@@ -380,10 +343,8 @@ impl Tasks {
                 not_stopped.push(overdue.ctx.id().clone());
             }
             // A run that was already stopping keeps its reason.
-            overdue
-                .ctx
-                .raise(stop_level, StopNotice { reason: StopReason::StartTimeout, abort_at: Some(deadline) })
-                .wake();
+            let notice = StopNotice { reason: StopReason::StartTimeout, abort_at: Some(deadline) };
+            overdue.ctx.signal().raise(stop_level, notice).wake();
         }
         if let Some(id) = not_stopped.first() {
             line!(
@@ -400,7 +361,7 @@ impl Drop for Tasks {
         for run in self.runs.values() {
             let notice = StopNotice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
             run.ctx.store_use().inspect(|store| store.end());
-            run.ctx.raise(StopLevel::Abort, notice).wake();
+            run.ctx.signal().raise(StopLevel::Abort, notice).wake();
         }
     }
 }
@@ -457,10 +418,6 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    fn new(ctx: ChildContext) -> Self {
-        Report { ctx, is_sent: false, span: None }
-    }
-
     /// Polls the child on this thread, within its span.
     fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
         let _entered = self.span.as_ref().map(|span| span.enter());
@@ -498,14 +455,13 @@ impl Report {
     }
 
     fn not_started(&self) -> Outcome {
-        let limit = humantime::format_duration(self.ctx.start_timeout());
+        let limit = humantime::format_duration(self.ctx.services().start_timeout);
         Outcome::Error(format!("init did not return within {limit}").into())
     }
 
     fn send(&mut self, event: ChildEvent, has_failed: bool) {
         self.is_sent = true;
-        self.ctx.report_state(has_failed);
-        self.ctx.report(event);
+        self.ctx.report_end(event, has_failed);
     }
 }
 

@@ -25,6 +25,7 @@ use crate::proto::{Fanout, FaultSites, InstanceId, Node, NodeParams};
 use crate::runtime::admin;
 use crate::runtime::api::node::{LoopRequest, NodeInfo};
 use crate::runtime::api::node_options::NodeOptions;
+use crate::runtime::child::context::NodeServices;
 use crate::runtime::child::kinds::panic_text;
 use crate::runtime::child::tasks::Tasks;
 use crate::runtime::clock::{self, Clock, DueTimer};
@@ -217,8 +218,15 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
     let dispatcher =
         Arc::new(Dispatcher::new(me, clock.clone(), user.clone(), view.clone(), to_loop, options.call_bytes_max));
     let _server = admin::Server::spawn(&user, dispatcher.clone(), about.instance);
-    let services = (clock.clone(), dispatcher.clone(), options.state_bytes_max);
-    let tasks = Tasks::new(services, span, user, reports_sender, config.start_timeout);
+    let services = NodeServices {
+        clock: clock.clone(),
+        node: span,
+        reports: reports_sender,
+        start_timeout: config.start_timeout,
+        dispatcher: dispatcher.clone(),
+        state_bytes_max: options.state_bytes_max,
+    };
+    let tasks = Tasks::new(user, services);
     let lag = LoopLag::start(&clock);
     let driver = Driver::new(
         state,

@@ -3,7 +3,6 @@
 //! Waking a task from another thread may cost a system call and two context switches. So the loop wakes one task, which wakes the others
 //! from inside the runtime. The loop does not depend on that task: after a short time it runs the remaining jobs itself.
 
-use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -90,12 +89,6 @@ impl WakeBatches {
 impl Drop for WakeBatches {
     fn drop(&mut self) {
         self.finish();
-    }
-}
-
-impl fmt::Debug for WakeBatches {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WakeBatches").field("due", &self.due).finish_non_exhaustive()
     }
 }
 

@@ -3,14 +3,12 @@
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
-use super::dispatcher::Dispatcher;
 use super::idle_timer::IdleTimer;
 use super::reply_to::{Answering, ReplyTo};
 use super::request::{self, Request};
@@ -29,7 +27,6 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 /// It holds up to 1,024 requests and 16 MiB; callers wait while it is full. Requests that the child has not taken go to its next run.
 pub struct Inbox {
     ctx: ChildContext,
-    dispatcher: Arc<Dispatcher>,
     reader: Option<InboxReader>,
     /// Since when every call to `next` has found a request waiting.
     busy_since: Option<Time>,
@@ -53,8 +50,8 @@ pub(crate) struct InboxReader {
 }
 
 impl Inbox {
-    pub(in crate::runtime) fn new(ctx: ChildContext, dispatcher: Arc<Dispatcher>) -> Self {
-        Inbox { ctx, dispatcher, reader: None, busy_since: None, idle: None }
+    pub(in crate::runtime) fn new(ctx: ChildContext) -> Self {
+        Inbox { ctx, reader: None, busy_since: None, idle: None }
     }
 
     /// Ends the child when it has been idle for this long: it has had no request, and no caller waits for a reply or a stream. Default:
@@ -97,10 +94,10 @@ impl Inbox {
         if self.reader.is_none() && !self.ctx.is_stopping() {
             self.reader = self.open().await;
         }
-        let Inbox { ctx, dispatcher, reader, busy_since, idle } = self;
+        let Inbox { ctx, reader, busy_since, idle } = self;
         let mut stopping = pin!(ctx.stopping());
         while let Some(reader) = reader {
-            let step = poll_fn(|cx| match reader.poll_take(ctx, dispatcher, busy_since, cx) {
+            let step = poll_fn(|cx| match reader.poll_take(ctx, busy_since, cx) {
                 Poll::Pending => {
                     idle.iter_mut().for_each(|idle| idle.poll(ctx, &reader.to, cx));
                     stopping.as_mut().poll(cx).map(|()| Step::End)
@@ -124,15 +121,15 @@ impl Inbox {
 
     /// Opens the inbox. Returns `None` if the node is gone.
     async fn open(&self) -> Option<InboxReader> {
-        let to = Target::new(self.ctx.scope_id(), self.ctx.id().clone());
-        if let Some(run) = self.ctx.inbox_run() {
+        let to = self.ctx.target();
+        if let Some((run, _)) = self.ctx.signal().reader() {
             return self.ctx.open_inbox(to, run, None);
         }
         let (scope, id) = (to.scope(), to.id().clone());
         let own = move |node: &crate::proto::Node| node.own_run(scope, &id).zip(node.own_kind(scope, &id));
-        let Some((run, kind)) = self.dispatcher.read(own).await? else {
+        let Some((run, kind)) = self.ctx.dispatcher().read(own).await? else {
             // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
-            let _ = self.dispatcher.command(Command::AwaitReady { scope }, None).await;
+            let _ = self.ctx.dispatcher().command(Command::AwaitReady { scope }, None).await;
             return None;
         };
         // If this has outlived its run, the node may have the next one by now.
@@ -141,16 +138,12 @@ impl Inbox {
 }
 
 impl InboxReader {
-    fn poll_take(
-        &self,
-        ctx: &ChildContext,
-        dispatcher: &Arc<Dispatcher>,
-        busy_since: &mut Option<Time>,
-        cx: &Context<'_>,
-    ) -> Poll<Step> {
-        if !ctx.has_inbox(self.generation) || !ctx.is_authorised() {
+    fn poll_take(&self, ctx: &ChildContext, busy_since: &mut Option<Time>, cx: &Context<'_>) -> Poll<Step> {
+        let is_current = ctx.signal().reader().is_some_and(|(_, current)| current == self.generation);
+        if !is_current || !ctx.is_authorised() {
             return Poll::Ready(Step::End);
         }
+        let dispatcher = ctx.dispatcher();
         dispatcher.with(|calls, now| {
             let since = busy_since.take().unwrap_or(now);
             // In this order: after a pause, replaced runs are told to stop before requests are allowed again.

@@ -5,13 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc as std_mpsc;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::timeout;
 
 use super::*;
 use crate::proto::{Epoch, ScopeId};
 use crate::runtime::child::context::{BoxError, Child};
 use crate::runtime::child::kinds;
+use crate::runtime::clock::Clock;
+use crate::runtime::observe::log_writer::NodeSpan;
+use crate::runtime::rpc::Dispatcher;
 use crate::spec::{ChildId, ChildSpec};
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -89,10 +92,24 @@ impl Bench {
         Bench::on(Handle::current())
     }
 
+    async fn running(act: &Act) -> Self {
+        let mut bench = Bench::new();
+        bench.act(act);
+        bench.started().await;
+        bench
+    }
+
     fn on(user: Handle) -> Self {
         let (sender, reports) = mpsc::unbounded_channel();
-        let start_info = (Clock::start(), Dispatcher::disconnected(user.clone()), crate::proto::STATE_BYTES_MAX);
-        Bench { tasks: Tasks::new(start_info, NodeSpan::new("node".into()), user, sender, START_TIMEOUT), reports }
+        let services = NodeServices {
+            clock: Clock::start(),
+            node: NodeSpan::new("node".into()),
+            reports: sender,
+            start_timeout: START_TIMEOUT,
+            dispatcher: Dispatcher::disconnected(user.clone()),
+            state_bytes_max: crate::proto::STATE_BYTES_MAX,
+        };
+        Bench { tasks: Tasks::new(user, services), reports }
     }
 
     fn act(&mut self, act: &Act) {
@@ -153,9 +170,7 @@ fn at(seconds: u64) -> Time {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_returns_is_started_once_and_succeeds_once() {
-    let mut bench = Bench::new();
-    bench.act(&Act::Return);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::Return).await;
     assert_eq!(bench.exited().await, Outcome::Success);
     bench.silent().await;
 }
@@ -185,9 +200,7 @@ async fn an_init_that_takes_too_long_is_aborted_and_says_so() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_init_that_returned_has_no_deadline_any_more() {
-    let mut bench = Bench::new();
-    bench.act(&Act::UntilStopping);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::UntilStopping).await;
     assert_eq!(bench.tasks.poll_timeout(), None);
     bench.tasks.handle_timeout(at(3_600));
     bench.tasks.stop(at(3_600), RUN, Shutdown::default(), StopReason::Terminated);
@@ -197,9 +210,7 @@ async fn an_init_that_returned_has_no_deadline_any_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_error_or_a_panic_of_run_is_reported_with_its_text() {
-    let mut bench = Bench::new();
-    bench.act(&Act::FailRun("é".repeat(200)));
-    bench.started().await;
+    let mut bench = Bench::running(&Act::FailRun("é".repeat(200))).await;
     assert_eq!(bench.exited().await, Outcome::Error("é".repeat(128).into()));
     bench.act(&Act::PanicRun);
     bench.started().await;
@@ -244,9 +255,7 @@ async fn arguments_that_do_not_decode_are_declined() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_ends_after_the_stop_signal_is_stopped_whatever_it_returns() {
     for act in [Act::UntilStopping, Act::FailWhenStopping] {
-        let mut bench = Bench::new();
-        bench.act(&act);
-        bench.started().await;
+        let mut bench = Bench::running(&act).await;
         bench.tasks.stop(at(1), RUN, Shutdown::Timeout(Duration::from_secs(5)), StopReason::Terminated);
         assert_eq!(bench.exited().await, Outcome::Stopped);
         bench.silent().await;
@@ -255,9 +264,7 @@ async fn a_child_that_ends_after_the_stop_signal_is_stopped_whatever_it_returns(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_ignores_the_signal_is_aborted_at_its_deadline() {
-    let mut bench = Bench::new();
-    bench.act(&Act::Hang);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::Hang).await;
     bench.tasks.stop(at(1), RUN, Shutdown::Timeout(Duration::from_secs(5)), StopReason::Terminated);
     bench.tasks.handle_timeout(at(5));
     assert!(bench.reports.try_recv().is_err());
@@ -270,9 +277,7 @@ async fn a_child_that_ignores_the_signal_is_aborted_at_its_deadline() {
 /// Goal: a child knows its stop reason and the time left. Method: stop a child that ignores the signal, under each policy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_knows_how_much_time_is_left() {
-    let mut bench = Bench::new();
-    bench.act(&Act::Hang);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::Hang).await;
     let ctx = bench.tasks.runs.get(RUN).expect("it runs").ctx.clone();
     assert_eq!((ctx.start_reason(), ctx.stop_reason(), ctx.time_left()), (&StartReason::FirstKnown, None, None));
     bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
@@ -289,9 +294,7 @@ async fn a_child_knows_how_much_time_is_left() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn infinity_waits_and_brutal_overrides_it() {
-    let mut bench = Bench::new();
-    bench.act(&Act::Hang);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::Hang).await;
     bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
     assert_eq!(bench.tasks.poll_timeout(), None);
     bench.tasks.handle_timeout(at(1_000_000));
@@ -321,9 +324,7 @@ async fn an_infinitely_patient_stop_does_not_wait_for_an_init_that_hangs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_abort_is_reported_after_the_future_was_dropped_even_if_that_panics() {
-    let mut bench = Bench::new();
-    bench.act(&Act::PanicDrop);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::PanicDrop).await;
     bench.tasks.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
     assert_eq!(bench.exited().await, Outcome::Aborted);
 
@@ -393,9 +394,7 @@ fn a_runtime_that_is_shut_down_ends_its_children_and_takes_no_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_gone_takes_its_children_with_it() {
-    let mut bench = Bench::new();
-    bench.act(&Act::Hang);
-    bench.started().await;
+    let mut bench = Bench::running(&Act::Hang).await;
     drop(bench.tasks);
     let (_, event) = timeout(Duration::from_secs(20), bench.reports.recv()).await.unwrap().unwrap();
     assert!(matches!(event, ChildEvent::Exited(Outcome::Aborted)));
@@ -415,7 +414,7 @@ fn a_text_is_cut_at_a_character() {
 async fn a_process_pause_does_not_count_as_blocking() {
     let mut bench = Bench::new();
     bench.act(&Act::Hang);
-    let polls = bench.tasks.threads.polls();
+    let polls = bench.tasks.services.dispatcher.polls.clone();
     polls.during(RUN, || {
         let mut blamed = |secs, late| {
             let blocking = bench.tasks.blocking(at(secs), late);
