@@ -22,8 +22,6 @@ pub(crate) mod wake_batches;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::UdpSocket;
-
 pub(crate) use self::access::LoopAccess;
 use self::inputs::Inputs;
 use self::leaving::LeaveReplies;
@@ -110,43 +108,6 @@ enum Wakeup {
 }
 
 impl Driver {
-    fn new(
-        node: SharedState,
-        (clock, lag): (Clock, LoopLag),
-        config: Config,
-        (datagrams, datagram_buffer_bytes): (UdpSocket, usize),
-        (connections, dispatcher): (Connections, Arc<Dispatcher>),
-        tasks: Tasks,
-        (inputs, observers): (Inputs, Observers),
-    ) -> Self {
-        let name: Arc<str> = node.read().name().into();
-        let stores = Stores::new(clock.clone());
-        let seeds = Seeds::new(&config, node.read().identity().addr);
-        let histories =
-            Histories::new((name.clone(), node.read().identity().instance), node.read().wall_time(Time::ZERO));
-        Driver {
-            histories,
-            node,
-            name,
-            clock,
-            lag,
-            seeds,
-            config,
-            datagrams: Datagrams::new(datagrams),
-            connections,
-            dispatcher,
-            upgrades: OrdMap::new(),
-            tasks,
-            scopes: OrdMap::new(),
-            stores,
-            pending: PendingRequests::default(),
-            counted: Stats { datagram_buffer_bytes: datagram_buffer_bytes as u64, ..Stats::default() },
-            observers,
-            inputs,
-            exit: Exit::default(),
-        }
-    }
-
     /// Runs until the node has left.
     async fn run(mut self) -> LeaveReplies {
         self.flush();

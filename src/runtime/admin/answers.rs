@@ -10,7 +10,6 @@ use crate::admin::{
     ChildSummary, Condition, Counts, DrainProgress, Explanation, HistoryEntry, MemberStatus, NodeReport, PlannedMove,
     Report, ScopeStatus, StuckChild,
 };
-use crate::error::Unavailable;
 use crate::proto::rpc::Target;
 use crate::proto::{Command, Node, Page, Reply, ScopeId, Time};
 use crate::runtime::api::node::unexpected;
@@ -32,8 +31,8 @@ type Answer<T> = Result<T, String>;
 pub(super) struct Answers<'a>(pub(super) &'a Arc<Dispatcher>);
 
 impl Answers<'_> {
-    async fn read<T: Send + 'static>(&self, read: impl Fn(&Node) -> Option<T> + Clone + Send + 'static) -> Answer<T> {
-        self.0.read(read).await.flatten().ok_or_else(|| NOT_READY.into())
+    async fn read<T: Send + 'static>(&self, read: impl Fn(&Node) -> Option<T> + Send + 'static) -> Answer<T> {
+        self.0.read(read).await.ok().flatten().ok_or_else(|| NOT_READY.into())
     }
 
     async fn in_loop<T: Send + 'static>(&self, act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static) -> Answer<T> {
@@ -194,7 +193,7 @@ impl Answers<'_> {
     }
 
     async fn command(&self, command: Command, by: Option<Arc<str>>) -> Answer<Reply> {
-        self.0.command_by(command, None, by).await.map_err(|why: Unavailable| why.to_string())
+        self.0.command_by(command, by).await.map_err(|why| why.to_string())
     }
 
     pub(super) async fn restart(&self, Restart { scope, id, by }: Restart) -> Answer<()> {

@@ -93,7 +93,7 @@ impl Admin {
         for (node, request) in requests {
             let admin = self.clone();
             let call = async move { admin.call(node, request, BRIEF_TIMEOUT).await.ok().map(|reply| (node, reply)) };
-            calls.spawn_on(call, self.access.dispatcher.runtime());
+            calls.spawn_on(call, &self.access.dispatcher.user);
         }
         let mut answers = BTreeMap::new();
         while let Some(ended) = calls.join_next().await {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
-use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::answers::Answers;
@@ -25,10 +24,10 @@ const REQUEST_BYTES_MAX: usize = 2 << 20;
 pub(in crate::runtime) struct Server(AbortHandle);
 
 impl Server {
-    pub(in crate::runtime) fn spawn(user: &Handle, dispatcher: Arc<Dispatcher>, me: InstanceId) -> Self {
+    pub(in crate::runtime) fn spawn(dispatcher: &Arc<Dispatcher>, me: InstanceId) -> Self {
         let to = Target::of_node(me);
         dispatcher.with(|calls, now| calls.open_inbox(now, to.clone(), RunMark::NONE));
-        Server(user.spawn(erased(serve(dispatcher, to))).abort_handle())
+        Server(dispatcher.user.spawn(erased(serve(dispatcher.clone(), to))).abort_handle())
     }
 }
 

@@ -1,13 +1,11 @@
-//! The node handle: starting and leaving, and the channel through which all handles reach the protocol loop.
+//! The node handle: starting and leaving, and the requests with which all handles reach the protocol loop.
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::coop::consume_budget;
 
 use super::node_options::NodeOptions;
 use super::scope_builder::{ScopeBuilder, ScopeParts};
@@ -15,12 +13,11 @@ use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
 use crate::proto::rpc::Target;
-use crate::proto::{self, Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, RunId, ScopeSetup, Stats};
+use crate::proto::{Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, RunId, ScopeSetup, Stats};
 use crate::runtime::admin;
 use crate::runtime::driver::LoopAccess;
-use crate::runtime::driver::launch::{self, Started};
+use crate::runtime::driver::launch;
 use crate::runtime::driver::loop_lag::LoopLag;
-use crate::runtime::driver::shared_state::StateView;
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::Dispatcher;
 use crate::status::Standing;
@@ -47,26 +44,21 @@ use crate::status::Standing;
 /// ```
 #[derive(Clone)]
 pub struct Node {
-    inner: Arc<Inner>,
+    inner: Arc<NodeParts>,
 }
 
-struct Inner {
-    about: NodeInfo,
-    leave_timeout: Duration,
-    next_request: AtomicU64,
-    view: StateView,
-    lag: LoopLag,
-    standing: watch::Receiver<Standing>,
-    calls: mpsc::UnboundedSender<LoopRequest>,
-    workers: Workers,
-    dispatcher: Arc<Dispatcher>,
-}
-
-/// The properties of a node that never change.
-pub(crate) struct NodeInfo {
-    pub(crate) name: String,
+/// What the handles of a node share.
+pub(crate) struct NodeParts {
+    pub(crate) name: Arc<str>,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: InstanceId,
+    pub(crate) leave_timeout: Duration,
+    pub(crate) lag: LoopLag,
+    pub(crate) standing: watch::Receiver<Standing>,
+    /// The only strong sender. The node leaves when it is dropped.
+    pub(crate) to_loop: mpsc::UnboundedSender<LoopRequest>,
+    pub(crate) workers: Workers,
+    pub(crate) dispatcher: Arc<Dispatcher>,
 }
 
 /// A request from a handle to the protocol loop.
@@ -83,12 +75,8 @@ pub(crate) enum LoopRequest {
     Join { request: RequestId, setup: ScopeSetup, parts: ScopeParts, reply: oneshot::Sender<Reply> },
     /// Cancels a request whose caller has stopped waiting.
     Cancel(RequestId),
-    /// Performs a read that [`StateView::peek`] could not, because the loop was busy.
-    Read(Box<dyn FnOnce(&proto::Node) + Send>),
-    /// Use another part of the loop.
+    /// Uses another part of the loop, or reads the state machine for a handle that found it locked.
     Access(Box<dyn FnOnce(LoopAccess<'_>) + Send>),
-    /// Requests the node's metrics.
-    Stats(oneshot::Sender<Stats>),
     /// Opens a connection for calls to this member.
     Dial(InstanceId),
     /// A connection for calls has closed.
@@ -169,12 +157,7 @@ impl NodeBuilder {
     /// # Errors
     /// [`StartNodeError`], which says what to change. No socket or thread is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
-        let leave_timeout = self.config.leave_timeout;
-        let (started, calls, workers) = launch::node(self.config, self.options).await?;
-        let Started { about, view, lag, standing, dispatcher } = started;
-        let next_request = AtomicU64::new(0);
-        let inner = Inner { about, leave_timeout, next_request, view, lag, standing, calls, workers, dispatcher };
-        Ok(Node { inner: Arc::new(inner) })
+        Ok(Node { inner: Arc::new(launch::node(self.config, self.options).await?) })
     }
 }
 
@@ -186,17 +169,17 @@ impl Node {
 
     /// Returns the node's stable name, on which placement is based.
     pub fn name(&self) -> &str {
-        &self.inner.about.name
+        &self.inner.name
     }
 
     /// Returns the advertised address.
     pub fn addr(&self) -> SocketAddr {
-        self.inner.about.addr
+        self.inner.addr
     }
 
     /// Returns the id of this instance of the node. A restarted node has a new one.
     pub fn instance(&self) -> InstanceId {
-        self.inner.about.instance
+        self.inner.instance
     }
 
     /// Returns a receiver for the node's join status: whether the node was admitted to its cluster and, if not, why. The channel closes
@@ -245,7 +228,7 @@ impl Node {
     /// ```
     #[doc(alias = "lag", alias = "liveness", alias = "health")]
     pub fn lateness(&self) -> Result<Duration, Unavailable> {
-        if self.inner.calls.is_closed() { Err(Unavailable::NodeGone) } else { Ok(self.inner.lag.lateness()) }
+        if self.inner.to_loop.is_closed() { Err(Unavailable::NodeGone) } else { Ok(self.inner.lag.lateness()) }
     }
 
     /// Returns the node's metrics: its counters since it started, and its current gauges.
@@ -256,9 +239,7 @@ impl Node {
     /// [`Unavailable::NodeGone`] if the node has left.
     #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<Stats, Unavailable> {
-        let (reply, answer) = oneshot::channel();
-        self.send(LoopRequest::Stats(reply));
-        answer.await.map_err(|_| Unavailable::NodeGone)
+        self.dispatcher().in_loop(|access| access.stats()).await
     }
 
     /// Returns all metrics of this node and its scopes in the text format of Prometheus, for a `/metrics` route. It needs no feature.
@@ -306,7 +287,7 @@ impl Node {
     /// ```
     #[doc(alias = "rotate_key")]
     pub async fn set_keyring(&self, keys: Vec<Key>) -> Result<(), SetKeyringError> {
-        match self.call(Command::SetKeyring { keys }, None).await? {
+        match self.dispatcher().command(Command::SetKeyring { keys }, None).await? {
             Reply::KeyringSet(result) => result,
             other => Err(unexpected(other).into()),
         }
@@ -339,29 +320,10 @@ impl Node {
     #[doc(alias = "drain", alias = "shutdown")]
     pub async fn leave(&self) -> Result<(), LeaveError> {
         admin::pass_on(&self.inner.dispatcher).await;
-        match self.call(Command::Leave { timeout: self.inner.leave_timeout }, None).await? {
+        match self.dispatcher().command(Command::Leave { timeout: self.inner.leave_timeout }, None).await? {
             Reply::Left(result) => result,
             other => Err(unexpected(other).into()),
         }
-    }
-
-    /// Sends a command to the protocol loop and waits for the reply. Dropping the future notifies the loop.
-    pub(crate) async fn call(&self, command: Command, timeout: Option<Duration>) -> Result<Reply, Unavailable> {
-        self.ask(|request, reply| LoopRequest::Command { request, command, timeout, by: None, reply }).await
-    }
-
-    pub(crate) async fn join(&self, setup: ScopeSetup, parts: ScopeParts) -> Result<Reply, Unavailable> {
-        self.ask(|request, reply| LoopRequest::Join { request, setup, parts, reply }).await
-    }
-
-    async fn ask(
-        &self,
-        call: impl FnOnce(RequestId, oneshot::Sender<Reply>) -> LoopRequest,
-    ) -> Result<Reply, Unavailable> {
-        let request = RequestId(self.inner.next_request.fetch_add(1, Ordering::Relaxed));
-        let (reply, answer) = oneshot::channel();
-        self.send(call(request, reply));
-        answer_or_cancel(answer, || self.send(LoopRequest::Cancel(request))).await
     }
 
     /// Returns the dispatcher of this node's calls to children.
@@ -371,63 +333,6 @@ impl Node {
 
     pub(crate) fn workers(&self) -> &Workers {
         &self.inner.workers
-    }
-
-    /// Reads the state machine without waiting. Returns `None` if the loop is busy or has ended.
-    pub(crate) fn peek<T>(&self, read: impl FnOnce(&proto::Node) -> T) -> Option<T> {
-        self.inner.view.peek(read)
-    }
-
-    /// Reads the state machine directly if possible, and through the protocol loop otherwise.
-    pub(crate) async fn inspect<T: Send + 'static>(
-        &self,
-        read: impl Fn(&proto::Node) -> T + Copy + Send + 'static,
-    ) -> Result<T, Unavailable> {
-        consume_budget().await;
-        match self.peek(read) {
-            Some(seen) => Ok(seen),
-            None => self.read(read).await,
-        }
-    }
-
-    /// Reads the state machine on the protocol loop.
-    pub(crate) async fn read<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&proto::Node) -> T + Send + 'static,
-    ) -> Result<T, Unavailable> {
-        let (reply, answer) = oneshot::channel();
-        // Sending the reply fails only if the caller has stopped waiting.
-        self.send(LoopRequest::Read(Box::new(move |node| drop(reply.send(read(node))))));
-        answer.await.map_err(|_| Unavailable::NodeGone)
-    }
-
-    /// Sends a request to the loop. If the node is gone, the request is dropped, which closes its reply channel. Awaiting that channel uses
-    /// the task's cooperative budget, which an early return would not.
-    fn send(&self, call: LoopRequest) {
-        let _ = self.inner.calls.send(call);
-    }
-}
-
-/// Waits for the protocol loop's reply. Calls `cancel` if the future is dropped first.
-pub(crate) async fn answer_or_cancel(
-    answer: oneshot::Receiver<Reply>,
-    cancel: impl FnOnce(),
-) -> Result<Reply, Unavailable> {
-    let mut waiting = CancelOnDrop(Some(cancel));
-    let reply = answer.await;
-    waiting.0.take();
-    match reply {
-        Ok(Reply::Unavailable(why)) => Err(why),
-        Ok(reply) => Ok(reply),
-        Err(_) => Err(Unavailable::NodeGone),
-    }
-}
-
-struct CancelOnDrop<F: FnOnce()>(Option<F>);
-
-impl<F: FnOnce()> Drop for CancelOnDrop<F> {
-    fn drop(&mut self) {
-        self.0.take().into_iter().for_each(|cancel| cancel());
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
 
-use super::node::{Node, unexpected};
+use super::node::{LoopRequest, Node, unexpected};
 use super::supervisor::{EVENTS_KEPT, Supervisor};
 use crate::error::JoinScopeError;
 use crate::proto::base::ordered::OrdMap;
@@ -313,12 +313,13 @@ impl ScopeBuilder {
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };
-        let scope = match node.join(setup, parts).await? {
-            Reply::Joined(result) => result?,
-            other => return Err(unexpected(other).into()),
-        };
+        let scope =
+            match node.dispatcher().ask(|request, reply| LoopRequest::Join { request, setup, parts, reply }).await? {
+                Reply::Joined(result) => result?,
+                other => return Err(unexpected(other).into()),
+            };
         // The member list must contain this node when `join` returns, and the worker thread may not have delivered it yet.
-        let infos = node.inspect(move |node| node.members(scope)).await?;
+        let infos = node.dispatcher().read(move |node| node.members(scope)).await?;
         first_members.send_if_modified(|known| {
             let is_first = known.is_empty();
             if is_first {

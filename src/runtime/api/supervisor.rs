@@ -1,6 +1,5 @@
 //! The supervisor handle: starts, updates, terminates and lists the children of a scope, and reports its members and events.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
@@ -16,9 +15,9 @@ use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateErr
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
 use crate::runtime::admin::Admin;
 use crate::runtime::clock::Clock;
-use crate::runtime::rpc::{Access, CallEach, ChildRef, Request};
+use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, Request};
 use crate::runtime::sync::lock;
-use crate::spec::{ChildId, ChildSpec};
+use crate::spec::{ChildId, ChildSpec, sort_by_id};
 use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreStatus, Which};
 
 /// The number of a scope's events that are buffered for a slow receiver.
@@ -103,7 +102,7 @@ impl Supervisor {
     /// ```
     #[doc(alias = "readiness")]
     pub async fn ready(&self) -> Result<(), Unavailable> {
-        match self.inner.node.call(Command::AwaitReady { scope: self.inner.scope }, None).await? {
+        match self.dispatcher().command(Command::AwaitReady { scope: self.inner.scope }, None).await? {
             Reply::Ready => Ok(()),
             other => Err(unexpected(other)),
         }
@@ -213,7 +212,7 @@ impl Supervisor {
     {
         let id = id.try_into().map_err(SpecError::from);
         consume_budget().await;
-        match self.inner.node.call(Command::Delete { scope: self.inner.scope, id: id? }, None).await? {
+        match self.dispatcher().command(Command::Delete { scope: self.inner.scope, id: id? }, None).await? {
             Reply::Terminated(Err(TerminateError::NotFound)) => Ok(()),
             Reply::Terminated(result) => result,
             other => Err(unexpected(other).into()),
@@ -293,16 +292,17 @@ impl Supervisor {
     /// ```
     pub async fn specs(&self, which: Which) -> Result<Vec<ChildSpec>, Unavailable> {
         self.ready().await?;
-        // If a child appears on two pages, the later entry wins.
-        let mut specs = BTreeMap::new();
+        let mut specs = Vec::new();
         let mut end = None;
         loop {
             let page = self.page(move |node, scope, max| node.specs(scope, which, end, max)).await?;
             let page = page.ok_or(Unavailable::NodeGone)?;
-            specs.extend(page.children.into_iter().map(|spec| (spec.id.clone(), spec)));
+            specs.extend(page.children);
             end = page.next;
             if end.is_none() {
-                return Ok(specs.into_values().collect());
+                // If a child appears on two pages, the later entry wins.
+                sort_by_id(&mut specs, ChildSpec::id);
+                return Ok(specs);
             }
             tokio::task::yield_now().await;
         }
@@ -314,18 +314,17 @@ impl Supervisor {
         T: Send + 'static,
         R: Fn(&proto::Node, ScopeId, usize) -> Option<Page<T>> + Send + 'static,
     {
-        let Inner { node, scope, .. } = &*self.inner;
-        let scope = *scope;
+        let scope = self.inner.scope;
         consume_budget().await;
-        match node.peek(|node| read(node, scope, PEEKED_MAX)) {
+        match self.dispatcher().view.peek(|node| read(node, scope, PEEKED_MAX)) {
             Some(page) => Ok(page),
-            None => node.read(move |node| read(node, scope, READ_MAX)).await,
+            None => self.dispatcher().in_loop(move |access| access.read(|node| read(node, scope, READ_MAX))).await,
         }
     }
 
     /// Returns the whole listing in one reply, once the scope has settled.
     async fn list_at_once(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
-        match self.inner.node.call(Command::WhichChildren { scope: self.inner.scope, which }, None).await? {
+        match self.dispatcher().command(Command::WhichChildren { scope: self.inner.scope, which }, None).await? {
             Reply::Children(children) => Ok(children),
             other => Err(unexpected(other)),
         }
@@ -356,11 +355,11 @@ impl Supervisor {
         let id = id.try_into().map_err(SpecError::from);
         consume_budget().await;
         let id = id?;
-        let Inner { node, scope, .. } = &*self.inner;
-        if let Some(location) = node.peek(|node| node.whereis(*scope, &id)).flatten() {
+        let scope = self.inner.scope;
+        if let Some(location) = self.dispatcher().view.peek(|node| node.whereis(scope, &id)).flatten() {
             return Ok(location);
         }
-        match node.call(Command::Whereis { scope: *scope, id }, None).await? {
+        match self.dispatcher().command(Command::Whereis { scope, id }, None).await? {
             Reply::Whereis(location) => Ok(location),
             other => Err(unexpected(other).into()),
         }
@@ -465,8 +464,12 @@ impl Supervisor {
         CallEach::new(self.access(), &request, Box::pin(async move { supervisor.which_children(Which::Global).await }))
     }
 
+    fn dispatcher(&self) -> &Arc<Dispatcher> {
+        self.inner.node.dispatcher()
+    }
+
     fn access(&self) -> Access {
-        Access::of_node(self.inner.node.dispatcher(), self.inner.scope)
+        Access::of_node(self.dispatcher(), self.inner.scope)
     }
 
     /// Returns why a child is not running, as known to this node, or `None` if it is running.
@@ -502,12 +505,8 @@ impl Supervisor {
         let id = id.try_into().map_err(SpecError::from);
         consume_budget().await;
         let id = id?;
-        let Inner { node, scope, .. } = &*self.inner;
-        let scope = *scope;
-        let answer = match node.peek(|node| node.why_not_running(scope, &id)) {
-            Some(answer) => answer,
-            None => node.read(move |node| node.why_not_running(scope, &id)).await?,
-        };
+        let scope = self.inner.scope;
+        let answer = self.dispatcher().read(move |node| node.why_not_running(scope, &id)).await?;
         answer.map_err(|unknown| match unknown {
             Unknown::Child => WaitError::NotFound,
             Unknown::Scope => Unavailable::NodeGone.into(),
@@ -529,18 +528,18 @@ impl Supervisor {
     /// ```
     pub async fn store_status(&self) -> Result<Option<StoreStatus>, Unavailable> {
         let scope = self.inner.scope;
-        self.inner.node.read(move |node| node.store_status(scope)).await
+        self.dispatcher().in_loop(move |access| access.read(|node| node.store_status(scope))).await
     }
 
     /// Executes a command in this scope.
     pub(crate) async fn command(&self, make: impl FnOnce(ScopeId) -> Command) -> Result<Reply, Unavailable> {
-        self.inner.node.call(make(self.inner.scope), None).await
+        self.dispatcher().command(make(self.inner.scope), None).await
     }
 
     async fn until_running(&self, id: ChildId, timeout: Duration) -> Result<Location, WaitError> {
-        self.inner.node.dispatcher().note_dependency(self.inner.scope, &id);
+        self.dispatcher().note_dependency(self.inner.scope, &id);
         let command = Command::WaitUntilRunning { scope: self.inner.scope, id };
-        match self.inner.node.call(command, Some(timeout)).await? {
+        match self.dispatcher().command(command, Some(timeout)).await? {
             Reply::Running(result) => result,
             other => Err(unexpected(other).into()),
         }
@@ -561,7 +560,10 @@ impl Supervisor {
     #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
         let scope = self.inner.scope;
-        self.inner.node.read(move |node| node.measured_scope(scope)).await?.ok_or(Unavailable::NodeGone)
+        self.dispatcher()
+            .in_loop(move |access| access.read(|node| node.measured_scope(scope)))
+            .await?
+            .ok_or(Unavailable::NodeGone)
     }
 
     /// Subscribes to the events of this scope: those of its children on this node, and those of its members.
@@ -666,7 +668,7 @@ impl StartChild {
         let id = spec.id().clone();
         let command = Command::Start { scope: supervisor.inner.scope, spec, replicated };
         let clock = Clock::start();
-        let new = match supervisor.inner.node.call(command, running).await? {
+        let new = match supervisor.dispatcher().command(command, running).await? {
             Reply::Started(result) => result?,
             Reply::Running(Err(late)) => return Err(StartError::NotRunning(late)),
             other => return Err(unexpected(other).into()),
@@ -719,7 +721,7 @@ impl UpdateChild {
         let id = spec.id().clone();
         let command = Command::Update { scope: supervisor.inner.scope, spec, replicated };
         let clock = Clock::start();
-        let is_new = match supervisor.inner.node.call(command, running).await? {
+        let is_new = match supervisor.dispatcher().command(command, running).await? {
             Reply::Updated(result) => result?,
             Reply::Running(Err(late)) => return Err(UpdateError::NotRunning(late)),
             other => return Err(unexpected(other).into()),
@@ -760,7 +762,7 @@ impl TerminateChild {
         let TerminateChild { supervisor, id, replicated } = self;
         consume_budget().await;
         let command = Command::Terminate { scope: supervisor.inner.scope, id: id?, replicated };
-        match supervisor.inner.node.call(command, None).await? {
+        match supervisor.dispatcher().command(command, None).await? {
             Reply::Terminated(result) => result,
             other => Err(unexpected(other).into()),
         }

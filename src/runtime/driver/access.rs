@@ -1,7 +1,7 @@
-//! What a request of an operator may touch on the protocol loop, apart from the state machine. None of it blocks or runs user code.
+//! What a handle or a request of an operator may touch on the protocol loop. None of it blocks or runs user code.
 
 use super::Driver;
-use crate::proto::ScopeId;
+use crate::proto::{Node, ScopeId, Stats};
 use crate::runtime::child::kinds::Conversions;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
@@ -12,6 +12,14 @@ use crate::spec::Kind;
 pub(crate) struct LoopAccess<'a>(pub(super) &'a mut Driver);
 
 impl<'a> LoopAccess<'a> {
+    pub(crate) fn read<T>(self, read: impl FnOnce(&Node) -> T) -> T {
+        read(&self.0.node.read())
+    }
+
+    pub(crate) fn stats(self) -> Stats {
+        self.0.stats()
+    }
+
     pub(crate) fn snapshot(self) -> Snapshot {
         self.0.snapshot()
     }

@@ -123,7 +123,6 @@ impl Driver {
                 }
                 self.node.write().cancel(request);
             }
-            LoopRequest::Read(read) => read(&self.node.read()),
             LoopRequest::Access(act) => act(LoopAccess(self)),
             LoopRequest::Dial(host) => self.node.write().dial_for_calls(now, host),
             LoopRequest::ConnectionEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
@@ -131,9 +130,6 @@ impl Driver {
             LoopRequest::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
             LoopRequest::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
             LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
-            LoopRequest::Stats(reply) => {
-                let _ = reply.send(self.stats());
-            }
         }
     }
 

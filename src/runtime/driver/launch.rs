@@ -17,38 +17,33 @@ use super::inputs::Inputs;
 use super::leaving::LeaveReplies;
 use super::loop_lag::LoopLag;
 use super::observers::Observers;
-use super::shared_state::{SharedState, StateView};
+use super::shared_state::SharedState;
+use super::stores::Stores;
 use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::logging::line;
-use crate::proto::{Fanout, FaultSites, InstanceId, Node, NodeParams};
+use crate::proto::rpc::Calls;
+use crate::proto::{Fanout, FaultSites, Identity, InstanceId, Node, NodeParams, Stats, Time};
 use crate::runtime::admin;
-use crate::runtime::api::node::{LoopRequest, NodeInfo};
+use crate::runtime::api::node::NodeParts;
 use crate::runtime::api::node_options::NodeOptions;
 use crate::runtime::child::context::NodeServices;
 use crate::runtime::child::kinds::panic_text;
 use crate::runtime::child::tasks::Tasks;
 use crate::runtime::clock::{self, Clock, DueTimer};
 use crate::runtime::net::connections::{Connections, INBOX_MAX};
+use crate::runtime::net::datagrams::Datagrams;
 use crate::runtime::net::keyring;
+use crate::runtime::net::seeds::Seeds;
 use crate::runtime::net::sockets::{self, Sockets};
+use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::Dispatcher;
 use crate::runtime::sync::erased;
-use crate::status::Standing;
 
 /// How long a node that has left waits for worker threads that are blocked, for example by a log that accepts no lines.
 const WORKERS_FINISH_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// What the handles of a started node need.
-pub(crate) struct Started {
-    pub(crate) about: NodeInfo,
-    pub(crate) view: StateView,
-    pub(crate) lag: LoopLag,
-    pub(crate) standing: watch::Receiver<Standing>,
-    pub(crate) dispatcher: Arc<Dispatcher>,
-}
 
 /// Everything that moves to the thread of the protocol loop.
 struct Launch {
@@ -58,18 +53,14 @@ struct Launch {
     clock: Clock,
     birth: NodeParams,
     user: Handle,
-    requests: mpsc::UnboundedReceiver<LoopRequest>,
-    /// A sender for `requests` that does not keep the node alive.
-    to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
     workers: Workers,
-    ready: oneshot::Sender<Result<Started, StartNodeError>>,
 }
 
-/// Opens the sockets and starts the protocol loop. Returns the node's shared parts, the sender for requests and the worker threads.
-pub(crate) async fn node(
-    mut config: Config,
-    options: NodeOptions,
-) -> Result<(Started, mpsc::UnboundedSender<LoopRequest>, Workers), StartNodeError> {
+/// Where the thread reports whether the node has started.
+type Ready = oneshot::Sender<Result<NodeParts, StartNodeError>>;
+
+/// Opens the sockets and starts the protocol loop.
+pub(crate) async fn node(mut config: Config, options: NodeOptions) -> Result<NodeParts, StartNodeError> {
     config.check()?;
     options.check()?;
     keyring::load(&mut config.security)?;
@@ -85,19 +76,15 @@ pub(crate) async fn node(
         fault_sites: FaultSites::default(),
         fanout: Fanout::default(),
     };
-    let (requests_sender, requests) = mpsc::unbounded_channel();
     let (ready, started) = oneshot::channel();
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
     let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
-    let to_loop = requests_sender.downgrade();
-    let launch =
-        Launch { config, options, sockets, clock, birth, user, requests, to_loop, workers: workers.clone(), ready };
-    if let Err(source) = spawn(launch) {
+    let launch = Launch { config, options, sockets, clock, birth, user, workers: workers.clone() };
+    if let Err(source) = spawn(launch, ready) {
         workers.finish(Duration::ZERO);
         return Err(no_thread(source));
     }
-    let started = started.await.map_err(|_| StartNodeError::Crashed)??;
-    Ok((started, requests_sender, workers))
+    started.await.map_err(|_| StartNodeError::Crashed)?
 }
 
 /// Returns the address to advertise. Port 0 stands for the bound port. If all interfaces are bound and `advertise` is not set, the IP
@@ -129,21 +116,21 @@ pub(crate) fn random<const N: usize>() -> Result<[u8; N], StartNodeError> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "the protocol loop has a thread of its own; see the driver")]
-fn spawn(launch: Launch) -> io::Result<()> {
+fn spawn(launch: Launch, ready: Ready) -> io::Result<()> {
     let name = format!("haulout-{}", launch.birth.addr.port());
-    thread::Builder::new().name(name).spawn(move || run(launch)).map(drop)
+    thread::Builder::new().name(name).spawn(move || run(launch, ready)).map(drop)
 }
 
 /// Runs the loop. If it panics, the sockets close and the children are aborted, which other nodes see as an ordinary crash.
-fn run(launch: Launch) {
+fn run(launch: Launch, ready: Ready) {
     let workers = launch.workers.clone();
     // Dropping the last handle of a runtime that was shut down drops user values, such as thread callbacks.
     let user = workers.defer_drop(launch.user.clone());
     let name = launch.config.name.clone().unwrap_or_else(|| launch.birth.addr.to_string());
     let span = NodeSpan::new(name.into());
     let log_writer = LogWriter::begin(&workers, span.clone());
-    let leave_replies =
-        catch_unwind(AssertUnwindSafe(|| run_loop(launch, span, log_writer.clone()))).unwrap_or_else(|panic| {
+    let leave_replies = catch_unwind(AssertUnwindSafe(|| run_loop(launch, ready, span, log_writer.clone())))
+        .unwrap_or_else(|panic| {
             line!(
                 NODE,
                 [panic = panic_text(&*panic).to_owned()],
@@ -156,68 +143,72 @@ fn run(launch: Launch) {
         });
     drop((log_writer, user));
     workers.finish(WORKERS_FINISH_TIMEOUT);
-    if let Some(leave_replies) = leave_replies {
-        leave_replies.send();
+    for (caller, reply) in leave_replies.unwrap_or_default() {
+        let _ = caller.send(reply);
     }
 }
 
-fn run_loop(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
+fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(source) => {
-            let _ = launch.ready.send(Err(StartNodeError::System { what: "timers and polling", source }));
+            let _ = ready.send(Err(StartNodeError::System { what: "timers and polling", source }));
             return None;
         }
     };
-    let leave_replies = runtime.block_on(drive(launch, span, log_writer));
+    let leave_replies = runtime.block_on(drive(launch, ready, span, log_writer));
     // Closes the sockets, without waiting for a seed lookup that may still hang in the resolver.
     runtime.shutdown_background();
     leave_replies
 }
 
-async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
-    let Launch { config, options, sockets, clock, birth, user, requests, to_loop, workers, ready } = launch;
-    let me = (birth.instance, birth.rules);
-    let (addr, buffer_bytes) = (sockets.addr, sockets.datagram_buffer_bytes);
-    let opened = (UdpSocket::from_std(sockets.datagrams), TcpListener::from_std(sockets.listener));
-    let (datagrams, listener) = match opened {
-        (Ok(datagrams), Ok(listener)) => (datagrams, listener),
-        (Err(source), _) | (_, Err(source)) => {
-            let _ = ready.send(Err(StartNodeError::Bind { addr, source }));
-            return None;
-        }
-    };
-    let timer = match DueTimer::new() {
-        Ok(timer) => timer,
-        Err(source) => {
-            let _ = ready.send(Err(StartNodeError::System { what: "a timer", source }));
-            return None;
-        }
-    };
-    let about = (birth.addr, birth.instance);
-    let node = match Node::new(&config, birth, clock.now()) {
-        Ok(node) => node.with_state_timeout(options.state_timeout).serving_calls(),
+async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
+    let (sentinel, user_runtime) = watch_runtime(&launch.user);
+    let (driver, parts) = match assemble(launch, span, log_writer, user_runtime) {
+        Ok(assembled) => assembled,
         Err(error) => {
-            let _ = ready.send(Err(error.into()));
+            sentinel.abort();
+            let _ = ready.send(Err(error));
             return None;
         }
     };
-    let about = NodeInfo { name: node.name().to_owned(), addr: about.0, instance: about.1 };
-    log_start(&about, buffer_bytes, config.limits.datagram_buffer_bytes);
+    let _server = admin::Server::spawn(&parts.dispatcher, parts.instance);
+    let name = parts.name.to_string();
+    // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
+    let _ = ready.send(Ok(parts));
+    let leave_replies = driver.run().await;
+    sentinel.abort();
+    line!(NODE, [name], info!(node = name, "node has left"));
+    Some(leave_replies)
+}
 
+/// Creates the state of the loop and of the handles. It must run on the loop's tokio runtime.
+fn assemble(
+    launch: Launch,
+    span: NodeSpan,
+    log_writer: Rc<LogWriter>,
+    user_runtime: oneshot::Receiver<()>,
+) -> Result<(Driver, NodeParts), StartNodeError> {
+    let Launch { config, options, sockets, clock, birth, user, workers } = launch;
+    let NodeParams { addr, instance, rules, .. } = birth;
+    let unbound = |source| StartNodeError::Bind { addr: sockets.addr, source };
+    let datagrams = Datagrams::new(UdpSocket::from_std(sockets.datagrams).map_err(unbound)?);
+    let listener = TcpListener::from_std(sockets.listener).map_err(unbound)?;
+    let timer = DueTimer::new().map_err(|source| StartNodeError::System { what: "a timer", source })?;
+    let node = Node::new(&config, birth, clock.now())?.with_state_timeout(options.state_timeout).serving_calls();
+    log_start(&node, sockets.datagram_buffer_bytes, config.limits.datagram_buffer_bytes);
+
+    let (to_loop, requests) = mpsc::unbounded_channel();
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (reports_sender, reports) = mpsc::unbounded_channel();
+    let (standing_sender, standing) = watch::channel(node.standing());
     let mut connections = Connections::new(&config.limits, inbox_sender.clone());
     connections.listen(listener);
-    let (sentinel, user_runtime) = watch_runtime(&user);
-    let inputs = Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime };
-    let (standing, standing_seen) = watch::channel(node.standing());
-    let observers = Observers::new(&workers, log_writer, standing);
-    let state = SharedState::new(node);
-    let view = state.view();
-    let dispatcher =
-        Arc::new(Dispatcher::new(me, clock.clone(), user.clone(), view.clone(), to_loop, options.call_bytes_max));
-    let _server = admin::Server::spawn(&user, dispatcher.clone(), about.instance);
+    let (name, leave_timeout) = (Arc::<str>::from(node.name()), config.leave_timeout);
+    let histories = Histories::new((name.clone(), instance), node.wall_time(Time::ZERO));
+    let (node, lag) = (SharedState::new(node), LoopLag::start(&clock));
+    let (calls, bytes_max) = (Calls::new(instance, rules), options.call_bytes_max);
+    let dispatcher = Arc::new(Dispatcher::new(calls, clock.clone(), user, node.view(), to_loop.downgrade(), bytes_max));
     let services = NodeServices {
         clock: clock.clone(),
         node: span,
@@ -226,32 +217,33 @@ async fn drive(launch: Launch, span: NodeSpan, log_writer: Rc<LogWriter>) -> Opt
         dispatcher: dispatcher.clone(),
         state_bytes_max: options.state_bytes_max,
     };
-    let tasks = Tasks::new(user, services);
-    let lag = LoopLag::start(&clock);
-    let driver = Driver::new(
-        state,
-        (clock, lag.clone()),
+    let driver = Driver {
+        node,
+        name: name.clone(),
+        lag: lag.clone(),
+        seeds: Seeds::new(&config, addr),
+        stores: Stores::new(clock.clone()),
+        clock,
         config,
-        (datagrams, buffer_bytes),
-        (connections, dispatcher.clone()),
-        tasks,
-        (inputs, observers),
-    );
-    let name = about.name.clone();
-    // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
-    let _ = ready.send(Ok(Started { about, view, lag, standing: standing_seen, dispatcher }));
-    let leave_replies = driver.run().await;
-    sentinel.abort();
-    line!(NODE, [name], info!(node = name, "node has left"));
-    Some(leave_replies)
+        datagrams,
+        connections,
+        dispatcher: dispatcher.clone(),
+        upgrades: Default::default(),
+        tasks: Tasks::new(dispatcher.user.clone(), services),
+        scopes: Default::default(),
+        pending: Default::default(),
+        counted: Stats { datagram_buffer_bytes: sockets.datagram_buffer_bytes as u64, ..Stats::default() },
+        observers: Observers::new(&workers, log_writer, standing_sender),
+        histories,
+        inputs: Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime },
+        exit: Default::default(),
+    };
+    Ok((driver, NodeParts { name, addr, instance, leave_timeout, lag, standing, to_loop, workers, dispatcher }))
 }
 
-fn log_start(about: &NodeInfo, buffer_bytes: usize, wanted: usize) {
-    line!(
-        NODE,
-        [name = about.name.clone(), addr = about.addr, instance = about.instance],
-        info!(node = name, %addr, %instance, "node starts")
-    );
+fn log_start(node: &Node, buffer_bytes: usize, wanted: usize) {
+    let (name, Identity { addr, instance, .. }) = (node.name(), node.identity());
+    line!(NODE, [name, addr, instance], info!(node = name, %addr, %instance, "node starts"));
     if buffer_bytes < wanted {
         line!(
             NET,

@@ -12,24 +12,11 @@ use crate::proto::{Command, Reply, RequestId, Time};
 /// How soon a node without handles tries again to leave.
 const LEAVE_RETRY: Duration = Duration::from_secs(1);
 
-/// The request id with which the loop itself makes the node leave. Handles count up from 0.
+/// The request id with which the loop itself makes the node leave. Other requests count up from 0.
 pub(super) const OWN_LEAVE: RequestId = RequestId(u64::MAX);
 
 /// The replies to `leave`, which are sent after the sockets are closed.
-#[derive(Default)]
-pub(super) struct LeaveReplies(Vec<(oneshot::Sender<Reply>, Reply)>);
-
-impl LeaveReplies {
-    pub(super) fn push(&mut self, caller: oneshot::Sender<Reply>, reply: Reply) {
-        self.0.push((caller, reply));
-    }
-
-    pub(super) fn send(self) {
-        for (caller, reply) in self.0 {
-            let _ = caller.send(reply);
-        }
-    }
-}
+pub(super) type LeaveReplies = Vec<(oneshot::Sender<Reply>, Reply)>;
 
 impl Driver {
     /// Makes the node leave because its handles or the user's runtime are gone.

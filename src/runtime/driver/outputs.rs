@@ -216,7 +216,7 @@ impl Driver {
         match (&reply, pending.joining) {
             (Reply::Left(result), _) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
                 self.exit.left = true;
-                return self.exit.leave_replies.push(pending.reply, reply);
+                return self.exit.leave_replies.push((pending.reply, reply));
             }
             (Reply::Joined(Ok(_)), _) | (_, None) => {}
             (_, Some(scope)) => {

@@ -196,7 +196,7 @@ async fn change(dispatcher: &Dispatcher, scope: ScopeId, change: Change, by: Arc
 }
 
 async fn carry_out(dispatcher: &Dispatcher, command: Command, by: Arc<str>) -> Result<Changed, Failure> {
-    match dispatcher.command_by(command, None, Some(by)).await? {
+    match dispatcher.command_by(command, Some(by)).await? {
         Reply::Started(Ok(is_new)) | Reply::Updated(Ok(is_new)) => Ok(Changed::Done { is_new }),
         Reply::Terminated(Ok(())) => Ok(Changed::Done { is_new: true }),
         Reply::Started(Err(StartError::AlreadyStarted { existing })) => Ok(Changed::AlreadyStarted(existing)),
@@ -222,5 +222,5 @@ async fn list(dispatcher: &Dispatcher, scope: ScopeId, List { end }: List) -> Re
         let Page { children, next } = node.page(scope, Which::Global, end, PEEKED_MAX)?;
         Some(Listed { by: node.identity().instance, children, next })
     };
-    dispatcher.read(page).await.flatten().ok_or(Failure::Unavailable)
+    dispatcher.read(page).await?.ok_or(Failure::Unavailable)
 }

@@ -1,13 +1,13 @@
 //! The dispatcher: the call state of a node or client, shared by callers, children and connection tasks.
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-use std::task::Waker;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
@@ -18,7 +18,7 @@ use super::timers::Timers;
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Stats, Time};
-use crate::runtime::api::node::{LoopRequest, answer_or_cancel, unexpected};
+use crate::runtime::api::node::{LoopRequest, unexpected};
 use crate::runtime::child::blocking::Polls;
 use crate::runtime::clock::Clock;
 use crate::runtime::driver::LoopAccess;
@@ -32,9 +32,6 @@ use crate::status::{ChildStatus, NotRunning};
 pub(super) type Caller = oneshot::Sender<Result<Bytes, CallError>>;
 type Output = CallOutput<Caller, Waker>;
 
-/// The first id of the dispatcher's requests to the protocol loop. Handles count up from 0.
-const FIRST_REQUEST: u64 = 1 << 61;
-
 /// The lookup of a child is restarted after this long, if calls are still waiting.
 const SEEK_MAX: Duration = Duration::from_secs(10);
 
@@ -43,8 +40,9 @@ const SEEK_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct Dispatcher {
     calls: Mutex<Calls<Caller, Waker>>,
     pub(super) clock: Clock,
-    pub(super) user: Handle,
-    view: StateView,
+    /// The tokio runtime of the children, or of the client.
+    pub(in crate::runtime) user: Handle,
+    pub(in crate::runtime) view: StateView,
     /// Weak, because only handles keep the protocol loop alive.
     to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
     pub(super) connections: CallConnections,
@@ -74,7 +72,7 @@ impl Dispatcher {
     pub(in crate::runtime) const GATEWAY: InstanceId = InstanceId::new(2);
 
     pub(in crate::runtime) fn new(
-        (me, rules): (InstanceId, Rules),
+        calls: Calls<Caller, Waker>,
         clock: Clock,
         user: Handle,
         view: StateView,
@@ -82,14 +80,14 @@ impl Dispatcher {
         body_bytes_max: usize,
     ) -> Self {
         Dispatcher {
-            calls: Mutex::new(Calls::new(me, rules)),
+            calls: Mutex::new(calls),
             clock,
             timers: Timers::new(user.clone()),
             user,
             view,
             to_loop,
             connections: CallConnections::default(),
-            requests: AtomicU64::new(FIRST_REQUEST),
+            requests: AtomicU64::new(0),
             detached: Detached::default(),
             outcomes: Outcomes::default(),
             allowed_until: AtomicU64::new(u64::MAX),
@@ -102,12 +100,9 @@ impl Dispatcher {
 
     /// Creates the dispatcher of a client. Its requests go to the dialler instead of a protocol loop.
     pub(in crate::runtime) fn of_client(user: Handle, to_loop: mpsc::WeakUnboundedSender<LoopRequest>) -> Arc<Self> {
-        let (me, gateway) = ((InstanceId::new(1), Rules::default()), Some(Self::GATEWAY));
-        Arc::new(Dispatcher {
-            gateway,
-            calls: Mutex::new(Calls::new(me.0, me.1).of_client()),
-            ..Dispatcher::new(me, Clock::start(), user, StateView::disconnected(), to_loop, BODY_BYTES_MAX)
-        })
+        let calls = Calls::new(InstanceId::new(1), Rules::default()).of_client();
+        let base = Dispatcher::new(calls, Clock::start(), user, StateView::disconnected(), to_loop, BODY_BYTES_MAX);
+        Arc::new(Dispatcher { gateway: Some(Self::GATEWAY), ..base })
     }
 
     /// Creates a dispatcher that reaches no node.
@@ -119,17 +114,19 @@ impl Dispatcher {
     /// Runs `act` on the state machine under the lock, and then performs its outputs.
     pub(in crate::runtime) fn with<T>(self: &Arc<Self>, act: impl FnOnce(&mut Calls<Caller, Waker>, Time) -> T) -> T {
         let now = self.clock.now();
-        let mut outputs = SmallVec::<[Output; 4]>::new();
-        let done = {
-            let mut calls = lock(&self.calls);
-            let done = act(&mut calls, now);
-            while let Some(output) = calls.poll_output() {
-                outputs.push(output);
-            }
-            done
-        };
-        outputs.drain(..).for_each(|output| self.perform(output));
+        let mut calls = lock(&self.calls);
+        let done = act(&mut calls, now);
+        self.unlock_and_perform(calls);
         done
+    }
+
+    /// Most steps have one output or none, and need no list.
+    fn unlock_and_perform(self: &Arc<Self>, mut calls: MutexGuard<'_, Calls<Caller, Waker>>) {
+        let Some(first) = calls.poll_output() else { return };
+        let rest: Vec<_> = std::iter::from_fn(|| calls.poll_output()).collect();
+        drop(calls);
+        self.perform(first);
+        rest.into_iter().for_each(|output| self.perform(output));
     }
 
     /// Renews the lease of [`Node::requests_allowed_until`], and wakes the runs that have found it expired.
@@ -158,11 +155,6 @@ impl Dispatcher {
         self.outcomes.durations()
     }
 
-    /// Returns the tokio runtime of the children, or of the client.
-    pub(in crate::runtime) fn runtime(&self) -> &Handle {
-        &self.user
-    }
-
     fn perform(self: &Arc<Self>, output: Output) {
         match output {
             CallOutput::Wake(waker) => waker.wake(),
@@ -172,7 +164,7 @@ impl Dispatcher {
             CallOutput::Awaited { to, by } => drop(self.send_to_loop(LoopRequest::Dependency(by, to))),
             CallOutput::Dial(host) => {
                 if !self.send_to_loop(LoopRequest::Dial(host)) {
-                    self.with(|calls, now| calls.unreachable(now, host));
+                    self.unreachable(host);
                 }
             }
             CallOutput::Outrun { to, epoch } => drop(self.send_to_loop(LoopRequest::Outrun(to, epoch))),
@@ -241,9 +233,7 @@ impl Dispatcher {
         start: Option<Arc<Spec>>,
     ) -> Option<Result<InstanceId, Undelivered>> {
         if let Some(node) = to.node() {
-            return Some(
-                self.read(move |state| find_node(state, node)).await.unwrap_or(Err(Unavailable::NodeGone.into())),
-            );
+            return Some(self.read(move |state| find_node(state, node)).await.unwrap_or_else(|why| Err(why.into())));
         }
         let command = Command::seek(to.scope(), to.id().clone(), not, start);
         match self.command(command, Some(SEEK_MAX)).await {
@@ -254,28 +244,28 @@ impl Dispatcher {
     }
 
     /// Sends the protocol loop a command, without keeping the node from leaving.
-    pub(in crate::runtime) async fn command(
-        &self,
-        command: Command,
-        timeout: Option<Duration>,
-    ) -> Result<Reply, Unavailable> {
-        self.command_by(command, timeout, None).await
+    pub(in crate::runtime) fn command(&self, command: Command, timeout: Option<Duration>) -> PendingReply<'_> {
+        self.ask(|request, reply| LoopRequest::Command { request, command, timeout, by: None, reply })
     }
 
     /// Like [`command`](Self::command), with the name of the requester.
-    pub(in crate::runtime) async fn command_by(
-        &self,
-        command: Command,
-        timeout: Option<Duration>,
-        by: Option<Arc<str>>,
-    ) -> Result<Reply, Unavailable> {
+    pub(in crate::runtime) fn command_by(&self, command: Command, by: Option<Arc<str>>) -> PendingReply<'_> {
         /// The name is chosen by a client, and is kept in the history.
         const BY_CHARS_MAX: usize = 128;
         let by = by.map(|by| by.char_indices().nth(BY_CHARS_MAX).map_or(by.clone(), |(end, _)| by[..end].into()));
+        self.ask(|request, reply| LoopRequest::Command { request, command, timeout: None, by, reply })
+    }
+
+    /// Sends a request to the loop. If the node is gone, the request is dropped, which closes its reply channel. Awaiting that channel uses
+    /// the task's cooperative budget, which an early return would not.
+    pub(in crate::runtime) fn ask(
+        &self,
+        make: impl FnOnce(RequestId, oneshot::Sender<Reply>) -> LoopRequest,
+    ) -> PendingReply<'_> {
         let request = RequestId(self.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
-        self.send_to_loop(LoopRequest::Command { request, command, timeout, by, reply });
-        answer_or_cancel(answer, || _ = self.send_to_loop(LoopRequest::Cancel(request))).await
+        self.send_to_loop(make(request, reply));
+        PendingReply { dispatcher: self, unanswered: Some(request), answer }
     }
 
     /// Waits until the status of a child differs from `known`.
@@ -312,17 +302,15 @@ impl Dispatcher {
         self.view.peek(explain).flatten().map_or(error, |why| Undelivered::NotRunning(why).into())
     }
 
-    /// Reads the node's state machine, through the protocol loop if that holds the lock. Returns `None` if the node is gone.
+    /// Reads the node's state machine, through the protocol loop if that holds the lock.
     pub(in crate::runtime) async fn read<T: Send + 'static>(
         &self,
-        read: impl Fn(&Node) -> T + Clone + Send + 'static,
-    ) -> Option<T> {
-        if let Some(seen) = self.view.peek(&read) {
-            return Some(seen);
+        read: impl Fn(&Node) -> T + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        match self.view.peek(&read) {
+            Some(seen) => Ok(seen),
+            None => self.in_loop(|access| access.read(read)).await,
         }
-        let (reply, answer) = oneshot::channel();
-        self.send_to_loop(LoopRequest::Read(Box::new(move |node| drop(reply.send(read(node))))));
-        answer.await.ok()
     }
 
     /// Runs `act` on the protocol loop.
@@ -337,6 +325,35 @@ impl Dispatcher {
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {
         self.with(|calls, now| calls.unreachable(now, host));
+    }
+}
+
+/// The reply of the protocol loop to a request. Dropping it early notifies the loop.
+#[must_use]
+pub(in crate::runtime) struct PendingReply<'a> {
+    dispatcher: &'a Dispatcher,
+    unanswered: Option<RequestId>,
+    answer: oneshot::Receiver<Reply>,
+}
+
+impl Future for PendingReply<'_> {
+    type Output = Result<Reply, Unavailable>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let reply = ready!(Pin::new(&mut self.answer).poll(cx));
+        self.unanswered = None;
+        Poll::Ready(match reply {
+            Ok(Reply::Unavailable(why)) => Err(why),
+            reply => reply.map_err(|_| Unavailable::NodeGone),
+        })
+    }
+}
+
+impl Drop for PendingReply<'_> {
+    fn drop(&mut self) {
+        if let Some(request) = self.unanswered {
+            self.dispatcher.send_to_loop(LoopRequest::Cancel(request));
+        }
     }
 }
 

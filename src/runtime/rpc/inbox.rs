@@ -127,7 +127,7 @@ impl Inbox {
         }
         let (scope, id) = (to.scope(), to.id().clone());
         let own = move |node: &crate::proto::Node| node.own_run(scope, &id).zip(node.own_kind(scope, &id));
-        let Some((run, kind)) = self.ctx.dispatcher().read(own).await? else {
+        let Some((run, kind)) = self.ctx.dispatcher().read(own).await.ok()? else {
             // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
             let _ = self.ctx.dispatcher().command(Command::AwaitReady { scope }, None).await;
             return None;
