@@ -37,7 +37,7 @@ pub use draining::LINGER;
 pub use framing::{Incoming, MESSAGE_BYTES_MAX};
 use inboxes::Inboxes;
 pub use inboxes::{OtherKinds, ReplyAddress, Taken};
-use lanes::Lanes;
+use lanes::{Calling, Lanes};
 pub use messages::{
     Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
 };
@@ -172,6 +172,10 @@ impl<C, W> Calls<C, W> {
         self
     }
 
+    fn calling(&mut self) -> Calling<'_, C, W> {
+        Calling { state: &mut self.lanes, conns: &mut self.conns, out: &mut self.outputs }
+    }
+
     /// Returns the next action. Call this until it returns `None`.
     pub fn poll_output(&mut self) -> Option<CallOutput<C, W>> {
         self.outputs.pop_front()
@@ -192,21 +196,21 @@ impl<C, W> Calls<C, W> {
             // No call has this number.
             return 0;
         }
-        let no = self.lanes.call(now, (to, request, until), Some(caller), &mut self.conns, &mut self.outputs);
+        let no = self.calling().call(now, (to, request, until), Some(caller));
         self.settle(now, check_mark);
         no
     }
 
     /// Withdraws a call that is about to time out. If no run has taken the request, none will, and the call ends.
     pub fn withdraw(&mut self, now: Time, call: CallNo) {
-        self.lanes.withdraw(call, &mut self.conns, &mut self.outputs);
+        self.calling().withdraw(call);
         self.settle(now, &unsure);
     }
 
     /// Ends a call now, without waiting for an answer, or drops the stream that it has opened.
     pub fn give_up(&mut self, now: Time, call: CallNo) {
         self.unsubscribe(call);
-        self.lanes.give_up(call, &mut self.conns, &mut self.outputs);
+        self.calling().give_up(call);
         self.settle(now, &unsure);
     }
 
@@ -223,13 +227,13 @@ impl<C, W> Calls<C, W> {
     /// Answers [`CallOutput::Seek`] with the node that runs the child, or with the error for the calls that wait for it.
     pub fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>, check_mark: CheckMark<'_>) {
         self.lanes.drop_unknown_mark(to, check_mark);
-        self.lanes.found(now, to, found, &mut self.conns, &mut self.outputs);
+        self.calling().found(now, to, found);
         self.settle(now, check_mark);
     }
 
     /// Reports that a lookup has timed out. It is repeated if calls are still waiting.
     pub fn lookup_timed_out(&mut self, now: Time, to: &Target) {
-        self.lanes.lookup_timed_out(now, to, &mut self.conns, &mut self.outputs);
+        self.calling().lookup_timed_out(now, to);
     }
 
     /// Notes that a node is being dialled although no call requested it. [`opened`](Self::opened) or [`unreachable`](Self::unreachable)
@@ -241,7 +245,7 @@ impl<C, W> Calls<C, W> {
     /// Registers a connection that this node has dialled.
     pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, capabilities: Capabilities) {
         self.open(conn, host, capabilities);
-        self.lanes.opened(now, host, conn, &mut self.conns, &mut self.outputs);
+        self.calling().opened(now, host, conn);
         self.settle(now, &unsure);
     }
 
@@ -271,7 +275,7 @@ impl<C, W> Calls<C, W> {
 
     /// Reports that dialling a node has failed.
     pub fn unreachable(&mut self, now: Time, host: InstanceId) {
-        self.lanes.unreachable(now, host, &mut self.conns, &mut self.outputs);
+        self.calling().unreachable(now, host);
     }
 
     /// Reports that a connection has ended.
@@ -279,7 +283,7 @@ impl<C, W> Calls<C, W> {
         if let Some(connection) = self.conns.open.remove(&conn) {
             self.outputs.extend(connection.waker.map(CallOutput::Wake));
             self.forget_connection(now, conn);
-            self.lanes.closed(now, conn, &mut self.conns, &mut self.outputs);
+            self.calling().closed(now, conn);
             self.settle(now, &unsure);
         }
     }
@@ -352,14 +356,14 @@ impl<C, W> Calls<C, W> {
                 let Some(to) = self.lanes.subscribed_to(conn, call).cloned() else { return };
                 self.subscriptions.add(call, conn, to.clone(), self.relays.origin(call));
                 self.lanes.hold(&to);
-                self.lanes.handle(now, conn, answer, &mut self.conns, &mut self.outputs);
+                self.calling().handle(now, conn, answer);
                 // The call has failed if a later run had replied before.
                 if !self.lanes.has_seen(&to, &run) {
                     self.unsubscribe(call);
                 }
                 self.lanes.release(&to);
             }
-            _ => self.lanes.handle(now, conn, answer, &mut self.conns, &mut self.outputs),
+            _ => self.calling().handle(now, conn, answer),
         }
     }
 
@@ -384,7 +388,7 @@ impl<C, W> Calls<C, W> {
             (connection.is_choked, connection.excess_bytes) = (false, 0);
             self.inboxes.release(&mut self.conns);
             self.resume_client(conn);
-            self.lanes.drained(now, conn, &mut self.conns, &mut self.outputs);
+            self.calling().drained(now, conn);
             self.settle(now, &unsure);
         }
         self.resume_streams(now, conn);

@@ -15,7 +15,7 @@ impl<C, W> Calls<C, W> {
         match self.conns.open.get(&conn) {
             Some(connection) if connection.is_draining => {}
             _ if conn.is_accepted() => self.conns.answer(conn, Answer::Bye),
-            _ => self.lanes.part(now, conn, &mut self.conns, &mut self.outputs),
+            _ => self.calling().part(now, conn),
         }
         self.settle(now, &unsure);
     }
@@ -51,7 +51,7 @@ impl<C, W> Calls<C, W> {
     /// Ends the unsent calls of a node that has left, and drains all its connections.
     pub fn leave(&mut self, now: Time) {
         self.is_draining = true;
-        self.lanes.leave(&mut self.outputs);
+        self.calling().leave();
         for conn in self.conns.open.keys().copied().collect::<Vec<_>>() {
             self.part(now, conn);
         }
@@ -70,7 +70,7 @@ impl<C, W> Calls<C, W> {
             }
         }
         remaining.iter().for_each(|conn| self.part(now, *conn));
-        self.lanes.forget_host(now, member, &mut self.conns, &mut self.outputs);
+        self.calling().forget_host(now, member);
         remaining
     }
 }

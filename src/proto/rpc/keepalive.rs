@@ -91,7 +91,7 @@ impl<C, W> Calls<C, W> {
         if keepalive.confirmations >= CONFIRMATIONS {
             self.closed(now, conn);
             // Dial even if no call is waiting, because the new connection tells the peer that the old one is abandoned.
-            self.lanes.conn_to(host, &mut self.outputs);
+            self.calling().conn_to(host);
             return None;
         }
         if !connection.capabilities.has(Capability::CallChecks) {

@@ -223,43 +223,6 @@ impl<C> Lanes<C> {
         }
     }
 
-    pub(super) fn call<W>(
-        &mut self,
-        now: Time,
-        (to, request, until): (&Target, Request, Time),
-        caller: Option<C>,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) -> CallNo {
-        self.made += 1;
-        let no = self.made;
-        let lane = self.lanes.get_or_insert_with(to, Lane::default);
-        lane.calls += 1;
-        let (seen, route) = (lane.seen, lane.route);
-        let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
-        let mut call =
-            Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
-        // Fast path: most calls are sent at once, without being queued.
-        if is_first
-            && let Route::To(host) = route
-            && let Some(conn) = self.open_conn_to(host, conns)
-        {
-            call.sent = Some(conn);
-            conns.ask(conn, call.ask(no, seen, now));
-            self.calls.insert(no, call);
-            return no;
-        }
-        if let Some(by) = call.request.options.by.filter(|_| matches!(route, Route::LookingUp { .. })) {
-            out.push_back(CallOutput::Awaited { to: to.clone(), by });
-        }
-        self.calls.insert(no, call);
-        if let Some(lane) = self.lanes.get_mut(to) {
-            lane.waiting.insert(no);
-        }
-        self.advance(now, to, conns, out);
-        no
-    }
-
     /// Records that a client has had a reply from this run, possibly through another node.
     pub(super) fn note_seen(&mut self, to: &Target, run: RunMark) {
         let lane = self.lanes.get_or_insert_with(to, Lane::default);
@@ -280,105 +243,8 @@ impl<C> Lanes<C> {
         }
     }
 
-    /// Requests a notification when a client's request is taken, wherever it is sent.
-    pub(super) fn track<W>(&mut self, no: CallNo, conns: &mut Connections<W>) {
-        let Some(call) = self.calls.get_mut(&no) else { return };
-        call.is_tracked = true;
-        if let Some(conn) = call.sent {
-            conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
-        }
-    }
-
-    /// Returns the connection to a node, if it is open and not choked.
-    fn open_conn_to<W>(&self, host: InstanceId, conns: &Connections<W>) -> Option<ConnId> {
-        if host == self.me {
-            return Some(ConnId::LOCAL);
-        }
-        self.hosts.get(&host)?.conn.filter(|conn| !conns.is_choked(*conn))
-    }
-
-    /// Sends the waiting requests for a child, or starts the lookup or connection that they need.
-    fn advance<W>(&mut self, now: Time, to: &Target, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_empty();
-        let Some(lane) = self.lanes.get_mut(to).filter(can_go) else { return };
-        match lane.route {
-            Route::LookingUp { .. } | Route::Halted(..) => {}
-            Route::Unknown => self.seek(to, None, out),
-            Route::To(host) => self.send_waiting(now, to, host, conns, out),
-        }
-    }
-
-    fn send_waiting<W>(
-        &mut self,
-        now: Time,
-        to: &Target,
-        host: InstanceId,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        let conn = if host == self.me { Some(ConnId::LOCAL) } else { self.conn_to(host, out) };
-        let conn = conn.filter(|conn| !conns.is_choked(*conn));
-        let Some(lane) = self.lanes.get_mut(to) else { return };
-        while let Some(conn) = conn
-            && let Some(no) = lane.waiting.pop_first()
-        {
-            let Some(call) = self.calls.get_mut(&no) else { continue };
-            call.sent = Some(conn);
-            conns.ask(conn, call.ask(no, lane.seen, now));
-            if call.is_tracked {
-                conns.ask(conn, Question::Track { call: no, to: to.clone() });
-            }
-            if conns.is_choked(conn) {
-                break;
-            }
-        }
-        if !lane.waiting.is_empty() {
-            self.hosts.entry(host).or_default().lanes.insert(to.clone());
-        }
-    }
-
-    /// Returns the connection to a node. If there is none, dials it and returns `None`.
-    pub(super) fn conn_to<W>(&mut self, host: InstanceId, out: &mut Outputs<C, W>) -> Option<ConnId> {
-        if let Some(known) = self.hosts.get(&host) {
-            return known.conn;
-        }
-        self.dialling(host);
-        out.push_back(CallOutput::Dial(host));
-        None
-    }
-
     pub(super) fn dialling(&mut self, host: InstanceId) {
         self.hosts.entry(host).or_default();
-    }
-
-    /// Handles a newly opened connection to a node.
-    pub(super) fn opened<W>(
-        &mut self,
-        now: Time,
-        host: InstanceId,
-        conn: ConnId,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        self.hosts.entry(host).or_default().conn = Some(conn);
-        self.abandon_earlier_connections(host, conns);
-        self.resume_sending(now, host, conns, out);
-    }
-
-    /// Tells a node that all earlier connections are abandoned, unless one is draining. Requests on a lost connection may still be in
-    /// transit, and would otherwise arrive after newer ones.
-    fn abandon_earlier_connections<W>(&self, host: InstanceId, conns: &mut Connections<W>) {
-        let parts = self.draining.values().any(|draining| draining.host == host);
-        if let Some(conn) = self.hosts.get(&host).and_then(|host| host.conn).filter(|_| !parts) {
-            conns.ask(conn, Question::Anew);
-        }
-    }
-
-    /// Resumes sending on a connection that is no longer choked.
-    pub(super) fn drained<W>(&mut self, now: Time, conn: ConnId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        if let Some(host) = self.host_on(conn) {
-            self.resume_sending(now, host, conns, out);
-        }
     }
 
     /// Returns the node that this connection is currently used for.
@@ -390,191 +256,6 @@ impl<C> Lanes<C> {
         let host = self.host_on(conn)?;
         self.hosts.remove(&host);
         Some(host)
-    }
-
-    /// Sends the requests that wait for a node, until its connection chokes.
-    fn resume_sending<W>(&mut self, now: Time, host: InstanceId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        while let Some(known) = self.hosts.get_mut(&host)
-            && known.conn.is_some_and(|conn| !conns.is_choked(conn))
-            && let Some(to) = known.next_lane()
-        {
-            self.advance(now, &to, conns, out);
-        }
-    }
-
-    /// Looks up the children of an unreachable node again.
-    pub(super) fn unreachable<W>(
-        &mut self,
-        now: Time,
-        host: InstanceId,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        if self.hosts.contains_key(&host) {
-            self.forget_host(now, host, conns, out);
-        }
-    }
-
-    /// Stops routing requests to a node until a lookup finds a child there again.
-    pub(super) fn forget_host<W>(
-        &mut self,
-        now: Time,
-        host: InstanceId,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        self.hosts.remove(&host);
-        self.reroute(now, |route| route == Route::To(host), conns, out);
-    }
-
-    /// Drains a connection. It takes no new requests, and is closed when all sent ones are answered.
-    pub(super) fn part<W>(&mut self, now: Time, conn: ConnId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        let Some(host) = self.forget_host_on(conn) else { return };
-        let mut untaken = BTreeMap::new();
-        for (&no, call) in self.calls.iter().filter(|(_, call)| call.sent == Some(conn)) {
-            untaken.insert(no, call.to.clone());
-            conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
-            if let Some(lane) = self.lanes.get_mut(&call.to) {
-                *lane.behind.entry(conn).or_default() += 1;
-            }
-        }
-        match untaken.len() {
-            0 => out.push_back(CallOutput::Close(conn)),
-            open => drop(self.draining.insert(conn, Draining { host, open, untaken })),
-        }
-        self.reroute(now, |route| route == Route::To(host), conns, out);
-    }
-
-    /// Counts an answered call, and closes its connection if that has finished draining.
-    fn note_answered<W>(&mut self, conn: Option<ConnId>, out: &mut Outputs<C, W>) {
-        let Some(conn) = conn else { return };
-        let Some(Draining { open, .. }) = self.draining.get_mut(&conn) else { return };
-        *open -= 1;
-        if *open == 0 {
-            self.draining.remove(&conn);
-            out.push_back(CallOutput::Close(conn));
-        }
-    }
-
-    /// Ends all unsent calls, because this node is leaving.
-    pub(super) fn leave<W>(&mut self, out: &mut Outputs<C, W>) {
-        let waiting: Vec<_> = self.calls.iter().filter(|(_, call)| call.sent.is_none()).map(|(&no, _)| no).collect();
-        for no in waiting {
-            self.end(no, Err(Unavailable::NodeGone.into()), out);
-        }
-    }
-
-    /// Handles the end of a connection. Calls that were sent on it end as in doubt.
-    pub(super) fn closed<W>(&mut self, now: Time, conn: ConnId, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        let drained = self.draining.remove(&conn);
-        let host = self.forget_host_on(conn);
-        if let Some(drained) = drained {
-            self.abandon_earlier_connections(drained.host, conns);
-        }
-        let sent = self.calls.iter().filter(|(_, call)| call.sent == Some(conn)).map(|(&no, _)| no);
-        for no in sent.collect::<Vec<_>>() {
-            if self.rules.lacks(Rule::SentIsNotRepeated) {
-                self.wait_again(no, out);
-            } else {
-                self.end(no, Err(InDoubt::Lost.into()), out);
-            }
-        }
-        let mut behind = Vec::new();
-        for (to, lane) in self.lanes.iter_mut() {
-            if lane.behind.remove(&conn).is_some() {
-                behind.push(to.clone());
-            }
-        }
-        let leads_there = |route| match route {
-            Route::To(to) => Some(to) == host,
-            Route::Halted(halted, _) => halted == conn,
-            Route::Unknown | Route::LookingUp { .. } => false,
-        };
-        self.reroute(now, leads_there, conns, out);
-        for to in behind {
-            self.advance(now, &to, conns, out);
-        }
-    }
-
-    fn reroute<W>(
-        &mut self,
-        now: Time,
-        is_over: impl Fn(Route) -> bool,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        let mut waiting = Vec::new();
-        for (to, lane) in self.lanes.iter_mut().filter(|(_, lane)| is_over(lane.route)) {
-            lane.route = Route::Unknown;
-            lane.why = Undelivered::NotReached;
-            lane.tries += 1;
-            if !lane.waiting.is_empty() {
-                waiting.push(to.clone());
-            }
-        }
-        for to in waiting {
-            self.advance(now, &to, conns, out);
-        }
-    }
-
-    /// Handles a message from a host.
-    pub(super) fn handle<W>(
-        &mut self,
-        now: Time,
-        conn: ConnId,
-        answer: Answer,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        let left_inbox = if let Answer::Taken { call } = answer { Some(call) } else { answer.call() };
-        let caught_up = left_inbox.and_then(|call| self.catch_up(conn, call));
-        match answer {
-            Answer::Replied { call, run, body } => self.replied(conn, call, &run, body, out),
-            Answer::Taken { call } => {
-                let is_tracked = self.calls.get(&call).is_some_and(|call| call.is_tracked && call.sent == Some(conn));
-                self.taken.extend(is_tracked.then_some(call));
-            }
-            Answer::Returned { call, why } => self.handle_returned(conn, call, why, conns, out),
-            Answer::Ended { call, how } => self.failed(conn, call, how.into(), out),
-            Answer::Failed { call, error: CallError::Undelivered(Undelivered::NotFound) }
-                if self.start_of(call).is_some() && !conns.can(conn, Capability::OnDemand) =>
-            {
-                let why = "there is no such child, and this client's node is too old to start it on demand";
-                self.failed(conn, call, Undelivered::Unsupported(why.into()).into(), out);
-            }
-            Answer::Failed { call, error } => self.failed(conn, call, error, out),
-            Answer::Opened { call, run } => self.replied(conn, call, &run, Bytes::new(), out),
-            Answer::Pong | Answer::Item { .. } | Answer::StreamEnded { .. } => {}
-            Answer::Bye => self.part(now, conn, conns, out),
-            Answer::Go { to } => {
-                let Some(lane) = self.lanes.get_mut(&to) else { return };
-                let Route::Halted(halted, next) = lane.route else { return };
-                if halted == conn {
-                    match next {
-                        Next::Same(host) => lane.route = Route::To(host),
-                        Next::Seek(not) => self.seek(&to, not, out),
-                    }
-                    self.advance(now, &to, conns, out);
-                }
-            }
-        }
-        if let Some(to) = caught_up {
-            self.advance(now, &to, conns, out);
-        }
-    }
-
-    fn replied<W>(&mut self, conn: ConnId, call: CallNo, run: &RunMark, body: Bytes, out: &mut Outputs<C, W>) {
-        let made = self.made;
-        let Some(lane) = self.lane_of(conn, call) else { return };
-        lane.tries = 0;
-        let is_in_order = lane.accept_reply(run, call, made) || self.rules.lacks(Rule::OlderRunsAreSilent);
-        self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }, out);
-    }
-
-    fn failed<W>(&mut self, conn: ConnId, call: CallNo, error: CallError, out: &mut Outputs<C, W>) {
-        if self.lane_of(conn, call).is_some() {
-            self.end(call, Err(error), out);
-        }
     }
 
     /// Notes that a request was taken or answered. If it was its child's last one on any draining connection, returns that child, whose
@@ -598,16 +279,298 @@ impl<C> Lanes<C> {
         let call = self.calls.get(&call).filter(|call| call.sent == Some(conn))?;
         self.lanes.get_mut(&call.to)
     }
+}
 
-    fn handle_returned<W>(
+/// The lanes, with the connections and outputs that they write to.
+pub(super) struct Calling<'a, C, W> {
+    pub(super) state: &'a mut Lanes<C>,
+    pub(super) conns: &'a mut Connections<W>,
+    pub(super) out: &'a mut Outputs<C, W>,
+}
+
+impl<C, W> Calling<'_, C, W> {
+    pub(super) fn call(
         &mut self,
-        conn: ConnId,
-        no: CallNo,
-        why: Returned,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        let Some(lane) = self.lane_of(conn, no) else { return };
+        now: Time,
+        (to, request, until): (&Target, Request, Time),
+        caller: Option<C>,
+    ) -> CallNo {
+        self.state.made += 1;
+        let no = self.state.made;
+        let lane = self.state.lanes.get_or_insert_with(to, Lane::default);
+        lane.calls += 1;
+        let (seen, route) = (lane.seen, lane.route);
+        let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
+        let mut call =
+            Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
+        // Fast path: most calls are sent at once, without being queued.
+        if is_first
+            && let Route::To(host) = route
+            && let Some(conn) = self.open_conn_to(host)
+        {
+            call.sent = Some(conn);
+            self.conns.ask(conn, call.ask(no, seen, now));
+            self.state.calls.insert(no, call);
+            return no;
+        }
+        if let Some(by) = call.request.options.by.filter(|_| matches!(route, Route::LookingUp { .. })) {
+            self.out.push_back(CallOutput::Awaited { to: to.clone(), by });
+        }
+        self.state.calls.insert(no, call);
+        if let Some(lane) = self.state.lanes.get_mut(to) {
+            lane.waiting.insert(no);
+        }
+        self.advance(now, to);
+        no
+    }
+
+    /// Requests a notification when a client's request is taken, wherever it is sent.
+    pub(super) fn track(&mut self, no: CallNo) {
+        let Some(call) = self.state.calls.get_mut(&no) else { return };
+        call.is_tracked = true;
+        if let Some(conn) = call.sent {
+            self.conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
+        }
+    }
+
+    /// Returns the connection to a node, if it is open and not choked.
+    fn open_conn_to(&self, host: InstanceId) -> Option<ConnId> {
+        if host == self.state.me {
+            return Some(ConnId::LOCAL);
+        }
+        self.state.hosts.get(&host)?.conn.filter(|conn| !self.conns.is_choked(*conn))
+    }
+
+    /// Sends the waiting requests for a child, or starts the lookup or connection that they need.
+    fn advance(&mut self, now: Time, to: &Target) {
+        let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_empty();
+        let Some(lane) = self.state.lanes.get_mut(to).filter(can_go) else { return };
+        match lane.route {
+            Route::LookingUp { .. } | Route::Halted(..) => {}
+            Route::Unknown => self.seek(to, None),
+            Route::To(host) => self.send_waiting(now, to, host),
+        }
+    }
+
+    fn send_waiting(&mut self, now: Time, to: &Target, host: InstanceId) {
+        let conn = if host == self.state.me { Some(ConnId::LOCAL) } else { self.conn_to(host) };
+        let conn = conn.filter(|conn| !self.conns.is_choked(*conn));
+        let Some(lane) = self.state.lanes.get_mut(to) else { return };
+        while let Some(conn) = conn
+            && let Some(no) = lane.waiting.pop_first()
+        {
+            let Some(call) = self.state.calls.get_mut(&no) else { continue };
+            call.sent = Some(conn);
+            self.conns.ask(conn, call.ask(no, lane.seen, now));
+            if call.is_tracked {
+                self.conns.ask(conn, Question::Track { call: no, to: to.clone() });
+            }
+            if self.conns.is_choked(conn) {
+                break;
+            }
+        }
+        if !lane.waiting.is_empty() {
+            self.state.hosts.entry(host).or_default().lanes.insert(to.clone());
+        }
+    }
+
+    /// Returns the connection to a node. If there is none, dials it and returns `None`.
+    pub(super) fn conn_to(&mut self, host: InstanceId) -> Option<ConnId> {
+        if let Some(known) = self.state.hosts.get(&host) {
+            return known.conn;
+        }
+        self.state.dialling(host);
+        self.out.push_back(CallOutput::Dial(host));
+        None
+    }
+
+    /// Handles a newly opened connection to a node.
+    pub(super) fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId) {
+        self.state.hosts.entry(host).or_default().conn = Some(conn);
+        self.abandon_earlier_connections(host);
+        self.resume_sending(now, host);
+    }
+
+    /// Tells a node that all earlier connections are abandoned, unless one is draining. Requests on a lost connection may still be in
+    /// transit, and would otherwise arrive after newer ones.
+    fn abandon_earlier_connections(&mut self, host: InstanceId) {
+        let parts = self.state.draining.values().any(|draining| draining.host == host);
+        if let Some(conn) = self.state.hosts.get(&host).and_then(|host| host.conn).filter(|_| !parts) {
+            self.conns.ask(conn, Question::Anew);
+        }
+    }
+
+    /// Resumes sending on a connection that is no longer choked.
+    pub(super) fn drained(&mut self, now: Time, conn: ConnId) {
+        if let Some(host) = self.state.host_on(conn) {
+            self.resume_sending(now, host);
+        }
+    }
+
+    /// Sends the requests that wait for a node, until its connection chokes.
+    fn resume_sending(&mut self, now: Time, host: InstanceId) {
+        while let Some(known) = self.state.hosts.get_mut(&host)
+            && known.conn.is_some_and(|conn| !self.conns.is_choked(conn))
+            && let Some(to) = known.next_lane()
+        {
+            self.advance(now, &to);
+        }
+    }
+
+    /// Looks up the children of an unreachable node again.
+    pub(super) fn unreachable(&mut self, now: Time, host: InstanceId) {
+        if self.state.hosts.contains_key(&host) {
+            self.forget_host(now, host);
+        }
+    }
+
+    /// Stops routing requests to a node until a lookup finds a child there again.
+    pub(super) fn forget_host(&mut self, now: Time, host: InstanceId) {
+        self.state.hosts.remove(&host);
+        self.reroute(now, |route| route == Route::To(host));
+    }
+
+    /// Drains a connection. It takes no new requests, and is closed when all sent ones are answered.
+    pub(super) fn part(&mut self, now: Time, conn: ConnId) {
+        let Some(host) = self.state.forget_host_on(conn) else { return };
+        let mut untaken = BTreeMap::new();
+        for (&no, call) in self.state.calls.iter().filter(|(_, call)| call.sent == Some(conn)) {
+            untaken.insert(no, call.to.clone());
+            self.conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
+            if let Some(lane) = self.state.lanes.get_mut(&call.to) {
+                *lane.behind.entry(conn).or_default() += 1;
+            }
+        }
+        match untaken.len() {
+            0 => self.out.push_back(CallOutput::Close(conn)),
+            open => drop(self.state.draining.insert(conn, Draining { host, open, untaken })),
+        }
+        self.reroute(now, |route| route == Route::To(host));
+    }
+
+    /// Counts an answered call, and closes its connection if that has finished draining.
+    fn note_answered(&mut self, conn: Option<ConnId>) {
+        let Some(conn) = conn else { return };
+        let Some(Draining { open, .. }) = self.state.draining.get_mut(&conn) else { return };
+        *open -= 1;
+        if *open == 0 {
+            self.state.draining.remove(&conn);
+            self.out.push_back(CallOutput::Close(conn));
+        }
+    }
+
+    /// Ends all unsent calls, because this node is leaving.
+    pub(super) fn leave(&mut self) {
+        let waiting: Vec<_> =
+            self.state.calls.iter().filter(|(_, call)| call.sent.is_none()).map(|(&no, _)| no).collect();
+        for no in waiting {
+            self.end(no, Err(Unavailable::NodeGone.into()));
+        }
+    }
+
+    /// Handles the end of a connection. Calls that were sent on it end as in doubt.
+    pub(super) fn closed(&mut self, now: Time, conn: ConnId) {
+        let drained = self.state.draining.remove(&conn);
+        let host = self.state.forget_host_on(conn);
+        if let Some(drained) = drained {
+            self.abandon_earlier_connections(drained.host);
+        }
+        let sent = self.state.calls.iter().filter(|(_, call)| call.sent == Some(conn)).map(|(&no, _)| no);
+        for no in sent.collect::<Vec<_>>() {
+            if self.state.rules.lacks(Rule::SentIsNotRepeated) {
+                self.wait_again(no);
+            } else {
+                self.end(no, Err(InDoubt::Lost.into()));
+            }
+        }
+        let mut behind = Vec::new();
+        for (to, lane) in self.state.lanes.iter_mut() {
+            if lane.behind.remove(&conn).is_some() {
+                behind.push(to.clone());
+            }
+        }
+        let leads_there = |route| match route {
+            Route::To(to) => Some(to) == host,
+            Route::Halted(halted, _) => halted == conn,
+            Route::Unknown | Route::LookingUp { .. } => false,
+        };
+        self.reroute(now, leads_there);
+        for to in behind {
+            self.advance(now, &to);
+        }
+    }
+
+    fn reroute(&mut self, now: Time, is_over: impl Fn(Route) -> bool) {
+        let mut waiting = Vec::new();
+        for (to, lane) in self.state.lanes.iter_mut().filter(|(_, lane)| is_over(lane.route)) {
+            lane.route = Route::Unknown;
+            lane.why = Undelivered::NotReached;
+            lane.tries += 1;
+            if !lane.waiting.is_empty() {
+                waiting.push(to.clone());
+            }
+        }
+        for to in waiting {
+            self.advance(now, &to);
+        }
+    }
+
+    /// Handles a message from a host.
+    pub(super) fn handle(&mut self, now: Time, conn: ConnId, answer: Answer) {
+        let left_inbox = if let Answer::Taken { call } = answer { Some(call) } else { answer.call() };
+        let caught_up = left_inbox.and_then(|call| self.state.catch_up(conn, call));
+        match answer {
+            Answer::Replied { call, run, body } => self.replied(conn, call, &run, body),
+            Answer::Taken { call } => {
+                let is_tracked =
+                    self.state.calls.get(&call).is_some_and(|call| call.is_tracked && call.sent == Some(conn));
+                self.state.taken.extend(is_tracked.then_some(call));
+            }
+            Answer::Returned { call, why } => self.handle_returned(conn, call, why),
+            Answer::Ended { call, how } => self.failed(conn, call, how.into()),
+            Answer::Failed { call, error: CallError::Undelivered(Undelivered::NotFound) }
+                if self.state.start_of(call).is_some() && !self.conns.can(conn, Capability::OnDemand) =>
+            {
+                let why = "there is no such child, and this client's node is too old to start it on demand";
+                self.failed(conn, call, Undelivered::Unsupported(why.into()).into());
+            }
+            Answer::Failed { call, error } => self.failed(conn, call, error),
+            Answer::Opened { call, run } => self.replied(conn, call, &run, Bytes::new()),
+            Answer::Pong | Answer::Item { .. } | Answer::StreamEnded { .. } => {}
+            Answer::Bye => self.part(now, conn),
+            Answer::Go { to } => {
+                let Some(lane) = self.state.lanes.get_mut(&to) else { return };
+                let Route::Halted(halted, next) = lane.route else { return };
+                if halted == conn {
+                    match next {
+                        Next::Same(host) => lane.route = Route::To(host),
+                        Next::Seek(not) => self.seek(&to, not),
+                    }
+                    self.advance(now, &to);
+                }
+            }
+        }
+        if let Some(to) = caught_up {
+            self.advance(now, &to);
+        }
+    }
+
+    fn replied(&mut self, conn: ConnId, call: CallNo, run: &RunMark, body: Bytes) {
+        let made = self.state.made;
+        let Some(lane) = self.state.lane_of(conn, call) else { return };
+        lane.tries = 0;
+        let is_in_order = lane.accept_reply(run, call, made) || self.state.rules.lacks(Rule::OlderRunsAreSilent);
+        self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) });
+    }
+
+    fn failed(&mut self, conn: ConnId, call: CallNo, error: CallError) {
+        if self.state.lane_of(conn, call).is_some() {
+            self.end(call, Err(error));
+        }
+    }
+
+    fn handle_returned(&mut self, conn: ConnId, no: CallNo, why: Returned) {
+        let Some(lane) = self.state.lane_of(conn, no) else { return };
         let (next, reason) = match (why, lane.route) {
             (Returned::Full, Route::To(host)) => (Next::Same(host), Undelivered::InboxFull),
             (Returned::Closed(epoch), _) => (Next::Seek(Some(epoch)), Undelivered::NotReached),
@@ -624,63 +587,63 @@ impl<C> Lanes<C> {
         }
         let reason = lane.why.clone();
         if is_first {
-            let to = self.calls.get(&no).map(|call| call.to.clone());
-            to.into_iter().for_each(|to| conns.ask(conn, Question::Again { to }));
+            let to = self.state.calls.get(&no).map(|call| call.to.clone());
+            to.into_iter().for_each(|to| self.conns.ask(conn, Question::Again { to }));
         }
-        if self.calls.get(&no).is_some_and(|call| call.is_withdrawn) {
-            self.end(no, Err(reason.into()), out);
+        if self.state.calls.get(&no).is_some_and(|call| call.is_withdrawn) {
+            self.end(no, Err(reason.into()));
         } else {
-            self.wait_again(no, out);
+            self.wait_again(no);
         }
     }
 
-    fn wait_again<W>(&mut self, no: CallNo, out: &mut Outputs<C, W>) {
-        let Some(call) = self.calls.get_mut(&no) else { return };
+    fn wait_again(&mut self, no: CallNo) {
+        let Some(call) = self.state.calls.get_mut(&no) else { return };
         let conn = call.sent.take();
-        if let Some(lane) = self.lanes.get_mut(&call.to) {
+        if let Some(lane) = self.state.lanes.get_mut(&call.to) {
             lane.waiting.insert(no);
         }
-        self.note_answered(conn, out);
+        self.note_answered(conn);
     }
 
     /// Withdraws a call that is about to time out. An unsent call ends, and for a sent one the host is asked to drop the request.
-    pub(super) fn withdraw<W>(&mut self, no: CallNo, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        let Some(call) = self.calls.get_mut(&no) else { return };
+    pub(super) fn withdraw(&mut self, no: CallNo) {
+        let Some(call) = self.state.calls.get_mut(&no) else { return };
         match call.sent {
             Some(conn) if !call.is_withdrawn => {
                 call.is_withdrawn = true;
-                conns.ask(conn, Question::Withdraw { call: no, to: call.to.clone() });
+                self.conns.ask(conn, Question::Withdraw { call: no, to: call.to.clone() });
             }
             Some(_) => {}
             None => {
-                let why = self.lanes.get(&call.to).map_or(Undelivered::NotReached, |lane| lane.why.clone());
-                self.end(no, Err(why.into()), out);
+                let why = self.state.lanes.get(&call.to).map_or(Undelivered::NotReached, |lane| lane.why.clone());
+                self.end(no, Err(why.into()));
             }
         }
     }
 
     /// Ends a call whose caller has stopped waiting.
-    pub(super) fn give_up<W>(&mut self, no: CallNo, conns: &mut Connections<W>, out: &mut Outputs<C, W>) {
-        self.withdraw(no, conns, out);
-        if let Some(Call { to, sent: Some(conn), .. }) = self.calls.get(&no) {
-            conns.ask(*conn, Question::GiveUp { call: no, to: to.clone() });
+    pub(super) fn give_up(&mut self, no: CallNo) {
+        self.withdraw(no);
+        if let Some(Call { to, sent: Some(conn), .. }) = self.state.calls.get(&no) {
+            self.conns.ask(*conn, Question::GiveUp { call: no, to: to.clone() });
         }
-        self.end(no, Err(InDoubt::TimeUp.into()), out);
+        self.end(no, Err(InDoubt::TimeUp.into()));
     }
 
-    fn end<W>(&mut self, no: CallNo, result: Result<Bytes, CallError>, out: &mut Outputs<C, W>) {
-        let Some(Call { caller, to, sent, .. }) = self.calls.remove(&no) else { return };
-        let Some(lane) = self.lanes.get_mut(&to) else { return };
+    fn end(&mut self, no: CallNo, result: Result<Bytes, CallError>) {
+        let Some(Call { caller, to, sent, .. }) = self.state.calls.remove(&no) else { return };
+        let Some(lane) = self.state.lanes.get_mut(&to) else { return };
         lane.waiting.remove(&no);
         lane.calls -= 1;
         match caller {
-            Some(caller) => out.push_back(CallOutput::Ended { caller, result }),
+            Some(caller) => self.out.push_back(CallOutput::Ended { caller, result }),
             // An accepted reply is always from the latest run.
-            None => self.relayed.push_back((no, result.map(|body| (lane.seen.unwrap_or(RunMark::NONE), body)))),
+            None => self.state.relayed.push_back((no, result.map(|body| (lane.seen.unwrap_or(RunMark::NONE), body)))),
         }
         if lane.is_unused() {
-            self.lanes.remove(&to);
+            self.state.lanes.remove(&to);
         }
-        self.note_answered(sent, out);
+        self.note_answered(sent);
     }
 }

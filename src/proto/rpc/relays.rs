@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::inboxes::RETURNING_MAX;
-use super::lanes::{Lanes, Relayed};
+use super::lanes::{Calling, Lanes, Relayed};
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Returned, RunMark, Target};
 use super::subscriptions::RELAYED_MAX;
 use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
@@ -225,22 +225,22 @@ impl<C, W> Calls<C, W> {
                 let load = request.body.len().max(LOAD_MIN);
                 let relay = Relay { conn, call, to, load, waived, is_recalled: false };
                 let until = now + Duration::from_millis(left_ms.into());
-                let no = lanes.call(now, (&relay.to, request, until), None, conns, outputs);
+                let no = Calling { state: lanes, conns, out: outputs }.call(now, (&relay.to, request, until), None);
                 client.add(no, &relay);
                 relays.under_way.insert(no, relay);
             }
             Question::Withdraw { call, .. } => {
-                client.numbers.get(&call).into_iter().for_each(|no| lanes.withdraw(*no, conns, outputs));
+                client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().withdraw(no));
             }
             Question::GiveUp { call, .. } => {
-                client.numbers.get(&call).into_iter().for_each(|no| lanes.give_up(*no, conns, outputs));
-                subscriptions.of_client(conn, call).into_iter().for_each(|no| self.unsubscribe(no));
+                client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().give_up(no));
+                self.subscriptions.of_client(conn, call).into_iter().for_each(|no| self.unsubscribe(no));
             }
             Question::Credit { call, bytes } => {
                 subscriptions.of_client(conn, call).into_iter().for_each(|no| self.give_credit(no, bytes));
             }
             Question::Track { call, .. } => {
-                client.numbers.get(&call).into_iter().for_each(|no| lanes.track(*no, conns))
+                client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().track(no))
             }
             Question::Again { to } => {
                 client.returning.remove(&to);
@@ -298,8 +298,9 @@ impl<C, W> Calls<C, W> {
             let Some(relay) = self.relays.under_way.get_mut(&no).filter(|relay| !relay.is_recalled) else { continue };
             relay.is_recalled = true;
             *client.recalled.entry(relay.to.clone()).or_default() += 1;
-            self.lanes.withdraw(no, &mut self.conns, &mut self.outputs);
-            self.lanes.track(no, &mut self.conns);
+            let mut calling = Calling { state: &mut self.lanes, conns: &mut self.conns, out: &mut self.outputs };
+            calling.withdraw(no);
+            calling.track(no);
         }
     }
 
@@ -323,7 +324,7 @@ impl<C, W> Calls<C, W> {
     pub(super) fn forget_client(&mut self, conn: ConnId) {
         let Some(client) = self.relays.clients.remove(&conn) else { return };
         for no in client.numbers.into_values() {
-            self.lanes.give_up(no, &mut self.conns, &mut self.outputs);
+            self.calling().give_up(no);
         }
     }
 }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Lane, Lanes, Route};
+use super::{Calling, Lane, Lanes, Route};
 use crate::error::Undelivered;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::rpc::messages::kind_hash;
-use crate::proto::rpc::{CallNo, CallOutput, Connections, Outputs, Target};
+use crate::proto::rpc::{CallNo, CallOutput, Target};
 use crate::proto::{Epoch, InstanceId, Rule, Time};
 use crate::spec::Spec;
 
@@ -32,12 +32,14 @@ impl<C> Lanes<C> {
     fn first_start(&self, to: &Target) -> Option<Arc<Spec>> {
         self.lanes.get(to)?.waiting.iter().find_map(|call| self.start_of(*call)).cloned()
     }
+}
 
+impl<C, W> Calling<'_, C, W> {
     /// Requests a lookup of the child, excluding the run `not`.
-    pub(super) fn seek<W>(&mut self, to: &Target, not: Option<Epoch>, out: &mut Outputs<C, W>) {
-        let start = self.first_start(to);
-        let Some(lane) = self.lanes.get_mut(to) else { return };
-        let by = lane.waiting.iter().find_map(|call| self.calls.get(call)?.request.options.by);
+    pub(super) fn seek(&mut self, to: &Target, not: Option<Epoch>) {
+        let start = self.state.first_start(to);
+        let Some(lane) = self.state.lanes.get_mut(to) else { return };
+        let by = lane.waiting.iter().find_map(|call| self.state.calls.get(call)?.request.options.by);
         lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)) };
         // It is normal that an on-demand child has ended since its last call.
         let pause = match lane.tries.checked_sub(1 + u32::from(start.is_some())) {
@@ -47,69 +49,56 @@ impl<C> Lanes<C> {
         if start.is_some() {
             lane.why = Undelivered::NotReached;
         }
-        out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start, by });
+        self.out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start, by });
     }
 
     /// Handles the result of a lookup.
-    pub(in crate::proto::rpc) fn found<W>(
-        &mut self,
-        now: Time,
-        to: &Target,
-        found: Result<InstanceId, Undelivered>,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        let Some(Route::LookingUp { starts }) = self.lanes.get(to).map(|lane| lane.route) else { return };
+    pub(in crate::proto::rpc) fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>) {
+        let Some(Route::LookingUp { starts }) = self.state.lanes.get(to).map(|lane| lane.route) else { return };
         let may_start = starts.is_some();
         // The child has ended during the lookup, or an on-demand call has come since that began.
         let starts_again = found.as_ref().is_err_and(|why| *why == Undelivered::NotFound || !may_start)
-            && self.first_start(to).is_some()
-            && !self.rules.lacks(Rule::EndedChildIsStartedAgain);
-        let Some(lane) = self.lanes.get_mut(to) else { return };
+            && self.state.first_start(to).is_some()
+            && !self.state.rules.lacks(Rule::EndedChildIsStartedAgain);
+        let Some(lane) = self.state.lanes.get_mut(to) else { return };
         match found {
-            Ok(host) if lane.awaits_other_than(host) && !self.rules.lacks(Rule::MovesAwaitReplies) => {
+            Ok(host) if lane.awaits_other_than(host) && !self.state.rules.lacks(Rule::MovesAwaitReplies) => {
                 (lane.route, lane.tries) = (Route::Unknown, lane.tries + 1);
-                self.advance(now, to, conns, out);
+                self.advance(now, to);
             }
             Ok(host) => {
                 (lane.route, lane.host) = (Route::To(host), Some(host));
-                self.advance(now, to, conns, out);
+                self.advance(now, to);
             }
             Err(_) if starts_again => {
                 lane.tries += u32::from(may_start);
-                self.seek(to, None, out);
+                self.seek(to, None);
             }
             Err(why) => {
                 (lane.route, lane.tries) = (Route::Unknown, 0);
                 let is_of_start = matches!(why, Undelivered::NotStarted { .. } | Undelivered::Unsupported(_));
                 // A call for another kind may well be able to start its child.
                 let is_affected = |no: &CallNo| {
-                    self.calls
-                        .get(no)
-                        .and_then(|call| call.request.options.kind())
-                        .zip(starts)
-                        .is_none_or(|(its, tried)| its == tried)
+                    let kind = self.state.calls.get(no).and_then(|call| call.request.options.kind());
+                    kind.zip(starts).is_none_or(|(its, tried)| its == tried)
                 };
                 for no in Vec::from_iter(lane.waiting.iter().copied().filter(is_affected)) {
-                    let why =
-                        if is_of_start && self.start_of(no).is_none() { Undelivered::NotFound } else { why.clone() };
-                    self.end(no, Err(why.into()), out);
+                    let why = if is_of_start && self.state.start_of(no).is_none() {
+                        Undelivered::NotFound
+                    } else {
+                        why.clone()
+                    };
+                    self.end(no, Err(why.into()));
                 }
-                self.advance(now, to, conns, out);
+                self.advance(now, to);
             }
         }
     }
 
-    pub(in crate::proto::rpc) fn lookup_timed_out<W>(
-        &mut self,
-        now: Time,
-        to: &Target,
-        conns: &mut Connections<W>,
-        out: &mut Outputs<C, W>,
-    ) {
-        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| matches!(lane.route, Route::LookingUp { .. })) {
+    pub(in crate::proto::rpc) fn lookup_timed_out(&mut self, now: Time, to: &Target) {
+        if let Some(lane) = self.state.lanes.get_mut(to).filter(|lane| matches!(lane.route, Route::LookingUp { .. })) {
             lane.route = Route::Unknown;
-            self.advance(now, to, conns, out);
+            self.advance(now, to);
         }
     }
 }
