@@ -8,6 +8,7 @@ use super::{Config, ConfigError, security};
 use crate::config::key::bare;
 use crate::config::suggest::nearest;
 use crate::logging::line;
+use crate::proto::base::sort::sort_by;
 
 /// The prefix of every variable.
 const PREFIX: &str = "HAULOUT_";
@@ -54,7 +55,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
     // Sorted, because the order of the environment is arbitrary.
     let ours = all.filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), value)));
     let mut ours: Vec<(String, OsString)> = ours.collect();
-    ours.sort();
+    sort_by(&mut ours, Ord::cmp);
     for (name, value) in ours {
         let text = value.to_string_lossy();
         let value = match bare(&text) {

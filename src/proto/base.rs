@@ -11,6 +11,7 @@ pub(crate) mod rate_limit;
 pub(crate) mod round_trip;
 pub(crate) mod run_table;
 pub(crate) mod silence;
+pub(crate) mod sort;
 pub(crate) mod start_budget;
 pub(crate) mod time;
 pub(crate) mod timer;

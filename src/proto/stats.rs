@@ -36,6 +36,16 @@ pub struct Figure {
 /// Defines a table of metrics that can be listed, summed and published. `old also new` publishes a metric under a better name too, and
 /// keeps the old name for existing dashboards.
 macro_rules! metrics_table {
+    (@figure $kind:ident $prefix:literal $name:ident $($better:ident)?: $($doc:literal)+) => {
+        Figure {
+            name: stringify!($name),
+            metric: concat!($prefix, stringify!($name)),
+            better_metric: [$(concat!($prefix, stringify!($better)))?].first().copied(),
+            kind: FigureKind::$kind,
+            help: concat!($($doc),+).trim_ascii(),
+            value: 0,
+        }
+    };
     (
         $(#[doc = $about:literal])+ $table:ident published as $prefix:literal
         counters: $($(#[doc = $doc:literal])+ $name:ident $(also $better:ident)?,)*
@@ -56,24 +66,11 @@ macro_rules! metrics_table {
             /// Returns every metric with its name and description, counters first, in the order of declaration.
             #[doc(alias = "metrics")]
             pub fn figures(&self) -> impl Iterator<Item = Figure> + use<> {
-                [
-                    $(Figure {
-                        name: stringify!($name),
-                        metric: concat!($prefix, stringify!($name)),
-                        better_metric: None$(.or(Some(concat!($prefix, stringify!($better)))))?,
-                        kind: FigureKind::Counter,
-                        help: concat!($($doc),+).trim_ascii(),
-                        value: self.$name,
-                    },)*
-                    $(Figure {
-                        name: stringify!($gauge),
-                        metric: concat!($prefix, stringify!($gauge)),
-                        better_metric: None$(.or(Some(concat!($prefix, stringify!($better_gauge)))))?,
-                        kind: FigureKind::Gauge,
-                        help: concat!($($gauge_doc),+).trim_ascii(),
-                        value: self.$gauge,
-                    },)*
-                ].into_iter()
+                static FIGURES: &[Figure] = &[
+                    $(metrics_table!(@figure Counter $prefix $name $($better)?: $($doc)+),)*
+                    $(metrics_table!(@figure Gauge $prefix $gauge $($better_gauge)?: $($gauge_doc)+),)*
+                ];
+                FIGURES.iter().zip([$(self.$name,)* $(self.$gauge,)*]).map(|(figure, value)| Figure { value, ..*figure })
             }
 
             /// Returns the name and value of every counter.

@@ -609,7 +609,8 @@ pub(crate) fn encode_delta(bytes: &mut Vec<u8>, delta: &Delta) {
     append(bytes, &(DELTA_TAG, delta));
 }
 
-fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {
+/// Appends a value in postcard.
+pub(crate) fn append(bytes: &mut Vec<u8>, message: &impl Serialize) {
     let start = bytes.len();
     // Serializing plain data into memory can't fail. If it does, a partial message must not be sent.
     if let Err(error) = postcard::serialize_with_flavor(message, Appender(bytes)) {

@@ -4,7 +4,6 @@ mod dialler;
 mod handshake;
 mod lookup;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,6 +15,7 @@ use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, Chil
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{AdminError, ClientError, ConnectError, SetKeyringError, SpecError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Command, Reply, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, MemberInfo, NotRunning};
@@ -284,7 +284,7 @@ impl Client {
 }
 
 /// Returns the scopes of a cluster, each with the addresses of its members.
-async fn discover(config: Config) -> Result<BTreeMap<Arc<str>, Vec<SocketAddr>>, ConnectError> {
+async fn discover(config: Config) -> Result<OrdMap<Arc<str>, Vec<SocketAddr>>, ConnectError> {
     let gateway = dialler::connect(config, ScopeId::none(), Some(Vec::new())).await?;
     let admin = Admin { access: gateway.access(ScopeId::none()), home: None, by: None };
     admin.scopes().await.map_err(|error| ConnectError::NoNode(error.to_string().into()))

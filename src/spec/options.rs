@@ -7,6 +7,7 @@ use super::stage::stage_error;
 use super::{ChildSpec, NodeSelector, Spec, selector_error};
 use crate::error::SpecError;
 use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::sort::sort_by;
 
 /// The name of the group with which the child is spread evenly.
 pub(super) const GROUP: &str = "haulout:group";
@@ -124,7 +125,7 @@ impl ChildSpec {
     pub(super) fn with_option(mut self, name: &str, value: Option<&str>) -> Result<Self, SpecError> {
         let others = self.spec.node_selector.iter().filter(|(other, _)| **other != *name).cloned();
         let mut selector: Vec<_> = others.chain(value.map(|value| (name.into(), value.into()))).collect();
-        selector.sort_unstable();
+        sort_by(&mut selector, Ord::cmp);
         self.spec.node_selector = selector.into();
         self.checked()
     }

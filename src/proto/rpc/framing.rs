@@ -79,7 +79,7 @@ impl Outgoing {
         let before = self.large.iter_mut().rev().find(|large| sequence.is_some() && large.to == sequence);
         if let Some(large) = before {
             // Serializing into memory fails only for sequences of unknown length, which no message has.
-            let Ok(bytes) = postcard::to_stdvec(message) else { return };
+            let Ok(bytes) = encoded(message) else { return };
             self.waiting_bytes += bytes.len();
             return large.behind.push(bytes);
         }
@@ -88,7 +88,7 @@ impl Outgoing {
             let end_max = frame.len() + CHUNK_BYTES;
             postcard::serialize_with_flavor(message, Appending { frame, end_max }).is_ok()
         });
-        if !is_small && let Ok(bytes) = postcard::to_stdvec(message) {
+        if !is_small && let Ok(bytes) = encoded(message) {
             self.waiting_bytes += bytes.len();
             self.add(bytes, to.as_ref().map(Sequence::cloned));
         }
@@ -176,6 +176,12 @@ impl Outgoing {
             }
         }
     }
+}
+
+/// Uses the flavor of small messages, so that each serializer is compiled once.
+fn encoded(message: &impl Serialize) -> postcard::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    postcard::serialize_with_flavor(message, Appending { frame: &mut bytes, end_max: usize::MAX }).map(|()| bytes)
 }
 
 /// A postcard flavor that appends to a frame, up to a size limit.

@@ -14,6 +14,7 @@ use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Retur
 use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::BucketMap;
 use crate::proto::{ConnId, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
@@ -372,7 +373,7 @@ impl<W> Inboxes<W> {
             let deadline = inbox.waiting.front().map(|waiting| waiting.until);
             runs.extend(inbox.waker.take().map(|waker| (deadline, waker)));
         }
-        runs.sort_by_key(|(deadline, _)| *deadline);
+        sort_by(&mut runs, |(one, _), (other, _)| one.cmp(other));
         conns.woken.extend(runs.into_iter().map(|(_, waker)| waker));
     }
 

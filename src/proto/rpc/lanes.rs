@@ -3,7 +3,7 @@
 //! A request is sent once the child's node is known, and is kept until it is answered. A request that may have reached a run is never sent
 //! again. Only a returned request is known not to have reached one.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 use super::messages::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
 use super::{CallOutput, CheckMark, Connections, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{BucketMap, Capability};
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
 
@@ -51,7 +52,7 @@ struct Lane {
     /// The node that the route last led to.
     host: Option<InstanceId>,
     /// Calls that are unsent or were returned.
-    waiting: BTreeSet<CallNo>,
+    waiting: OrdSet<CallNo>,
     calls: usize,
     handles: usize,
     /// The latest run that has replied.
@@ -65,12 +66,12 @@ struct Lane {
     /// Why the requests are waiting.
     why: Undelivered,
     /// For each draining connection, how many requests on it may still be untaken. Later requests must not overtake them on another one.
-    behind: BTreeMap<ConnId, u32>,
+    behind: OrdMap<ConnId, u32>,
 }
 
 impl Default for Lane {
     fn default() -> Self {
-        let (waiting, over) = (BTreeSet::new(), SmallVec::new());
+        let (waiting, over) = (OrdSet::new(), SmallVec::new());
         Lane {
             route: Route::Unknown,
             host: None,
@@ -82,7 +83,7 @@ impl Default for Lane {
             over,
             tries: 0,
             why: Undelivered::NotReached,
-            behind: BTreeMap::new(),
+            behind: OrdMap::new(),
         }
     }
 }
@@ -143,7 +144,7 @@ impl<C> Call<C> {
 struct Host {
     conn: Option<ConnId>,
     /// The children whose requests wait for the connection to open or to unchoke.
-    lanes: BTreeSet<Target>,
+    lanes: OrdSet<Target>,
     /// The child that was served last.
     last: Option<Target>,
 }
@@ -166,7 +167,7 @@ struct Draining {
     /// The number of unanswered calls on it.
     open: usize,
     /// Its requests that may still wait in an inbox, including those whose callers have given up since.
-    untaken: BTreeMap<CallNo, Target>,
+    untaken: OrdMap<CallNo, Target>,
 }
 
 /// The result of a call that was relayed for a client.
@@ -177,9 +178,10 @@ pub(super) type Relayed = Result<(RunMark, Bytes), CallError>;
 pub(super) struct Lanes<C> {
     me: InstanceId,
     lanes: BucketMap<Target, Lane>,
+    /// A B-tree, because these entries are large, and the oldest is usually removed first.
     calls: BTreeMap<CallNo, Call<C>>,
-    hosts: BTreeMap<InstanceId, Host>,
-    draining: BTreeMap<ConnId, Draining>,
+    hosts: OrdMap<InstanceId, Host>,
+    draining: OrdMap<ConnId, Draining>,
     pub(super) made: CallNo,
     /// Relayed calls that have ended.
     pub(super) relayed: VecDeque<(CallNo, Relayed)>,
@@ -190,13 +192,12 @@ pub(super) struct Lanes<C> {
 
 impl<C> Lanes<C> {
     pub(super) fn new(me: InstanceId, rules: Rules) -> Self {
-        let (lanes, calls) = (BucketMap::default(), BTreeMap::new());
         Lanes {
             me,
-            lanes,
-            calls,
-            hosts: BTreeMap::new(),
-            draining: BTreeMap::new(),
+            lanes: BucketMap::default(),
+            calls: BTreeMap::new(),
+            hosts: OrdMap::new(),
+            draining: OrdMap::new(),
             made: 0,
             relayed: VecDeque::new(),
             taken: VecDeque::new(),
@@ -433,7 +434,7 @@ impl<C, W> Calling<'_, C, W> {
     /// Drains a connection. It takes no new requests, and is closed when all sent ones are answered.
     pub(super) fn part(&mut self, now: Time, conn: ConnId) {
         let Some(host) = self.state.forget_host_on(conn) else { return };
-        let mut untaken = BTreeMap::new();
+        let mut untaken = OrdMap::new();
         for (&no, call) in self.state.calls.iter().filter(|(_, call)| call.sent == Some(conn)) {
             untaken.insert(no, call.to.clone());
             self.conns.ask(conn, Question::Track { call: no, to: call.to.clone() });

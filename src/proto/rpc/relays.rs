@@ -15,6 +15,7 @@ use super::subscriptions::RELAYED_MAX;
 use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::sort::sort_by;
 use crate::proto::{ConnId, Rule, Rules, Stats, Time};
 
 /// The least load that a request counts for, in bytes. This also bounds the number of requests.
@@ -292,7 +293,7 @@ impl<C, W> Calls<C, W> {
         let Some(client) = self.relays.clients.get_mut(&conn) else { return };
         client.has_recalled = true;
         let mut numbers: Vec<_> = client.numbers.values().copied().collect();
-        numbers.sort_unstable();
+        sort_by(&mut numbers, Ord::cmp);
         // Newest first, so that no run takes a request that follows a withdrawn one.
         for no in numbers.into_iter().rev() {
             let Some(relay) = self.relays.under_way.get_mut(&no).filter(|relay| !relay.is_recalled) else { continue };

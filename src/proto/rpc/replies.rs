@@ -3,13 +3,12 @@
 //! A stream has its own flow control. The host may send while it has *credit*, and the subscriber gives credit back as it takes items. A
 //! slow subscriber therefore leaves nothing queued on the connection.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use bytes::Bytes;
 
 use super::messages::{Answer, CallNo, Ended, Target};
 use super::{Calls, ReplyAddress, unsure};
 use crate::error::StreamError;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{ConnId, Epoch, Rule, Time};
 
 /// The credit of a new stream, in bytes. The last item may exceed it.
@@ -57,16 +56,16 @@ struct Open<W> {
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Replies<W> {
-    open: BTreeMap<(ConnId, CallNo), Open<W>>,
+    open: OrdMap<(ConnId, CallNo), Open<W>>,
     /// The streams by their run.
-    streams: BTreeSet<(Target, Epoch, ConnId, CallNo)>,
+    streams: OrdSet<(Target, Epoch, ConnId, CallNo)>,
     /// The streams that wait for their connection's backlog to shrink, in order.
-    congested: BTreeMap<ConnId, Vec<CallNo>>,
+    congested: OrdMap<ConnId, Vec<CallNo>>,
 }
 
 impl<W> Replies<W> {
     pub(super) fn new() -> Self {
-        Replies { open: BTreeMap::new(), streams: BTreeSet::new(), congested: BTreeMap::new() }
+        Replies { open: OrdMap::new(), streams: OrdSet::new(), congested: OrdMap::new() }
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,6 +1,5 @@
 //! How a node answers each request, from what it knows itself. An error is the reason of a refusal.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +9,8 @@ use crate::admin::{
     ChildSummary, Condition, Counts, DrainProgress, Explanation, HistoryEntry, MemberStatus, NodeReport, PlannedMove,
     Report, ScopeStatus, StuckChild,
 };
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
 use crate::proto::{Command, Node, Page, Reply, ScopeId, Time};
 use crate::runtime::api::node::unexpected;
@@ -77,7 +78,7 @@ impl Answers<'_> {
     }
 
     pub(super) async fn survey(&self, Survey { scope }: Survey) -> Answer<ScopeStatus> {
-        let (mut children, mut by_node, mut examples) = (Counts::new(), BTreeMap::<_, Counts>::new(), Vec::new());
+        let (mut children, mut by_node, mut examples) = (Counts::new(), OrdMap::<_, Counts>::new(), Vec::new());
         let count = |page: Vec<ChildSummary>| {
             for child in page {
                 let count = children.entry(child.condition).or_default();
@@ -93,7 +94,7 @@ impl Answers<'_> {
             true
         };
         self.walk(None, move |node, end| node.summaries(scope, end, PEEKED_MAX).map(Ok), count).await?;
-        examples.sort_by(|a, b| (a.condition, &a.info.id).cmp(&(b.condition, &b.info.id)));
+        sort_by(&mut examples, |a, b| (a.condition, &a.info.id).cmp(&(b.condition, &b.info.id)));
         let status = |Member { info, can_answer }| MemberStatus {
             children: by_node.remove(&info.name).unwrap_or_default(),
             report: if can_answer { Report::Silent } else { Report::TooOld },
@@ -132,7 +133,8 @@ impl Answers<'_> {
             found.extend(page.into_iter().filter(|child| filter.matches(child)));
             let Some(limit) = limit else { return found.len() < PART_MAX };
             if found.len() > limit {
-                found.select_nth_unstable_by(limit, |a, b| a.info.id.cmp(&b.info.id));
+                // The items that were kept are sorted already, which makes this a merge.
+                sort_by(&mut found, |a, b| a.info.id.cmp(&b.info.id));
                 left_out += found.drain(limit..).len();
             }
             true
@@ -231,7 +233,7 @@ impl Answers<'_> {
             .await?;
         }
         let (is_drained, states) = self.read(|node| Some((node.is_drained(), node.states_in_transfer()))).await?;
-        progress.stuck.sort_by(|a, b| (&a.scope, &a.id).cmp(&(&b.scope, &b.id)));
+        sort_by(&mut progress.stuck, |a, b| (&a.scope, &a.id).cmp(&(&b.scope, &b.id)));
         Ok(DrainProgress { is_drained, moving: progress.moving + states, ..progress })
     }
 

@@ -59,8 +59,10 @@ impl Admin {
             Some(spec) => self.ask_with_kind(&answering, &spec.kind, ShowArguments { scope, spec: spec.clone() }).await,
             None => Err(AdminError::NotFound),
         };
-        let saved_bytes = match stories.keys().next() {
-            Some(node) => self.call(*node, GetSavedBytes { scope, id: id.clone() }, BRIEF_TIMEOUT).await.ok().flatten(),
+        let saved_bytes = match stories.first_key_value() {
+            Some((node, _)) => {
+                self.call(*node, GetSavedBytes { scope, id: id.clone() }, BRIEF_TIMEOUT).await.ok().flatten()
+            }
             None => None,
         };
         let (missing, inbox_len) =

@@ -1,6 +1,5 @@
 //! Asks nodes, and combines their answers. The *home* node is a supervisor's own node, or the one to which a client is connected.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use super::requests::*;
 use crate::admin::{ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report, ScopeStatus};
 use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered};
 use crate::proto::InstanceId;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::Target;
 use crate::runtime::codec::dynamic;
 use crate::runtime::rpc::{Access, CALL_TIMEOUT, Request};
@@ -88,14 +88,14 @@ impl Admin {
     pub(super) async fn ask_each<R: Request>(
         &self,
         requests: impl IntoIterator<Item = (InstanceId, R)>,
-    ) -> BTreeMap<InstanceId, R::Reply> {
+    ) -> OrdMap<InstanceId, R::Reply> {
         let mut calls = JoinSet::new();
         for (node, request) in requests {
             let admin = self.clone();
             let call = async move { admin.call(node, request, BRIEF_TIMEOUT).await.ok().map(|reply| (node, reply)) };
             calls.spawn_on(call, &self.access.dispatcher.user);
         }
-        let mut answers = BTreeMap::new();
+        let mut answers = OrdMap::new();
         while let Some(ended) = calls.join_next().await {
             answers.extend(ended.ok().flatten());
         }
@@ -126,10 +126,10 @@ impl Admin {
 // Members.
 impl Admin {
     /// Returns the names of all scopes, each with the addresses of its members that have answered.
-    pub(in crate::runtime) async fn scopes(&self) -> Result<BTreeMap<Arc<str>, Vec<SocketAddr>>, AdminError> {
+    pub(in crate::runtime) async fn scopes(&self) -> Result<OrdMap<Arc<str>, Vec<SocketAddr>>, AdminError> {
         let home = self.ask_home(ListScopes {}).await?;
         let others = self.ask_each(home.others.iter().map(|node| (*node, ListScopes {}))).await;
-        let mut scopes = BTreeMap::<_, Vec<_>>::new();
+        let mut scopes = OrdMap::<_, Vec<_>>::new();
         for Scopes { names, addr, .. } in others.into_values().chain([home]) {
             names.into_iter().for_each(|name| scopes.entry(name).or_default().push(addr));
         }

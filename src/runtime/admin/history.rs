@@ -1,6 +1,5 @@
 //! Reads the histories of all members as one, and passes a node's history on when it leaves.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -8,6 +7,8 @@ use super::handle::Admin;
 use super::requests::{GetTimeline, Inherit, Member};
 use crate::admin::{HistoryEntry, HistoryEvent};
 use crate::error::AdminError;
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
 use crate::proto::{InstanceId, Node, ScopeId};
 use crate::runtime::rpc::{Access, Dispatcher};
@@ -38,8 +39,8 @@ const INSTANCES_MAX: usize = 16_384;
 pub struct History {
     admin: Admin,
     /// How far the history of each member has been read.
-    positions: BTreeMap<InstanceId, u64>,
-    known: BTreeMap<InstanceId, Known>,
+    positions: OrdMap<InstanceId, u64>,
+    known: OrdMap<InstanceId, Known>,
     missing: Vec<Arc<str>>,
 }
 
@@ -55,7 +56,7 @@ struct Known {
 
 impl History {
     pub(super) fn new(admin: Admin) -> Self {
-        History { admin, positions: BTreeMap::new(), known: BTreeMap::new(), missing: Vec::new() }
+        History { admin, positions: OrdMap::new(), known: OrdMap::new(), missing: Vec::new() }
     }
 
     /// Returns the entries that it has not returned before, the oldest first: at first all that the members have, and later the new ones.
@@ -81,19 +82,19 @@ impl History {
     }
 }
 
-pub(super) fn missing<T>(members: &[Member], answers: &BTreeMap<InstanceId, T>) -> Vec<Arc<str>> {
+pub(super) fn missing<T>(members: &[Member], answers: &OrdMap<InstanceId, T>) -> Vec<Arc<str>> {
     members.iter().filter(|it| !answers.contains_key(&it.info.instance)).map(|it| it.info.name.clone()).collect()
 }
 
-fn of(known: &mut BTreeMap<InstanceId, Known>, instance: InstanceId, at: SystemTime) -> &mut Known {
+fn of(known: &mut OrdMap<InstanceId, Known>, instance: InstanceId, at: SystemTime) -> &mut Known {
     let known = known.entry(instance).or_insert(Known { number: 0, is_up: None, last: at });
     known.last = known.last.max(at);
     known
 }
 
 /// Sorts entries by time, and drops those that say nothing new.
-fn news(known: &mut BTreeMap<InstanceId, Known>, mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
-    entries.sort_by_key(|entry| entry.origin);
+fn news(known: &mut OrdMap<InstanceId, Known>, mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
+    sort_by(&mut entries, |a, b| a.origin.cmp(&b.origin));
     entries.retain(|entry| {
         let last = &mut of(known, entry.origin.0, entry.at).number;
         std::mem::replace(last, entry.origin.1.max(*last)) < entry.origin.1
@@ -105,14 +106,15 @@ fn news(known: &mut BTreeMap<InstanceId, Known>, mut entries: Vec<HistoryEntry>)
         crashes.iter().any(|(subject, at)| *subject == entry.subject && entry.at + Duration::from_secs(2) > *at)
     };
     entries.retain(|entry| entry.event != HistoryEvent::MemberDown || !has_crashed(entry));
-    entries.sort_by_key(|entry| entry.at);
+    sort_by(&mut entries, |a, b| a.at.cmp(&b.at));
     entries.retain(|entry| {
         let is_up = Some(entry.event == HistoryEvent::MemberJoined);
         entry.subject.is_none_or(|subject| std::mem::replace(&mut of(known, subject, entry.at).is_up, is_up) != is_up)
     });
     if known.len() > INSTANCES_MAX {
         let mut times: Vec<_> = known.values().map(|it| it.last).collect();
-        let median = *times.select_nth_unstable(known.len() / 2).1;
+        sort_by(&mut times, Ord::cmp);
+        let median = times[times.len() / 2];
         known.retain(|_, it| it.last > median);
     }
     entries
@@ -120,7 +122,7 @@ fn news(known: &mut BTreeMap<InstanceId, Known>, mut entries: Vec<HistoryEntry>)
 
 /// Sorts the entries about one child, and folds those that repeat.
 pub(super) fn folded(entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
-    let mut entries = news(&mut BTreeMap::new(), entries);
+    let mut entries = news(&mut OrdMap::new(), entries);
     entries.dedup_by(|next, first| {
         let is_same = (next.event, &next.node, &next.member, &next.detail)
             == (first.event, &first.node, &first.member, &first.detail);

@@ -1,6 +1,5 @@
 //! The task that connects a client to a node whenever calls are waiting. It takes the place of the protocol loop.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +15,7 @@ use super::lookup;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::Capability;
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
 use crate::runtime::api::node::LoopRequest;
@@ -124,7 +124,7 @@ impl Dialler {
     /// Tries the addresses of the seeds until one accepts the client. If none does, returns the error of each.
     async fn search(&self) -> Result<Opened, Arc<str>> {
         let (mut seeds, mut addrs) = (self.shuffled(self.seeds.clone()), Vec::new());
-        let (mut steps, mut errors) = (JoinSet::new(), BTreeSet::new());
+        let (mut steps, mut errors) = (JoinSet::new(), OrdSet::new());
         let mut members = self.shuffled(self.members.as_ref().map(|it| it.borrow().clone()).unwrap_or_default());
         members.truncate(MEMBERS_TRIED_MAX);
         loop {

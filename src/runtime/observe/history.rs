@@ -15,6 +15,7 @@ pub(crate) use self::notes::Note;
 use crate::admin::{HistoryEntry, HistoryEvent};
 use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::sort::sort_by;
 use crate::proto::{InstanceId, ScopeId, Time};
 use crate::spec::ChildId;
 use crate::status::{Event, StoreStatus};
@@ -68,7 +69,7 @@ impl View {
         };
         let entries = &mut self.entries[0];
         entries.extend(others.into_iter().take(PASSED_ON_MAX).filter(is_short).map(|entry| (position, entry)));
-        entries.make_contiguous().sort_by_key(|(_, entry)| entry.at);
+        sort_by(entries.make_contiguous(), |(_, a), (_, b)| a.at.cmp(&b.at));
         entries.drain(..entries.len().saturating_sub(self.max[0]));
     }
 }
