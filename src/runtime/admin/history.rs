@@ -148,7 +148,12 @@ pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
     };
     for (scope, heir) in dispatcher.read(heirs).await.unwrap_or_default() {
         let Ok(legacy) = dispatcher.in_loop(move |access| access.histories().legacy(scope)).await else { return };
-        let heir = Access::of_node(dispatcher, scope).target(Target::of_node(heir));
-        heir.call(Inherit { scope, legacy }).within(PASS_ON_TIMEOUT).in_background();
+        send_legacy(dispatcher, heir, Inherit { scope, legacy });
     }
+}
+
+/// Not part of the `async fn`, so that a service does not compile the request's serializer and deserializer again.
+fn send_legacy(dispatcher: &Arc<Dispatcher>, heir: InstanceId, request: Inherit) {
+    let heir = Access::of_node(dispatcher, request.scope).target(Target::of_node(heir));
+    heir.call(request).within(PASS_ON_TIMEOUT).in_background();
 }

@@ -49,9 +49,18 @@ impl StateView {
 
     /// Reads without waiting. Returns `None` if the loop holds the lock, is gone or has panicked.
     pub(crate) fn peek<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        let state = self.0.upgrade()?;
-        let node = state.try_read().ok()?;
-        Some(read(&node))
+        let (mut read, mut seen) = (Some(read), None);
+        self.peek_dyn(&mut |node| seen = read.take().map(|read| read(node)));
+        seen
+    }
+
+    /// Not generic, or each crate that peeks would compile the code that drops a whole node.
+    fn peek_dyn(&self, read: &mut dyn FnMut(&Node)) {
+        if let Some(state) = self.0.upgrade()
+            && let Ok(node) = state.try_read()
+        {
+            read(&node);
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The dispatcher: the call state of a node or client, shared by callers, children and connection tasks.
 
+use std::any::Any;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,6 +32,8 @@ use crate::status::{ChildStatus, NotRunning};
 /// Where the result of a call goes.
 pub(super) type Caller = oneshot::Sender<Result<Bytes, CallError>>;
 type Output = CallOutput<Caller, Waker>;
+/// A result from the protocol loop. One type for all, so that their channel is compiled once.
+type Untyped = Box<dyn Any + Send>;
 
 /// The lookup of a child is restarted after this long, if calls are still waiting.
 const SEEK_MAX: Duration = Duration::from_secs(10);
@@ -318,9 +321,14 @@ impl Dispatcher {
         &self,
         act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
     ) -> Result<T, Unavailable> {
+        let answer = self.send_access(Box::new(|access| Box::new(act(access)))).await;
+        answer.ok().and_then(|it| it.downcast().ok()).map(|it| *it).ok_or(Unavailable::NodeGone)
+    }
+
+    fn send_access(&self, act: Box<dyn FnOnce(LoopAccess<'_>) -> Untyped + Send>) -> oneshot::Receiver<Untyped> {
         let (reply, answer) = oneshot::channel();
         self.send_to_loop(LoopRequest::Access(Box::new(move |access| drop(reply.send(act(access))))));
-        answer.await.map_err(|_| Unavailable::NodeGone)
+        answer
     }
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {

@@ -31,12 +31,16 @@ pub(super) struct PreparedCall {
 }
 
 impl PreparedCall {
-    pub(super) async fn run(self) -> Result<Bytes, CallError> {
-        match self.start() {
-            Ok(mut call) => call.finish().await,
-            Err(error) => {
-                consume_budget().await;
-                Err(error)
+    /// Queues the request now, so that the future need not hold it.
+    pub(super) fn run(self) -> impl Future<Output = Result<Bytes, CallError>> {
+        let mut started = self.start();
+        async move {
+            match &mut started {
+                Ok(call) => call.finish().await,
+                Err(error) => {
+                    consume_budget().await;
+                    Err(error.clone())
+                }
             }
         }
     }
@@ -101,23 +105,32 @@ impl InFlight {
     }
 
     async fn wait(&mut self) -> Result<Bytes, CallError> {
-        let (dispatcher, call) = (&self.handle.access.dispatcher, self.call);
+        let dispatcher = &self.handle.access.dispatcher;
         dispatcher.timers.keep_early_timer();
         let last = WITHDRAWN_BEFORE.min(self.within / 10);
         let mut ended = dispatcher.timers.timeout(self.within - last, &mut self.reply).await;
         if ended.is_err() {
-            dispatcher.with(|calls, now| calls.withdraw(now, call));
+            self.withdraw();
             ended = dispatcher.timers.timeout(last, &mut self.reply).await;
         }
         self.has_ended = true;
         let ended = match ended {
             Ok(ended) => ended,
             Err(_) => {
-                dispatcher.with(|calls, now| calls.give_up(now, call));
+                self.give_up();
                 (&mut self.reply).await
             }
         };
         ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.handle.explain(error))
+    }
+
+    /// Not part of `wait`: an `async fn` is compiled in the crate that awaits it, with all the generic code that it calls.
+    fn withdraw(&self) {
+        self.handle.access.dispatcher.with(|calls, now| calls.withdraw(now, self.call));
+    }
+
+    fn give_up(&self) {
+        self.handle.access.dispatcher.with(|calls, now| calls.give_up(now, self.call));
     }
 
     /// Sends a request again until it is answered or that can't help. The call stays in doubt even if the later attempts are undelivered.
@@ -167,7 +180,7 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.handle.access.dispatcher.with(|calls, now| calls.give_up(now, self.call));
+            self.give_up();
         }
     }
 }

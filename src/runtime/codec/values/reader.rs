@@ -108,9 +108,9 @@ struct Reader<'a, 'de> {
     report: Report,
 }
 
-/// Whether `T` is an `Option` whose content is not another one.
-fn is_single_option<T>() -> bool {
-    option_content(type_name::<T>()).is_some_and(|content| option_content(content).is_none())
+/// Whether a type is an `Option` whose content is not another one.
+fn is_single_option(type_name: &str) -> bool {
+    option_content(type_name).is_some_and(|content| option_content(content).is_none())
 }
 
 fn malformed() -> Error {
@@ -154,6 +154,48 @@ impl<'de> Reader<'_, 'de> {
                 (Token::Mark(Mark::TwoForms), _) => self.skip_value()?,
                 (Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide), _) => {}
                 token => return Ok(token),
+            }
+        }
+    }
+
+    /// Takes the next token for a type that accepts anything. It is a mark only for a `Some` or a human-readable form that counts.
+    fn take_untyped(&mut self) -> Result<(Token, &'de [u8]), Error> {
+        loop {
+            match self.take()? {
+                (Token::Mark(Mark::Some | Mark::SomeOption), _) if !self.accepts_some() => {}
+                (Token::Mark(Mark::TwoForms), _) if self.was_asked.get() => self.skip_value()?,
+                (Token::Mark(Mark::Wide), _) if self.report.buffered_wide.is_some() => {}
+                (Token::Mark(Mark::Wide), _) => self.report.buffered_wide = Some(self.field()),
+                mark @ (Token::Mark(_), _) => return Ok(mark),
+                token => {
+                    self.was_asked.set(false);
+                    return Ok(token);
+                }
+            }
+        }
+    }
+
+    /// Takes a `None`, or what precedes the content of a `Some`. Returns whether it is a `Some`.
+    fn take_option(&mut self, type_name: &str) -> Result<bool, Error> {
+        loop {
+            match self.peek()? {
+                // The usual `deserialize_with` for a double option reads the inner one, and wraps the result in `Some`.
+                Token::Mark(Mark::SomeOption) if is_single_option(type_name) => drop(self.take()?),
+                Token::Mark(Mark::Some | Mark::SomeOption) => {
+                    self.take()?;
+                    if self.accepts_some() {
+                        return Ok(true);
+                    }
+                }
+                Token::Mark(Mark::TwoForms) if self.was_asked.get() => {
+                    self.take()?;
+                    self.skip_value()?;
+                }
+                Token::Scalar if self.rest.starts_with(&[NIL]) => {
+                    self.take_typed()?;
+                    return Ok(false);
+                }
+                _ => return Ok(true),
             }
         }
     }
@@ -254,27 +296,16 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
 
     /// This is how serde fills its buffer.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        loop {
-            match self.take()? {
-                (Token::Mark(Mark::Some | Mark::SomeOption), _) if self.accepts_some() => {
-                    return self.deeper(|reader| visitor.visit_some(reader));
-                }
-                (Token::Mark(Mark::Some | Mark::SomeOption), _) => {}
-                (Token::Mark(Mark::TwoForms), _) if self.was_asked.get() => self.skip_value()?,
-                (Token::Mark(Mark::TwoForms), _) => {
-                    self.report.took_readable = true;
-                    let outer = std::mem::replace(&mut self.is_readable, true);
-                    let value = self.deeper(|reader| reader.deserialize_any(visitor))?;
-                    self.is_readable = outer;
-                    return self.skip_value().map(|()| value);
-                }
-                (Token::Mark(Mark::Wide), _) if self.report.buffered_wide.is_some() => {}
-                (Token::Mark(Mark::Wide), _) => self.report.buffered_wide = Some(self.field()),
-                token => {
-                    self.was_asked.set(false);
-                    return self.visit(token, visitor, visit_scalar);
-                }
+        match self.take_untyped()? {
+            (Token::Mark(Mark::TwoForms), _) => {
+                self.report.took_readable = true;
+                let outer = std::mem::replace(&mut self.is_readable, true);
+                let value = self.deeper(|reader| reader.deserialize_any(visitor))?;
+                self.is_readable = outer;
+                self.skip_value().map(|()| value)
             }
+            (Token::Mark(_), _) => self.deeper(|reader| visitor.visit_some(reader)),
+            token => self.visit(token, visitor, visit_scalar),
         }
     }
 
@@ -290,27 +321,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        loop {
-            match self.peek()? {
-                // The usual `deserialize_with` for a double option reads the inner one, and wraps the result in `Some`.
-                Token::Mark(Mark::SomeOption) if is_single_option::<V::Value>() => drop(self.take()?),
-                Token::Mark(Mark::Some | Mark::SomeOption) => {
-                    self.take()?;
-                    if self.accepts_some() {
-                        return visitor.visit_some(self);
-                    }
-                }
-                Token::Mark(Mark::TwoForms) if self.was_asked.get() => {
-                    self.take()?;
-                    self.skip_value()?;
-                }
-                Token::Scalar if self.rest.starts_with(&[NIL]) => {
-                    self.take_typed()?;
-                    return visitor.visit_none();
-                }
-                _ => return visitor.visit_some(self),
-            }
-        }
+        if self.take_option(type_name::<V::Value>())? { visitor.visit_some(self) } else { visitor.visit_none() }
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
@@ -360,6 +371,7 @@ impl Parts<'_, '_, '_> {
 impl<'de> SeqAccess<'de> for Parts<'_, '_, 'de> {
     type Error = Error;
 
+    #[inline(never)] // shared by all fields of one type
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         if self.taken == self.len {
             return Ok(None);
@@ -386,6 +398,7 @@ impl<'de> MapAccess<'de> for Parts<'_, '_, 'de> {
         Ok(Some(key))
     }
 
+    #[inline(never)] // shared by all fields of one type
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         self.reader.inside(Inside::Key(self.key), |reader| seed.deserialize(reader))
     }
