@@ -496,7 +496,9 @@ impl<C, W> Calls<C, W> {
                 break;
             }
         }
-        self.outputs.extend(self.conns.woken.drain(..).map(CallOutput::Wake));
+        if !self.conns.woken.is_empty() {
+            self.outputs.extend(self.conns.woken.drain(..).map(CallOutput::Wake));
+        }
         while let Some(conn) = self.conns.broken.pop() {
             self.outputs.push_back(CallOutput::Close(conn));
         }

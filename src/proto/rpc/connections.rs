@@ -98,11 +98,10 @@ impl<W> Connections<W> {
                 let error = Undelivered::Unsupported(format!("{node} is too old for streams").into()).into();
                 return self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
             }
-            Question::Ask { to, request, .. } => {
+            Question::Ask { request, .. } => {
                 if request.options.metadata.len() > 0 && !self.can(conn, Capability::Admin) {
                     request.options.metadata = Metadata::default();
                 }
-                self.open.entry(conn).and_modify(|connection| connection.usage.note_request(to));
                 let names_kind =
                     request.options.start.is_some() && !self.is_client && self.can(conn, Capability::KindChecks);
                 (request.options.kind, request.options.by) =
@@ -113,8 +112,11 @@ impl<W> Connections<W> {
             Question::Track { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
-        let question = question.into_wire();
         self.send(conn, false, |connection| {
+            if let Question::Ask { to, .. } = &question {
+                connection.usage.note_request(to);
+            }
+            let question = question.into_wire();
             connection.outgoing.push(&question, question.target().map(Sequence::Child))
         });
     }

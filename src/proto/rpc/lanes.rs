@@ -3,6 +3,7 @@
 //! A request is sent once the child's node is known, and is kept until it is answered. A request that may have reached a run is never sent
 //! again. Only a returned request is known not to have reached one.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -557,17 +558,16 @@ impl<C, W> Calling<'_, C, W> {
     }
 
     fn replied(&mut self, conn: ConnId, call: CallNo, run: &RunMark, body: Bytes) {
-        let made = self.state.made;
-        let Some(lane) = self.state.lane_of(conn, call) else { return };
-        lane.tries = 0;
-        let is_in_order = lane.accept_reply(run, call, made) || self.state.rules.lacks(Rule::OlderRunsAreSilent);
-        self.end(call, if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) });
+        let Lanes { made, rules, .. } = *self.state;
+        self.end_with(call, Some(conn), |lane| {
+            lane.tries = 0;
+            let is_in_order = lane.accept_reply(run, call, made) || rules.lacks(Rule::OlderRunsAreSilent);
+            if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }
+        });
     }
 
     fn failed(&mut self, conn: ConnId, call: CallNo, error: CallError) {
-        if self.state.lane_of(conn, call).is_some() {
-            self.end(call, Err(error));
-        }
+        self.end_with(call, Some(conn), |_| Err(error));
     }
 
     fn handle_returned(&mut self, conn: ConnId, no: CallNo, why: Returned) {
@@ -633,9 +633,26 @@ impl<C, W> Calling<'_, C, W> {
     }
 
     fn end(&mut self, no: CallNo, result: Result<Bytes, CallError>) {
-        let Some(Call { caller, to, sent, .. }) = self.state.calls.remove(&no) else { return };
+        self.end_with(no, None, |_| result);
+    }
+
+    /// Ends a call, unless its answer has come `from` a connection on which it was not sent. The call and its lane are looked up once.
+    fn end_with(
+        &mut self,
+        no: CallNo,
+        from: Option<ConnId>,
+        result: impl FnOnce(&mut Lane) -> Result<Bytes, CallError>,
+    ) {
+        let Entry::Occupied(call) = self.state.calls.entry(no) else { return };
+        if from.is_some() && from != call.get().sent {
+            return;
+        }
+        let Call { caller, to, sent, .. } = call.remove();
         let Some(lane) = self.state.lanes.get_mut(&to) else { return };
-        lane.waiting.remove(&no);
+        let result = result(lane);
+        if sent.is_none() {
+            lane.waiting.remove(&no);
+        }
         lane.calls -= 1;
         match caller {
             Some(caller) => self.out.push_back(CallOutput::Ended { caller, result }),
