@@ -8,20 +8,11 @@ use tracing::Level;
 use crate::logging::{self, Escaped, line};
 use crate::proto::Time;
 use crate::spec::ChildId;
-use crate::status::{Event, MemberInfo, NotRunning, StoreStatus};
+use crate::status::{Event, MemberInfo, NotRunning, Outcome, SilentMember, StoreStatus};
 
 /// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk. Warnings and errors have a
 /// limit of their own, so that other lines can't crowd them out.
 const LINES_PER_SECOND_MAX: u32 = 50;
-
-/// Logs an event if its level is enabled and the rate limit allows.
-macro_rules! log_event {
-    ($log:ident, $needed:tt, $level:ident!($($line:tt)*)) => {
-        if logging::is_on(line!(@level $level)) && $log.try_acquire(line!(@level $level)) {
-            line!(SCOPE, $needed, $level!($($line)*));
-        }
-    };
-}
 
 /// The rate-limited event log of one node.
 #[derive(Debug, Default)]
@@ -36,17 +27,23 @@ impl EventLog {
     /// Logs an event of a scope.
     pub(crate) fn event(&mut self, now: Time, scope: &str, event: &Event) {
         self.advance(now);
-        self.write(scope, event);
+        let level = level_of(event);
+        if logging::is_on(level) && self.try_acquire(level) {
+            let (scope, event) = (scope.to_owned(), event.clone());
+            logging::write(move || write(&scope, &event));
+        }
     }
 
     /// Logs why a wait for a child timed out, because the error can't carry the reason.
     pub(crate) fn wait_timed_out(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
         self.advance(now);
-        log_event!(
-            self,
-            [scope, id, reason],
-            info!(scope, child = %Escaped(&id), %reason, "timed out waiting for a child to run; see the reason")
-        );
+        if logging::is_on(Level::INFO) && self.try_acquire(Level::INFO) {
+            line!(
+                SCOPE,
+                [scope, id, reason],
+                info!(scope, child = %Escaped(&id), %reason, "timed out waiting for a child to run; see the reason")
+            );
+        }
     }
 
     /// Starts a new rate-limit window if a second has passed.
@@ -74,238 +71,88 @@ impl EventLog {
         }
         has_room
     }
+}
 
-    fn store_status(&mut self, scope: &str, status: &StoreStatus) {
-        match status {
-            StoreStatus::Starting | StoreStatus::Backfilling | StoreStatus::Durable => {
-                log_event!(self, [scope, status], info!(scope, %status, "the store works"))
-            }
-            StoreStatus::Partial { without } => log_event!(
-                self,
-                [scope, without],
-                warn!(scope, %without, "a member has no store, so changes are not durable yet; deploy the store there")
-            ),
-            StoreStatus::Failing(error) => {
-                log_event!(self, [scope, error], warn!(scope, %error, "the store is failing; see its error"))
-            }
-            StoreStatus::ClusterUnreachable { node, addr } => log_event!(
-                self,
-                [scope, node, addr],
-                warn!(scope, member = %node, %addr, "a node in the store can't be reached, so this one runs nothing; check that address")
-            ),
-            StoreStatus::OtherStore { node } => log_event!(
-                self,
-                [scope, node],
-                error!(scope, member = %node, "a member uses a different store; give all nodes the same one, and restart this node")
-            ),
+/// Defines the line of each event. The loop needs only its level, and a worker thread writes it.
+macro_rules! event_lines {
+    (in $scope:ident: $($event:pat => $level:ident!($($line:tt)*),)*) => {
+        #[allow(unused_variables, reason = "the patterns bind the values of the line")]
+        fn level_of(event: &Event) -> Level {
+            match event { $($event => line!(@level $level),)* }
         }
-    }
 
-    fn write(&mut self, scope: &str, event: &Event) {
-        match event {
-            Event::Store(status) => self.store_status(scope, status),
-            Event::Settled => log_event!(self, [scope], info!(scope, "settled")),
-            Event::MembersMissing { missing } => log_event!(
-                self,
-                [scope, missing],
-                warn!(scope, missing, "no child runs before more nodes have joined; start them, or lower members_min")
-            ),
-            Event::StartsUnderWay { left, running, waited } => {
-                log_event!(
-                    self,
-                    [scope, left, running, waited],
-                    info!(scope, left, running, ?waited, "children are starting")
-                );
-            }
-            Event::DuplicateResolved { id, lasted } => log_event!(
-                self,
-                [scope, id, lasted],
-                warn!(scope, child = %Escaped(&id), ?lasted, "child ran on two nodes, or may have; check the network")
-            ),
-            Event::StartLost { id, .. } => log_event!(
-                self,
-                [scope, id],
-                warn!(scope, child = %Escaped(&id), "a start lost to a concurrent start with another spec; use one spec for each id")
-            ),
-            Event::StartupDiffers { id } => log_event!(
-                self,
-                [scope, id],
-                info!(scope, child = %Escaped(&id), "start-up child runs with another spec until all members list the same one")
-            ),
-            Event::ChildStarted { .. }
-            | Event::StartedUnconfirmed { .. }
-            | Event::ChildExited { .. }
-            | Event::ChildStartFailed { .. }
-            | Event::ChildBlocks { .. }
-            | Event::ChildBackoff { .. }
-            | Event::PermanentReturned { .. }
-            | Event::ChildCompleted { .. }
-            | Event::ChildDeclined { .. } => self.write_run_event(scope, event),
-            Event::MemberUp(_)
-            | Event::MemberCrashed(_)
-            | Event::MemberDown(_)
-            | Event::MemberUnreached { .. }
-            | Event::NameConflict { .. } => self.write_member_event(scope, event),
-            Event::AddressConflict
-            | Event::Rejoined
-            | Event::JoinRefused { .. }
-            | Event::Standing(_)
-            | Event::InputRefused { .. }
-            | Event::LeaveUnderWay { .. }
-            | Event::SerialConflict => self.write_node_event(scope, event),
+        fn write($scope: &str, event: &Event) {
+            match event { $($event => tracing::$level!(target: logging::target::SCOPE, $($line)*),)* }
         }
-    }
+    };
+}
 
-    /// Logs an event about the runs of a child.
-    fn write_run_event(&mut self, scope: &str, event: &Event) {
-        match event {
-            Event::ChildStarted { id, epoch } => {
-                log_event!(self, [scope, id, epoch], debug!(scope, child = %Escaped(&id), %epoch, "child runs"));
-            }
-            Event::StartedUnconfirmed { id, epoch, silent } => log_event!(
-                self,
-                [scope, id, epoch, silent = silent.iter().map(|member| member.name.clone()).collect::<Vec<_>>()],
-                warn!(scope, child = %Escaped(&id), %epoch, ?silent, "child starts although members are silent, so it may run twice")
-            ),
-            Event::ChildExited { id, epoch, outcome } => match outcome.error() {
-                Some(error) => log_event!(
-                    self,
-                    [scope, id, epoch, error],
-                    warn!(scope, child = %Escaped(&id), %epoch, error = %Escaped(&error), "child failed; see its error")
-                ),
-                None => {
-                    log_event!(
-                        self,
-                        [scope, id, epoch, outcome],
-                        debug!(scope, child = %Escaped(&id), %epoch, ?outcome, "child ended")
-                    )
-                }
-            },
-            Event::ChildStartFailed { id, epoch, error } => log_event!(
-                self,
-                [scope, id, epoch, error],
-                warn!(scope, child = %Escaped(&id), %epoch, error = %Escaped(&error), "child could not be started; see its error")
-            ),
-            Event::ChildBlocks { id, lasted } => log_event!(
-                self,
-                [scope, id, lasted],
-                warn!(scope, child = %Escaped(&id), ?lasted, "child blocks its thread; let it await, or use spawn_blocking")
-            ),
-            Event::ChildBackoff { id, delay } => log_event!(
-                self,
-                [scope, id, delay],
-                warn!(scope, child = %Escaped(&id), ?delay, "child restarts after a backoff delay; see why its last runs ended")
-            ),
-            Event::PermanentReturned { id } => log_event!(
-                self,
-                [scope, id],
-                info!(
-                    scope, child = %Escaped(&id),
-                    "a Permanent child keeps returning Ok and being restarted; if Ok means done, use Restart::Transient"
-                )
-            ),
-            Event::ChildCompleted { id, outcome } => {
-                log_event!(self, [scope, id, outcome], debug!(scope, child = %Escaped(&id), ?outcome, "child is done"));
-            }
-            Event::ChildDeclined { id, error } => log_event!(
-                self,
-                [scope, id, error],
-                warn!(scope, child = %Escaped(&id), error = %Escaped(&error), "child can't run here, so another node is tried; see its error")
-            ),
-            _ => debug_assert!(false, "not a run event: {event:?}"),
-        }
-    }
+event_lines! { in scope:
+    Event::Store(status @ (StoreStatus::Starting | StoreStatus::Backfilling | StoreStatus::Durable)) =>
+        info!(scope, %status, "the store works"),
+    Event::Store(StoreStatus::Partial { without }) =>
+        warn!(scope, %without, "a member has no store, so changes are not durable yet; deploy the store there"),
+    Event::Store(StoreStatus::Failing(error)) => warn!(scope, %error, "the store is failing; see its error"),
+    Event::Store(StoreStatus::ClusterUnreachable { node, addr }) =>
+        warn!(scope, member = %node, %addr, "a node in the store can't be reached, so this one runs nothing; check that address"),
+    Event::Store(StoreStatus::OtherStore { node }) =>
+        error!(scope, member = %node, "a member uses a different store; give all nodes the same one, and restart this node"),
+    Event::Settled => info!(scope, "settled"),
+    Event::MembersMissing { missing } =>
+        warn!(scope, missing, "no child runs before more nodes have joined; start them, or lower members_min"),
+    Event::StartsUnderWay { left, running, waited } => info!(scope, left, running, ?waited, "children are starting"),
+    Event::DuplicateResolved { id, lasted } =>
+        warn!(scope, child = %Escaped(id), ?lasted, "child ran on two nodes, or may have; check the network"),
+    Event::StartLost { id, .. } =>
+        warn!(scope, child = %Escaped(id), "a start lost to a concurrent start with another spec; use one spec for each id"),
+    Event::StartupDiffers { id } =>
+        info!(scope, child = %Escaped(id), "start-up child runs with another spec until all members list the same one"),
+    Event::ChildStarted { id, epoch } => debug!(scope, child = %Escaped(id), %epoch, "child runs"),
+    Event::StartedUnconfirmed { id, epoch, silent } => warn!(
+        scope, child = %Escaped(id), %epoch, silent = ?names(silent),
+        "child starts although members are silent, so it may run twice"
+    ),
+    Event::ChildExited { id, epoch, outcome: Outcome::Error(error) | Outcome::Panic(error) } =>
+        warn!(scope, child = %Escaped(id), %epoch, error = %Escaped(error), "child failed; see its error"),
+    Event::ChildExited { id, epoch, outcome } => debug!(scope, child = %Escaped(id), %epoch, ?outcome, "child ended"),
+    Event::ChildStartFailed { id, epoch, error } =>
+        warn!(scope, child = %Escaped(id), %epoch, error = %Escaped(error), "child could not be started; see its error"),
+    Event::ChildBlocks { id, lasted } =>
+        warn!(scope, child = %Escaped(id), ?lasted, "child blocks its thread; let it await, or use spawn_blocking"),
+    Event::ChildBackoff { id, delay } =>
+        warn!(scope, child = %Escaped(id), ?delay, "child restarts after a backoff delay; see why its last runs ended"),
+    Event::PermanentReturned { id } => info!(
+        scope, child = %Escaped(id),
+        "a Permanent child keeps returning Ok and being restarted; if Ok means done, use Restart::Transient"
+    ),
+    Event::ChildCompleted { id, outcome } => debug!(scope, child = %Escaped(id), ?outcome, "child is done"),
+    Event::ChildDeclined { id, error } =>
+        warn!(scope, child = %Escaped(id), error = %Escaped(error), "child can't run here, so another node is tried; see its error"),
+    Event::MemberUp(MemberInfo { name, addr, .. }) => info!(scope, member = %name, %addr, "member is up"),
+    Event::MemberCrashed(MemberInfo { name, addr, .. }) =>
+        info!(scope, member = %name, %addr, "the process of a member has ended"),
+    Event::MemberDown(MemberInfo { name, addr, .. }) => info!(scope, member = %name, %addr, "member is down"),
+    // The warning is logged once for the node, not for each scope.
+    Event::MemberUnreached { member: MemberInfo { name, .. }, blocked } =>
+        debug!(scope, member = %name, ?blocked, "a member is only partly reachable"),
+    Event::NameConflict { name, loser } =>
+        warn!(scope, member = %name, addr = %loser, "two live members have one name; rename the one at addr"),
+    Event::AddressConflict => warn!(scope, "another process speaks from this node's address; stop it, or give each its own"),
+    Event::Rejoined =>
+        warn!(scope, "other members had declared this node down, and it has joined again; check the network and the load"),
+    Event::JoinRefused { seed, reason } => warn!(scope, %seed, %reason, "a node refused this one; see the reason"),
+    // The warning is logged once for the node, not for each scope.
+    Event::Standing(standing) => debug!(scope, ?standing, "the join status of this node has changed"),
+    // The warning is logged where the input is refused, not for each scope.
+    Event::InputRefused { reason, count, from } => debug!(scope, ?reason, count, %from, "input was refused"),
+    Event::LeaveUnderWay { left, of, waits_for: None } => info!(scope, left, of, "leaving: children are handed over"),
+    Event::LeaveUnderWay { left, of, waits_for: Some(id) } =>
+        info!(scope, left, of, child = %Escaped(id), "leaving: a child was told to stop and has not ended"),
+    Event::SerialConflict => error!(scope, "another process uses this node's instance id; stop one of them"),
+}
 
-    /// Logs an event about another member.
-    fn write_member_event(&mut self, scope: &str, event: &Event) {
-        match event {
-            Event::MemberUp(MemberInfo { name, addr, .. }) => {
-                log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is up"));
-            }
-            Event::MemberCrashed(MemberInfo { name, addr, .. }) => {
-                log_event!(
-                    self,
-                    [scope, name, addr],
-                    info!(scope, member = %name, %addr, "the process of a member has ended")
-                );
-            }
-            Event::MemberDown(MemberInfo { name, addr, .. }) => {
-                log_event!(self, [scope, name, addr], info!(scope, member = %name, %addr, "member is down"));
-            }
-            // The warning is logged once for the node, not for each scope.
-            Event::MemberUnreached { member: MemberInfo { name, .. }, blocked } => {
-                log_event!(
-                    self,
-                    [scope, name, blocked],
-                    debug!(scope, member = %name, ?blocked, "a member is only partly reachable")
-                );
-            }
-            Event::NameConflict { name, loser } => log_event!(
-                self,
-                [scope, name, loser],
-                warn!(scope, member = %name, addr = %loser, "two live members have one name; rename the one at addr")
-            ),
-            _ => debug_assert!(false, "not a member event: {event:?}"),
-        }
-    }
-
-    /// Logs an event about this node.
-    fn write_node_event(&mut self, scope: &str, event: &Event) {
-        match event {
-            Event::AddressConflict => log_event!(
-                self,
-                [scope],
-                warn!(scope, "another process speaks from this node's address; stop it, or give each its own")
-            ),
-            Event::Rejoined => log_event!(
-                self,
-                [scope],
-                warn!(
-                    scope,
-                    "other members had declared this node down, and it has joined again; check the network and the load"
-                )
-            ),
-            Event::JoinRefused { seed, reason } => {
-                log_event!(
-                    self,
-                    [scope, seed, reason],
-                    warn!(scope, %seed, %reason, "a node refused this one; see the reason")
-                );
-            }
-            // The warning is logged once for the node, not for each scope.
-            Event::Standing(standing) => {
-                log_event!(
-                    self,
-                    [scope, standing],
-                    debug!(scope, ?standing, "the join status of this node has changed")
-                );
-            }
-            // The warning is logged where the input is refused, not for each scope.
-            Event::InputRefused { reason, count, from } => {
-                log_event!(
-                    self,
-                    [scope, reason, count, from],
-                    debug!(scope, ?reason, count, %from, "input was refused")
-                );
-            }
-            Event::LeaveUnderWay { left, of, waits_for: None } => {
-                log_event!(self, [scope, left, of], info!(scope, left, of, "leaving: children are handed over"));
-            }
-            Event::LeaveUnderWay { left, of, waits_for: Some(id) } => log_event!(
-                self,
-                [scope, left, of, id],
-                info!(scope, left, of, child = %Escaped(&id), "leaving: a child was told to stop and has not ended")
-            ),
-            Event::SerialConflict => {
-                log_event!(
-                    self,
-                    [scope],
-                    error!(scope, "another process uses this node's instance id; stop one of them")
-                );
-            }
-            _ => debug_assert!(false, "not a node event: {event:?}"),
-        }
-    }
+fn names(members: &[SilentMember]) -> Vec<&str> {
+    members.iter().map(|member| &*member.name).collect()
 }
 
 #[cfg(test)]
