@@ -45,6 +45,19 @@ pub(crate) enum Token {
     Mark(Mark),
 }
 
+impl Token {
+    /// Returns the number of values that follow as its content, or `None` if that overflows.
+    pub(crate) fn values(self) -> Option<usize> {
+        match self {
+            Token::Scalar => Some(0),
+            Token::Array(count) => Some(count),
+            Token::Map(count) => count.checked_mul(2),
+            Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide) => Some(1),
+            Token::Mark(Mark::TwoForms) => Some(2),
+        }
+    }
+}
+
 /// Takes the next token and its bytes from the front. Returns `None` if the bytes end early or the mark is unknown.
 pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
     let length = |bytes: usize| Some(from.get(1..=bytes)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)));
@@ -82,14 +95,7 @@ pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
 pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (all, mut missing) = (*from, 1_usize);
     while missing > 0 {
-        let inside = match take_token(from)?.0 {
-            Token::Scalar => 0,
-            Token::Array(count) => count,
-            Token::Map(count) => count.checked_mul(2)?,
-            Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide) => 1,
-            Token::Mark(Mark::TwoForms) => 2,
-        };
-        missing = (missing - 1).checked_add(inside)?;
+        missing = (missing - 1).checked_add(take_token(from)?.0.values()?)?;
     }
     Some(&all[..all.len() - from.len()])
 }

@@ -191,6 +191,7 @@ fn option_content(name: &str) -> Option<&str> {
 }
 
 /// One step from a value to a part of it, for error messages.
+#[derive(Debug)]
 enum Step {
     Name(String),
     Index(usize),

@@ -33,25 +33,16 @@ impl Digested {
 
 /// Returns the digest of a value, or `None` if it does not serialize.
 pub(super) fn digest<T: Serialize>(value: &T) -> Option<Digested> {
-    let mut digest = Digest::new();
-    value.serialize(&mut digest).ok()?;
-    let Digest { hash, has_map, has_hash_map, order } = digest;
-    Some(Digested { hash, has_map, has_hash_map, order })
+    let mut digest = Digested::new();
+    value.serialize(&mut digest).ok().map(|()| digest)
 }
 
 /// Odd, so that multiplying by it loses nothing.
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
-struct Digest {
-    hash: u64,
-    has_map: bool,
-    has_hash_map: bool,
-    order: u64,
-}
-
-impl Digest {
+impl Digested {
     fn new() -> Self {
-        Digest { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // a zero hash would ignore leading zeros
+        Digested { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // a zero hash would ignore leading zeros
     }
 
     /// One multiplication is enough here: two different values must only be unlikely to agree in all 64 bits.
@@ -77,16 +68,16 @@ impl Digest {
     }
 
     fn unordered(&mut self) -> Unordered<'_> {
-        Unordered { digest: self, sum: 0, count: 0, item: Digest::new(), keys: Some(FACTOR) }
+        Unordered { digest: self, sum: 0, count: 0, item: Digested::new(), keys: Some(FACTOR) }
     }
 }
 
 /// Elements or entries, whose hashes are summed.
-struct Unordered<'a> {
-    digest: &'a mut Digest,
+pub(super) struct Unordered<'a> {
+    digest: &'a mut Digested,
     sum: u64,
     count: u64,
-    item: Digest,
+    item: Digested,
     /// A hash of the keys in order, unless the map is known to choose its own order.
     keys: Option<u64>,
 }
@@ -96,7 +87,7 @@ impl Unordered<'_> {
         // Mixed well, so that the items 1 and 4 do not collide with 2 and 3.
         self.sum = self.sum.wrapping_add(fmix64(self.item.hash));
         self.count += 1;
-        self.item.hash = Digest::new().hash;
+        self.item.hash = Digested::new().hash;
     }
 
     fn end_all(self) -> Result<(), Error> {
@@ -116,7 +107,7 @@ macro_rules! numbers {
     };
 }
 
-impl<'a> Serializer for &'a mut Digest {
+impl<'a> Serializer for &'a mut Digested {
     type Ok = ();
     type Error = Error;
     type SerializeSeq = Unordered<'a>;
@@ -172,23 +163,23 @@ impl<'a> Serializer for &'a mut Digest {
         Ok(())
     }
 
-    fn serialize_unit_struct(self, _name: &'static str) -> Result<(), Error> {
+    fn serialize_unit_struct(self, _: &str) -> Result<(), Error> {
         Ok(())
     }
 
-    fn serialize_unit_variant(self, _name: &'static str, index: u32, _variant: &'static str) -> Result<(), Error> {
+    fn serialize_unit_variant(self, _: &str, index: u32, _: &str) -> Result<(), Error> {
         self.add(index.into())
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _name: &'static str, value: &T) -> Result<(), Error> {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<(), Error> {
         value.serialize(self)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _name: &'static str,
+        _: &str,
         index: u32,
-        _variant: &'static str,
+        _: &str,
         value: &T,
     ) -> Result<(), Error> {
         self.add(index.into())?;
@@ -203,17 +194,11 @@ impl<'a> Serializer for &'a mut Digest {
         self.ordered(len)
     }
 
-    fn serialize_tuple_struct(self, _name: &'static str, len: usize) -> Result<Self, Error> {
+    fn serialize_tuple_struct(self, _: &str, len: usize) -> Result<Self, Error> {
         self.ordered(len)
     }
 
-    fn serialize_tuple_variant(
-        self,
-        _name: &'static str,
-        index: u32,
-        _variant: &'static str,
-        len: usize,
-    ) -> Result<Self, Error> {
+    fn serialize_tuple_variant(self, _: &str, index: u32, _: &str, len: usize) -> Result<Self, Error> {
         self.add(index.into())?;
         self.ordered(len)
     }
@@ -233,17 +218,11 @@ impl<'a> Serializer for &'a mut Digest {
         SerializeMap::end(map)
     }
 
-    fn serialize_struct(self, _name: &'static str, len: usize) -> Result<Self, Error> {
+    fn serialize_struct(self, _: &str, len: usize) -> Result<Self, Error> {
         self.ordered(len)
     }
 
-    fn serialize_struct_variant(
-        self,
-        _name: &'static str,
-        index: u32,
-        _variant: &'static str,
-        len: usize,
-    ) -> Result<Self, Error> {
+    fn serialize_struct_variant(self, _: &str, index: u32, _: &str, len: usize) -> Result<Self, Error> {
         self.add(index.into())?;
         self.ordered(len)
     }
@@ -296,7 +275,7 @@ impl SerializeMap for Unordered<'_> {
 /// Compound values whose parts have a fixed order.
 macro_rules! ordered {
     ($($part:ident::$method:ident($($name:ty)?)),* $(,)?) => {
-        $(impl $part for &mut Digest {
+        $(impl $part for &mut Digested {
             type Ok = ();
             type Error = Error;
 

@@ -5,7 +5,7 @@
 //! The order is stored for each map with more than one entry: for each entry as written, its rank among the sorted entries. A rank takes
 //! one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
 
-use crate::proto::wire::values::{DEPTH_MAX, Mark, Token, take_token, take_value};
+use crate::proto::wire::values::{DEPTH_MAX, Token, take_token, take_value};
 
 /// Variants and marks add levels that [`DEPTH_MAX`] doesn't count.
 const LEVELS_MAX: usize = 2 * DEPTH_MAX;
@@ -31,18 +31,6 @@ pub(super) fn restored(mut from: &[u8], mut order: &[u8]) -> Option<Vec<u8>> {
     order.is_empty().then_some(to)
 }
 
-/// Returns the number of values that follow a token, or `Err` with the number of entries for a map that has an order.
-fn values_in(token: Token) -> Result<usize, usize> {
-    match token {
-        Token::Scalar => Ok(0),
-        Token::Array(count) => Ok(count),
-        Token::Map(count @ (0 | 1)) => Ok(2 * count),
-        Token::Map(count) => Err(count),
-        Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide) => Ok(1),
-        Token::Mark(Mark::TwoForms) => Ok(2),
-    }
-}
-
 fn rank_bytes(entries: usize) -> usize {
     if entries <= 256 { 1 } else { 2 }
 }
@@ -50,10 +38,12 @@ fn rank_bytes(entries: usize) -> usize {
 fn sort(from: &mut &[u8], to: &mut Sorted, level: usize) -> Option<()> {
     let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
     to.bytes.extend_from_slice(head);
-    let count = match values_in(token) {
-        Ok(values) => return (0..values).try_for_each(|_| sort(from, to, level + 1)),
-        Err(count) => Some(count).filter(|count| *count <= from.len())?,
+    let Token::Map(count @ 2..) = token else {
+        return (0..token.values()?).try_for_each(|_| sort(from, to, level + 1));
     };
+    if count > from.len() {
+        return None;
+    }
     let (first, ranks, width) = (to.bytes.len(), to.order.len(), rank_bytes(count));
     to.order.resize(ranks + count * width, 0);
     let mut entries = Vec::with_capacity(count);
@@ -76,9 +66,8 @@ fn sort(from: &mut &[u8], to: &mut Sorted, level: usize) -> Option<()> {
 fn restore(from: &mut &[u8], order: &mut &[u8], to: &mut Vec<u8>, level: usize) -> Option<()> {
     let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
     to.extend_from_slice(head);
-    let count = match values_in(token) {
-        Ok(values) => return (0..values).try_for_each(|_| restore(from, order, to, level + 1)),
-        Err(count) => count,
+    let Token::Map(count @ 2..) = token else {
+        return (0..token.values()?).try_for_each(|_| restore(from, order, to, level + 1));
     };
     let ranks = order.split_off(..count.checked_mul(rank_bytes(count))?)?;
     let mut entries = Vec::with_capacity(count);

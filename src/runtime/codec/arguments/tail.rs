@@ -80,7 +80,7 @@ impl<'de> VariantAccess<'de> for Tail<'_, 'de> {
         self.fields(len, visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
+    fn struct_variant<V: Visitor<'de>>(self, fields: &[&str], visitor: V) -> Result<V::Value, Error> {
         self.fields(fields.len(), visitor)
     }
 }
@@ -96,39 +96,18 @@ macro_rules! whole {
 impl<'de> Deserializer<'de> for Tail<'_, 'de> {
     type Error = Error;
 
-    whole!(
-        deserialize_any,
-        deserialize_bool,
-        deserialize_i8,
-        deserialize_i16,
-        deserialize_i32,
-        deserialize_i64,
-        deserialize_i128,
-        deserialize_u8,
-        deserialize_u16,
-        deserialize_u32,
-        deserialize_u64,
-        deserialize_u128,
-        deserialize_f32,
-        deserialize_f64,
-        deserialize_char,
-        deserialize_str,
-        deserialize_string,
-        deserialize_bytes,
-        deserialize_byte_buf,
-        deserialize_option,
-        deserialize_unit,
-        deserialize_seq,
-        deserialize_map,
-        deserialize_identifier,
-        deserialize_ignored_any
-    );
+    whole!(deserialize_i8, deserialize_i16, deserialize_i32, deserialize_i64, deserialize_i128);
+    whole!(deserialize_u8, deserialize_u16, deserialize_u32, deserialize_u64, deserialize_u128);
+    whole!(deserialize_bool, deserialize_f32, deserialize_f64, deserialize_unit);
+    whole!(deserialize_char, deserialize_str, deserialize_string, deserialize_bytes, deserialize_byte_buf);
+    whole!(deserialize_option, deserialize_seq, deserialize_map);
+    whole!(deserialize_any, deserialize_identifier, deserialize_ignored_any);
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_unit()
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -137,30 +116,15 @@ impl<'de> Deserializer<'de> for Tail<'_, 'de> {
         self.whole(|all| all.deserialize_tuple(len, visitor))
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        len: usize,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &str, len: usize, visitor: V) -> Result<V::Value, Error> {
         self.fields(len, visitor)
     }
 
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn deserialize_struct<V: Visitor<'de>>(self, _: &str, fields: &[&str], visitor: V) -> Result<V::Value, Error> {
         self.fields(fields.len(), visitor)
     }
 
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _name: &'static str,
-        _variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Error> {
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
         visitor.visit_enum(self)
     }
 

@@ -56,6 +56,8 @@ pub(super) fn write<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Res
 }
 
 /// A reason, and the steps to its field, outermost first.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", in_field(&field_name(&self.0.1), &self.0.0))]
 struct Error(Box<(String, Vec<Step>)>);
 
 impl Error {
@@ -70,20 +72,6 @@ impl Error {
         self.under(Step::Name(name.into()))
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&in_field(&field_name(&self.0.1), &self.0.0))
-    }
-}
-
-impl fmt::Debug for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl ser::Error for Error {
     #[cold]
@@ -396,14 +384,14 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
 
     /// rmp-serde writes an empty array, but serde's buffer expects nil.
     #[inline]
-    fn serialize_unit_struct(self, _name: &'static str) -> Written {
+    fn serialize_unit_struct(self, _: &str) -> Written {
         let marker = if self.is_human_readable() { NIL } else { ARRAY.short };
         self.out.bytes.push(marker);
         Ok(())
     }
 
     #[inline]
-    fn serialize_unit_variant(self, _name: &'static str, _index: u32, variant: &'static str) -> Written {
+    fn serialize_unit_variant(self, _: &str, _: u32, variant: &'static str) -> Written {
         self.serialize_str(variant)
     }
 
@@ -417,13 +405,7 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
     }
 
     #[inline]
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _name: &'static str,
-        _index: u32,
-        variant: &'static str,
-        value: &T,
-    ) -> Written {
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(self, _: &str, _: u32, variant: &str, value: &T) -> Written {
         let Writer { out, at, .. } = self.variant(variant);
         out.part(at, 0, value).map_err(|error| error.named(variant))
     }
@@ -439,15 +421,15 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
     }
 
     #[inline]
-    fn serialize_tuple_struct(self, _name: &'static str, len: usize) -> Result<Parts<'a, 'd>, Error> {
+    fn serialize_tuple_struct(self, _: &str, len: usize) -> Result<Parts<'a, 'd>, Error> {
         self.begin(&ARRAY, len)
     }
 
     #[inline]
     fn serialize_tuple_variant(
         self,
-        _name: &'static str,
-        _index: u32,
+        _: &str,
+        _: u32,
         variant: &'static str,
         len: usize,
     ) -> Result<Parts<'a, 'd>, Error> {
@@ -460,15 +442,15 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
     }
 
     #[inline]
-    fn serialize_struct(self, _name: &'static str, len: usize) -> Result<Parts<'a, 'd>, Error> {
+    fn serialize_struct(self, _: &str, len: usize) -> Result<Parts<'a, 'd>, Error> {
         self.begin(&MAP, len)
     }
 
     #[inline]
     fn serialize_struct_variant(
         self,
-        _name: &'static str,
-        _index: u32,
+        _: &str,
+        _: u32,
         variant: &'static str,
         len: usize,
     ) -> Result<Parts<'a, 'd>, Error> {
