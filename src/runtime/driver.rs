@@ -223,7 +223,7 @@ impl Driver {
             if let Some((scope, id, reason)) = awaited
                 && let Some(parts) = self.scopes.get(&scope)
             {
-                self.observers.wait_timed_out(now, &parts.name, &id, &reason);
+                self.observers.log.wait_timed_out(now, &parts.name, &id, &reason);
             }
             let reply = self.node.write().time_out(request);
             let _ = pending.reply.send(reply.unwrap_or(Reply::Running(Err(WaitError::Timeout))));
@@ -240,20 +240,17 @@ impl Driver {
     fn report_blocking_children(&mut self, now: Time, late: Duration) {
         for (ctx, lasted) in self.tasks.blocking(now, late) {
             self.counted.blocks_noticed += 1;
-            self.observers.emit(
-                now,
-                &self.scopes,
-                ScopeId::of(ctx.scope()),
-                Event::ChildBlocks { id: ctx.id().clone(), lasted },
-            );
+            let event = Event::ChildBlocks { id: ctx.id().clone(), lasted };
+            self.observers.emit(now, &self.scopes, ctx.scope_id(), event);
         }
     }
 
     /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
     #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     fn publish(&mut self, now: Time) {
-        if self.observers.are_metrics_due(now) {
-            self.observers.publish(now, self.snapshot());
+        if self.observers.metrics.is_due(now) {
+            let snapshot = self.snapshot();
+            self.observers.metrics.publish(now, snapshot);
         }
     }
 
@@ -270,7 +267,7 @@ impl Driver {
         let mut stats = self.node.read().measured();
         stats.add(&self.counted);
         self.dispatcher.measure(&mut stats);
-        self.observers.measure(&mut stats);
+        stats.log_lines_left_out += self.observers.log_writer.left_out();
         stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
         stats.inputs_waiting =
             (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;

@@ -118,7 +118,7 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub fn builder(url: impl AsRef<str>) -> StoreBuilder {
-        StoreBuilder::new(Ok(url.as_ref().to_owned()))
+        StoreBuilder { url: Ok(url.as_ref().to_owned()), password: None }
     }
 
     /// Returns a builder for the database that the environment names, as for [`Store::from_env`]. If it names none, connecting fails.
@@ -130,7 +130,7 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub fn builder_from_env() -> StoreBuilder {
-        StoreBuilder::new(url_from(variable))
+        StoreBuilder { url: url_from(variable), password: None }
     }
 
     /// Sets the lease of the scopes that are joined with the returned store: from 1 s to 1 h, and 10 s by default.
@@ -180,7 +180,7 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub fn saved_states(&self, cluster: &str, scope: &str) -> SavedStates {
-        SavedStates::new(self.clone(), ScopeName { cluster: cluster.into(), scope: scope.into() })
+        SavedStates { store: self.clone(), scope: export::name(cluster, scope) }
     }
 
     pub(crate) fn setup(&self) -> StoreSetup {

@@ -25,9 +25,10 @@ const VERSIONS_MAX: usize = 4;
 const UNKNOWN_MARK_TRIES: u32 = 32;
 
 /// Where requests for a child go.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Route {
     /// Not looked up yet.
+    #[default]
     Unknown,
     /// A lookup is in progress, which may start a child of the kind with this hash.
     LookingUp { starts: Option<u32> },
@@ -47,7 +48,7 @@ enum Next {
 }
 
 /// This node's calls to one child.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Lane {
     route: Route,
     /// The node that the route last led to.
@@ -64,29 +65,10 @@ struct Lane {
     over: SmallVec<[Dot; 1]>,
     /// The number of consecutive lookups that did not lead to a reply.
     tries: u32,
-    /// Why the requests are waiting.
-    why: Undelivered,
+    /// Why the requests are waiting, if their node has returned them.
+    why: Option<Undelivered>,
     /// For each draining connection, how many requests on it may still be untaken. Later requests must not overtake them on another one.
     behind: OrdMap<ConnId, u32>,
-}
-
-impl Default for Lane {
-    fn default() -> Self {
-        let (waiting, over) = (OrdSet::new(), SmallVec::new());
-        Lane {
-            route: Route::Unknown,
-            host: None,
-            waiting,
-            calls: 0,
-            handles: 0,
-            seen: None,
-            seen_after: 0,
-            over,
-            tries: 0,
-            why: Undelivered::NotReached,
-            behind: OrdMap::new(),
-        }
-    }
 }
 
 impl Lane {
@@ -506,7 +488,7 @@ impl<C, W> Calling<'_, C, W> {
         let mut waiting = Vec::new();
         for (to, lane) in self.state.lanes.iter_mut().filter(|(_, lane)| is_over(lane.route)) {
             lane.route = Route::Unknown;
-            lane.why = Undelivered::NotReached;
+            lane.why = None;
             lane.tries += 1;
             if !lane.waiting.is_empty() {
                 waiting.push(to.clone());
@@ -584,9 +566,9 @@ impl<C, W> Calling<'_, C, W> {
         if is_first {
             lane.route = Route::Halted(conn, next);
             lane.tries += u32::from(matches!(why, Returned::NoInbox | Returned::Behind));
-            lane.why = reason;
+            lane.why = Some(reason);
         }
-        let reason = lane.why.clone();
+        let reason = lane.why.clone().unwrap_or(Undelivered::NotReached);
         if is_first {
             let to = self.state.calls.get(&no).map(|call| call.to.clone());
             to.into_iter().for_each(|to| self.conns.ask(conn, Question::Again { to }));
@@ -617,8 +599,8 @@ impl<C, W> Calling<'_, C, W> {
             }
             Some(_) => {}
             None => {
-                let why = self.state.lanes.get(&call.to).map_or(Undelivered::NotReached, |lane| lane.why.clone());
-                self.end(no, Err(why.into()));
+                let why = self.state.lanes.get(&call.to).and_then(|lane| lane.why.clone());
+                self.end(no, Err(why.unwrap_or(Undelivered::NotReached).into()));
             }
         }
     }

@@ -225,12 +225,8 @@ impl Answers<'_> {
                 }
                 true
             };
-            self.walk(
-                None,
-                move |node, end| Some(Ok(node.remaining(scope, end, PEEKED_MAX).unwrap_or_else(none))),
-                count,
-            )
-            .await?;
+            let page = move |node: &Node, end| Some(Ok(node.remaining(scope, end, PEEKED_MAX).unwrap_or_else(none)));
+            self.walk(None, page, count).await?;
         }
         let (is_drained, states) = self.read(|node| Some((node.is_drained(), node.states_in_transfer()))).await?;
         sort_by(&mut progress.stuck, |a, b| (&a.scope, &a.id).cmp(&(&b.scope, &b.id)));

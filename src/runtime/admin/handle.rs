@@ -160,10 +160,9 @@ impl Admin {
         let mut reports =
             self.ask_each(asked.map(|it| (it.info.instance, GetReport { scope })).collect::<Vec<_>>()).await;
         for member in &mut status.members {
-            reports
-                .remove(&member.info.instance)
-                .into_iter()
-                .for_each(|report| member.report = Report::Answered(report));
+            if let Some(report) = reports.remove(&member.info.instance) {
+                member.report = Report::Answered(report);
+            }
         }
         Ok(status)
     }

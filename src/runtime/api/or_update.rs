@@ -21,14 +21,10 @@ pub enum StartedOrUpdated {
 #[derive(Debug)]
 #[must_use = "nothing happens until it is awaited"]
 pub struct StartOrUpdate {
-    start: StartChild,
+    pub(super) start: StartChild,
 }
 
 impl StartOrUpdate {
-    pub(crate) fn new(start: StartChild) -> Self {
-        StartOrUpdate { start }
-    }
-
     /// Also waits until `members` other members have acknowledged the command. See [`StartChild::replicated`].
     pub fn replicated(self, members: usize) -> Self {
         StartOrUpdate { start: self.start.replicated(members) }

@@ -377,8 +377,7 @@ impl Supervisor {
     {
         let id = id.try_into().map_err(SpecError::from);
         consume_budget().await;
-        let id = id?;
-        self.until_running(id, timeout).await
+        self.until_running(id?, timeout).await
     }
 
     /// Returns a handle for calling a child, wherever it runs now or later.
@@ -660,7 +659,7 @@ impl StartChild {
     /// ```
     #[doc(alias = "upsert")]
     pub fn or_update(self) -> StartOrUpdate {
-        StartOrUpdate::new(self)
+        StartOrUpdate { start: self }
     }
 
     async fn call(self) -> Result<Started, StartError> {

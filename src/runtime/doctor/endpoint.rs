@@ -17,7 +17,7 @@ use super::{Check, Finding, Outcome};
 use crate::config::Config;
 use crate::error::StartNodeError;
 use crate::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
-use crate::proto::wire::{Message, encode_sender};
+use crate::proto::wire::{Message, append, encode_sender};
 use crate::proto::{Identity, InstanceId};
 use crate::runtime::clock::{self, Clock};
 use crate::runtime::driver::launch;
@@ -115,9 +115,7 @@ impl Endpoint {
         let mut packet = Vec::new();
         codec.begin(&mut packet, &[]);
         encode_sender(&mut packet, self.me);
-        let encoded = postcard::to_extend(message, packet);
-        debug_assert!(encoded.is_ok(), "plain data can't fail to be encoded");
-        let mut packet = encoded.unwrap_or_default();
+        append(&mut packet, message);
         packet.resize(packet.len().max(bytes.saturating_sub(codec.end_bytes())), 0);
         codec.seal(&mut packet, 0, binding);
         packet

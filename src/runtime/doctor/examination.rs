@@ -195,14 +195,8 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
             notes.add(Check::Size, Outcome::Failed, why);
         }
     }
-    notes.add(
-        Check::Clock,
-        Outcome::Passed,
-        match answer.ahead_ms {
-            0.. => format!("{} ms ahead of this host", answer.ahead_ms),
-            _ => format!("{} ms behind this host", -answer.ahead_ms),
-        },
-    );
+    let side = if answer.ahead_ms >= 0 { "ahead of" } else { "behind" };
+    notes.add(Check::Clock, Outcome::Passed, format!("{} ms {side} this host", answer.ahead_ms.abs()));
 }
 
 /// Finds the largest datagram size that passes, by bisection.

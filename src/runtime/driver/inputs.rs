@@ -42,11 +42,12 @@ pub(super) struct Inputs {
     pub(super) user_runtime: oneshot::Receiver<()>,
 }
 
+type Next<T> = fn(&mut Inputs) -> Option<T>;
+
 impl Driver {
     /// Handles a batch of each kind of waiting input, and returns the total number.
     pub(super) fn take_waiting(&mut self) -> usize {
         let now = self.clock.now();
-        let began = now;
         for conn in self.connections.take_broken() {
             self.counted.refused_limit += 1;
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
@@ -58,27 +59,21 @@ impl Driver {
         }
         // A request may list every child and a frame may hold a thousand messages. Both are bounded by time, so that probes do not wait for
         // them.
-        for _ in 0..BATCH_MAX {
-            let now = self.clock.now();
-            if now.since(began) >= BATCH_TIME_MAX {
-                break;
-            }
-            let Ok(request) = self.inputs.requests.try_recv() else { break };
-            self.on_request(now, request);
-            taken += 1;
-        }
-        let began = self.clock.now();
-        loop {
-            let now = self.clock.now();
-            if now.since(began) >= BATCH_TIME_MAX {
-                break;
-            }
-            let Ok(inbound) = self.inputs.inbox.try_recv() else { break };
-            self.on_inbound(now, inbound);
-            taken += 1;
-        }
+        taken += self.take_batch(now, BATCH_MAX, |inputs| inputs.requests.try_recv().ok(), Driver::on_request);
+        taken +=
+            self.take_batch(self.clock.now(), usize::MAX, |inputs| inputs.inbox.try_recv().ok(), Driver::on_inbound);
         // Children that have started meanwhile need not be announced as starting.
         taken + self.take_reports(self.clock.now())
+    }
+
+    fn take_batch<T>(&mut self, began: Time, max: usize, next: Next<T>, handle: fn(&mut Self, Time, T)) -> usize {
+        for taken in 0..max {
+            let now = self.clock.now();
+            let has_time = now.since(began) < BATCH_TIME_MAX;
+            let Some(input) = has_time.then(|| next(&mut self.inputs)).flatten() else { return taken };
+            handle(self, now, input);
+        }
+        max
     }
 
     fn take_reports(&mut self, now: Time) -> usize {
@@ -180,7 +175,7 @@ impl Driver {
                 self.node.write().handle_stream(now, conn, StreamEvent::Connected);
             }
             Inbound::Frame(conn, bytes) if self.upgrades.contains_key(&conn) => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.push_frame(bytes));
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
             }
             Inbound::Upgraded(conn, stream, rest) => {
                 self.connections.ended(conn);

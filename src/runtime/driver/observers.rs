@@ -6,24 +6,23 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Scopes;
-use crate::proto::{ScopeId, Stats, Time};
+use crate::proto::{ScopeId, Time};
 use crate::runtime::observe::event_log::EventLog;
 use crate::runtime::observe::event_queue::{EventQueue, LOG_WAIT_MAX};
 use crate::runtime::observe::log_writer::LogWriter;
-use crate::runtime::observe::workers::{DeliveryQueue, Workers};
 #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
-use crate::runtime::observe::{metrics::Metrics, snapshot::Snapshot};
-use crate::spec::ChildId;
-use crate::status::{Event, NotRunning, Standing};
+use crate::runtime::observe::metrics::Metrics;
+use crate::runtime::observe::workers::{DeliveryQueue, Workers};
+use crate::status::{Event, Standing};
 
 /// The loop's outputs to users. None of them blocks.
 pub(super) struct Observers {
-    log: EventLog,
+    pub(super) log: EventLog,
     events: EventQueue,
-    log_writer: Rc<LogWriter>,
-    standing: DeliveryQueue<Standing>,
+    pub(super) log_writer: Rc<LogWriter>,
+    pub(super) standing: DeliveryQueue<Standing>,
     #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
-    metrics: Metrics,
+    pub(super) metrics: Metrics,
 }
 
 impl Observers {
@@ -48,14 +47,6 @@ impl Observers {
         if let Some(event) = self.events.add(now, &self.log_writer, scope, event) {
             send(scopes, scope, event);
         }
-    }
-
-    pub(super) fn wait_timed_out(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
-        self.log.wait_timed_out(now, scope, id, reason);
-    }
-
-    pub(super) fn set_standing(&self, standing: Standing) {
-        self.standing.replace(standing);
     }
 
     /// Sends the events whose log lines are written or that have waited long enough, and reports dropped lines.
@@ -89,21 +80,6 @@ impl Observers {
         while let Some((scope, event)) = self.events.pop() {
             send(scopes, scope, event);
         }
-    }
-
-    /// Adds the log's counters to `stats`.
-    pub(super) fn measure(&self, stats: &mut Stats) {
-        stats.log_lines_left_out += self.log_writer.left_out();
-    }
-
-    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
-    pub(super) fn are_metrics_due(&self, now: Time) -> bool {
-        self.metrics.is_due(now)
-    }
-
-    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
-    pub(super) fn publish(&mut self, now: Time, snapshot: Snapshot) {
-        self.metrics.publish(now, snapshot);
     }
 }
 

@@ -70,7 +70,7 @@ impl Driver {
             Output::Frame { conn, bytes } => self.connections.send(conn, bytes),
             // The caller may have sent requests already, so the connection is drained once it is served.
             Output::Close { conn } if conn.is_accepted() && self.upgrades.contains_key(&conn) => {
-                self.upgrades.entry(conn).and_modify(Upgrade::close);
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.is_closing = true);
             }
             Output::Close { conn } => {
                 self.upgrade_failed(conn);
@@ -82,16 +82,13 @@ impl Driver {
                 self.connections.upgrade(conn);
             }
             Output::CallFrame { conn, bytes } => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.push_frame(bytes.into()));
+                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes.into()));
             }
             Output::NoCalls { host } => self.dispatcher.unreachable(host),
             Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
             Output::DrainCalls => {
                 self.exit.drains_calls = true;
-                self.upgrades
-                    .iter_mut()
-                    .filter(|(conn, _)| **conn >= ConnId::accepted(0))
-                    .for_each(|(_, upgrade)| upgrade.close());
+                self.upgrades.iter_mut().for_each(|(conn, upgrade)| upgrade.is_closing |= *conn >= ConnId::accepted(0));
                 self.dispatcher.drain_all();
             }
             Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),
@@ -128,7 +125,7 @@ impl Driver {
                     self.dispatcher.with(|calls, _| calls.set_other_kinds(scope, kinds));
                 }
             }
-            Output::Standing(standing) => self.observers.set_standing(standing),
+            Output::Standing(standing) => self.observers.standing.replace(standing),
             Output::Left => self.exit.left = true,
         }
     }
@@ -138,7 +135,7 @@ impl Driver {
         if let Some(upgrade) = self.upgrades.remove(&conn)
             && !conn.is_accepted()
         {
-            self.dispatcher.unreachable(upgrade.peer());
+            self.dispatcher.unreachable(upgrade.peer);
         }
     }
 

@@ -156,12 +156,9 @@ impl Histories {
 
     /// Records the same in every scope.
     pub(crate) fn record_everywhere(&mut self, times: (Time, Time), note: &Note) {
-        self.scopes
-            .keys()
-            .copied()
-            .collect::<Vec<_>>()
-            .into_iter()
-            .for_each(|scope| self.record(times, scope, note.clone()));
+        for scope in Vec::from_iter(self.scopes.keys().copied()) {
+            self.record(times, scope, note.clone());
+        }
     }
 
     /// Records an event, if it is news.

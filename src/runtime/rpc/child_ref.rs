@@ -59,25 +59,21 @@ impl Access {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        ChildRef { handle: id.try_into().map(|id| self.hold(id, None)).map_err(SpecError::from) }
+        let to = id.try_into().map(|id| Target::new(self.scope, id));
+        ChildRef { handle: to.map(|to| self.hold(to, None)).map_err(SpecError::from) }
     }
 
     pub(in crate::runtime) fn on_demand(self, spec: ChildSpec) -> ChildRef {
-        let id = spec.id().clone();
-        ChildRef { handle: spec.into_on_demand().map(|spec| self.hold(id, Some(Arc::new(spec)))) }
+        let to = Target::new(self.scope, spec.id().clone());
+        ChildRef { handle: spec.into_on_demand().map(|spec| self.hold(to, Some(Arc::new(spec)))) }
     }
 
     /// Returns a handle to any target, such as a node.
     pub(in crate::runtime) fn target(self, to: Target) -> ChildRef {
-        ChildRef { handle: Ok(self.hold_target(to, None)) }
+        ChildRef { handle: Ok(self.hold(to, None)) }
     }
 
-    fn hold(self, id: ChildId, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
-        let to = Target::new(self.scope, id);
-        self.hold_target(to, start)
-    }
-
-    fn hold_target(self, to: Target, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
+    fn hold(self, to: Target, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
         self.dispatcher.with(|calls, _| calls.hold(&to));
         Arc::new(ChildHandle { access: self, to, start })
     }

@@ -33,15 +33,15 @@ const PROBE_AFTER: Duration = Duration::from_secs(5);
 
 /// A connection that has completed its handshake and is being passed from the protocol loop to the dispatcher.
 pub(in crate::runtime) struct Upgrade {
-    peer: InstanceId,
+    pub(in crate::runtime) peer: InstanceId,
     capabilities: Capabilities,
     ciphers: Ciphers,
     /// The scope, if either end is a client.
     client_of: Option<ScopeId>,
     /// Frames that the loop read before it released the connection.
-    early: Vec<Bytes>,
-    /// Whether the protocol has closed it meanwhile.
-    is_closing: bool,
+    pub(in crate::runtime) early: Vec<Bytes>,
+    /// Whether the protocol has closed it meanwhile. It is then drained as soon as it is served.
+    pub(in crate::runtime) is_closing: bool,
 }
 
 impl Upgrade {
@@ -52,20 +52,6 @@ impl Upgrade {
         client_of: Option<ScopeId>,
     ) -> Self {
         Upgrade { peer, capabilities, ciphers, client_of, early: Vec::new(), is_closing: false }
-    }
-
-    pub(in crate::runtime) fn peer(&self) -> InstanceId {
-        self.peer
-    }
-
-    /// Keeps a frame that the loop has read before it released the connection.
-    pub(in crate::runtime) fn push_frame(&mut self, frame: Bytes) {
-        self.early.push(frame);
-    }
-
-    /// Has the connection drained as soon as it is served.
-    pub(in crate::runtime) fn close(&mut self) {
-        self.is_closing = true;
     }
 
     /// Registers the connection and spawns its task.

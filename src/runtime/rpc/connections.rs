@@ -46,14 +46,12 @@ pub(super) struct Check {
 
 impl Dispatcher {
     /// Spawns the task of a connection, and registers it so that the protocol can end it.
-    pub(super) fn spawn_connection<F>(
+    pub(super) fn spawn_connection<F: Future<Output = ()> + Send + 'static>(
         self: &Arc<Self>,
         conn: ConnId,
         peer: InstanceId,
         serve: impl FnOnce(Signals) -> F,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    ) {
         let ((checks, checked), (drains, drained)) = (mpsc::channel(1), watch::channel(false));
         lock(&self.connections.open).insert(conn, Connection { task: None, peer, checks, drains });
         let task = self.user.spawn(erased(serve(Signals { checks: checked, drains: drained }))).abort_handle();

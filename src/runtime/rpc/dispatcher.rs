@@ -155,7 +155,7 @@ impl Dispatcher {
     }
 
     pub(in crate::runtime) fn call_durations(&self) -> Durations {
-        self.outcomes.durations()
+        self.outcomes.durations.read()
     }
 
     fn perform(self: &Arc<Self>, output: Output) {

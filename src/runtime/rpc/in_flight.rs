@@ -1,6 +1,7 @@
 //! One call from its start to its result: its timeout, and the retries of an idempotent request.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -144,7 +145,7 @@ impl InFlight {
                 return Err(doubt.into());
             }
             dispatcher.timers.sleep(pause).await;
-            dispatcher.outcomes.note_retry();
+            dispatcher.outcomes.retried.fetch_add(1, Ordering::Relaxed);
             pause = (pause * 2).min(RETRY_PAUSE_MAX);
             let (handle, request) = (Ok(self.handle.clone()), Ok(request.clone()));
             *self = PreparedCall { handle, request, within, is_idempotent: false }.start()?;

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use crate::error::CallError;
 use crate::proto::Stats;
-use crate::runtime::observe::histogram::{Durations, Histogram};
+use crate::runtime::observe::histogram::Histogram;
 
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
-    durations: Histogram,
+    pub(super) durations: Histogram,
     succeeded: AtomicU64,
     undelivered: AtomicU64,
     in_doubt: AtomicU64,
-    retried: AtomicU64,
+    pub(super) retried: AtomicU64,
 }
 
 impl Outcomes {
@@ -27,18 +27,10 @@ impl Outcomes {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn note_retry(&self) {
-        self.retried.fetch_add(1, Ordering::Relaxed);
-    }
-
     pub(super) fn measure(&self, stats: &mut Stats) {
         stats.calls_succeeded += self.succeeded.load(Ordering::Relaxed);
         stats.calls_undelivered += self.undelivered.load(Ordering::Relaxed);
         stats.calls_in_doubt += self.in_doubt.load(Ordering::Relaxed);
         stats.calls_retried += self.retried.load(Ordering::Relaxed);
-    }
-
-    pub(super) fn durations(&self) -> Durations {
-        self.durations.read()
     }
 }

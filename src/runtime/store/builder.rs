@@ -25,15 +25,11 @@ use crate::runtime::BoxError;
 #[derive(Clone)]
 #[must_use = "a builder does nothing until it connects"]
 pub struct StoreBuilder {
-    url: Result<String, StoreError>,
-    password: Option<Password>,
+    pub(super) url: Result<String, StoreError>,
+    pub(super) password: Option<Password>,
 }
 
 impl StoreBuilder {
-    pub(super) fn new(url: Result<String, StoreError>) -> StoreBuilder {
-        StoreBuilder { url, password: None }
-    }
-
     /// Calls `fetch` before each login to PostgreSQL, and uses its result as the password. By default the password is that of the URL,
     /// or `PGPASSWORD`. Line breaks at its end are ignored. SQLite ignores the function.
     ///

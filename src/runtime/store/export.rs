@@ -150,6 +150,6 @@ impl Store {
     }
 }
 
-fn name(cluster: &str, scope: &str) -> Arc<ScopeName> {
+pub(super) fn name(cluster: &str, scope: &str) -> Arc<ScopeName> {
     Arc::new(ScopeName { cluster: cluster.into(), scope: scope.into() })
 }

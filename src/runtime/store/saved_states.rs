@@ -27,8 +27,8 @@ const DELETE_ATTEMPTS: u64 = 20;
 /// Reading does not disturb running children. Each request times out after 60 s.
 #[derive(Clone, Debug)]
 pub struct SavedStates {
-    store: Store,
-    scope: Arc<ScopeName>,
+    pub(super) store: Store,
+    pub(super) scope: Arc<ScopeName>,
 }
 
 /// The saved state of one child.
@@ -52,10 +52,6 @@ pub enum DeleteStateError {
 }
 
 impl SavedStates {
-    pub(super) fn new(store: Store, scope: ScopeName) -> Self {
-        SavedStates { store, scope: Arc::new(scope) }
-    }
-
     /// Returns the saved state of a child, or `None` if it has none.
     ///
     /// # Errors

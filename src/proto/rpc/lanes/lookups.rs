@@ -47,7 +47,7 @@ impl<C, W> Calling<'_, C, W> {
             None => Duration::ZERO,
         };
         if start.is_some() {
-            lane.why = Undelivered::NotReached;
+            lane.why = None;
         }
         self.out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start, by });
     }
