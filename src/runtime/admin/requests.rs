@@ -6,51 +6,69 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::answers::Answers;
 use crate::admin::{
     ChildFilter, ChildSummary, DrainProgress, Explanation, HistoryEntry, NodeReport, Plan, PlannedMove, ScopeStatus,
 };
+use crate::proto::rpc::{self, Ended};
 use crate::proto::{InstanceId, ScopeId};
+use crate::runtime::codec::values;
 use crate::runtime::observe::history::Legacy;
 use crate::runtime::rpc::Request;
 use crate::spec::{ChildId, Kind, Spec};
 use crate::status::MemberInfo;
 
+/// Defines each request with its name, its reply and the method of [`Answers`] that answers it.
 macro_rules! requests {
-    ($($(#[$doc:meta])* $name:literal $type:ident { $($field:ident: $field_type:ty),* } -> $reply:ty;)*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, Serialize, Deserialize)]
-        pub(super) struct $type { $(pub(super) $field: $field_type),* }
+    ($($(#[$doc:meta])* $name:literal $type:ident { $($field:ident: $field_type:ty),* } -> $reply:ty, by $method:ident;)*) => {
+        $(
+            $(#[$doc])*
+            #[derive(Clone, Serialize, Deserialize)]
+            pub(super) struct $type { $(pub(super) $field: $field_type),* }
 
-        impl Request for $type {
-            const NAME: &'static str = $name;
-            type Reply = $reply;
+            impl Request for $type {
+                const NAME: &'static str = $name;
+                type Reply = $reply;
+            }
+        )*
+
+        /// Returns the encoded reply to a request.
+        pub(super) async fn dispatch(answers: Answers<'_>, request: &rpc::Request) -> Result<Vec<u8>, Ended> {
+            let reply = match std::str::from_utf8(request.name.as_bytes()) {
+                $(Ok($name) => {
+                    let request: $type = values::read_own(&request.body).map_err(Ended::Unreadable)?;
+                    answers.$method(request).await.and_then(|reply: $reply| values::write_compact(&reply))
+                })*
+                _ => Err("the node does not support this request: deploy a later haulout there".into()),
+            };
+            reply.map_err(Ended::Refused)
         }
-    )*};
+    };
 }
 
 requests! {
-    "scopes" ListScopes {} -> Scopes;
-    "members" ListMembers { scope: ScopeId } -> Vec<Member>;
+    "scopes" ListScopes {} -> Scopes, by scopes;
+    "members" ListMembers { scope: ScopeId } -> Vec<Member>, by members;
     /// Members that can answer are `Silent` in the reply, and their reports are asked for next.
-    "survey" Survey { scope: ScopeId } -> ScopeStatus;
-    "report" GetReport { scope: ScopeId } -> NodeReport;
-    "metrics" GetMetrics {} -> String;
-    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>;
-    "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>;
-    "explain" Explain { scope: ScopeId, id: ChildId } -> Option<Explanation>;
-    "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>;
-    "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>;
+    "survey" Survey { scope: ScopeId } -> ScopeStatus, by survey;
+    "report" GetReport { scope: ScopeId } -> NodeReport, by report;
+    "metrics" GetMetrics {} -> String, by metrics;
+    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
+    "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
+    "explain" Explain { scope: ScopeId, id: ChildId } -> Option<Explanation>, by explain;
+    "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
+    "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>, by saved_bytes;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.
-    "story" GetStory { scope: ScopeId, id: ChildId } -> (Vec<HistoryEntry>, Option<usize>);
+    "story" GetStory { scope: ScopeId, id: ChildId } -> (Vec<HistoryEntry>, Option<usize>), by story;
     /// The arguments in the encoding of `codec::dynamic`.
-    "show-arguments" ShowArguments { scope: ScopeId, spec: Spec } -> Bytes;
-    "convert-arguments" ConvertArguments { scope: ScopeId, kind: Kind, arguments: Bytes } -> Spec;
-    "restart" Restart { scope: ScopeId, id: ChildId, by: Option<Arc<str>> } -> ();
+    "show-arguments" ShowArguments { scope: ScopeId, spec: Spec } -> Bytes, by show_arguments;
+    "convert-arguments" ConvertArguments { scope: ScopeId, kind: Kind, arguments: Bytes } -> Spec, by convert_arguments;
+    "restart" Restart { scope: ScopeId, id: ChildId, by: Option<Arc<str>> } -> (), by restart;
     /// Without `is_drained`, it changes nothing.
-    "drain" Drain { is_drained: Option<bool>, by: Option<Arc<str>> } -> DrainProgress;
+    "drain" Drain { is_drained: Option<bool>, by: Option<Arc<str>> } -> DrainProgress, by drain;
     /// The timeline after a position, and the node's current position.
-    "timeline" GetTimeline { scope: ScopeId, after: u64 } -> (Vec<HistoryEntry>, u64);
-    "inherit" Inherit { scope: ScopeId, legacy: Legacy } -> ();
+    "timeline" GetTimeline { scope: ScopeId, after: u64 } -> (Vec<HistoryEntry>, u64), by timeline;
+    "inherit" Inherit { scope: ScopeId, legacy: Legacy } -> (), by inherit;
 }
 
 #[derive(Serialize, Deserialize)]

@@ -8,11 +8,10 @@ use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::answers::Answers;
-use super::requests::*;
+use super::requests::dispatch;
 use crate::proto::InstanceId;
 use crate::proto::rpc::{self, Ended, RunMark, Taken, Target};
-use crate::runtime::codec::values;
-use crate::runtime::rpc::{Dispatcher, Request};
+use crate::runtime::rpc::Dispatcher;
 use crate::runtime::sync::erased;
 
 /// How many requests are answered at once. Further ones wait in the inbox.
@@ -61,40 +60,9 @@ pub(in crate::runtime) async fn answer(dispatcher: &Arc<Dispatcher>, request: &r
     if request.body.len() > REQUEST_BYTES_MAX {
         return Err(Ended::Refused(format!("a request to a node is limited to {REQUEST_BYTES_MAX} bytes")));
     }
-    macro_rules! dispatch {
-        ($($type:ident => $method:ident,)*) => {
-            match std::str::from_utf8(request.name.as_bytes()) {
-                $(Ok($type::NAME) => {
-                    let request: $type = values::read_own(&request.body).map_err(Ended::Unreadable)?;
-                    let reply: Result<<$type as Request>::Reply, _> = Answers(dispatcher).$method(request).await;
-                    reply.and_then(|reply| values::write_compact(&reply))
-                })*
-                _ => Err("the node does not support this request: deploy a later haulout there".into()),
-            }
-        };
+    let reply = dispatch(Answers(dispatcher), request).await?;
+    if reply.len() > rpc::BODY_BYTES_MAX {
+        return Err(Ended::Refused("the answer is too large to send".into()));
     }
-    let reply = dispatch! {
-        ListScopes => scopes,
-        ListMembers => members,
-        Survey => survey,
-        GetReport => report,
-        GetMetrics => metrics,
-        Find => find,
-        ComputePlan => plan,
-        Explain => explain,
-        GetSpec => spec,
-        GetSavedBytes => saved_bytes,
-        GetStory => story,
-        ShowArguments => show_arguments,
-        ConvertArguments => convert_arguments,
-        Restart => restart,
-        Drain => drain,
-        GetTimeline => timeline,
-        Inherit => inherit,
-    };
-    let fits = |reply: Vec<u8>| match reply.len() <= rpc::BODY_BYTES_MAX {
-        true => Ok(Bytes::from(reply)),
-        false => Err("the answer is too large to send".into()),
-    };
-    reply.and_then(fits).map_err(Ended::Refused)
+    Ok(reply.into())
 }
