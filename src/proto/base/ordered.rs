@@ -111,8 +111,7 @@ impl<K, V> OrdMap<K, V> {
     #[inline(never)]
     fn insert_at(&mut self, (mut chunk, mut index): Position, entry: (K, V)) -> &mut V {
         if self.chunks.is_empty() {
-            self.chunks.reserve_exact(1);
-            self.chunks.push(Vec::new());
+            self.chunks = vec![Vec::new()];
         }
         let len = self.chunks[chunk].len();
         if len >= CHUNK_LEN + self.chunks.len() / CHUNKS_PER_STEP {

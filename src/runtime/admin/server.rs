@@ -11,6 +11,7 @@ use super::answers::Answers;
 use super::requests::dispatch;
 use crate::proto::InstanceId;
 use crate::proto::rpc::{self, Ended, RunMark, Taken, Target};
+use crate::runtime::api::supervisor::BoxCall;
 use crate::runtime::rpc::Dispatcher;
 use crate::runtime::sync::erased;
 
@@ -49,14 +50,18 @@ async fn serve(dispatcher: Arc<Dispatcher>, to: Target) {
         });
         let (Taken { back, request }, dispatcher) = (next.await, dispatcher.clone());
         tasks.spawn(erased(async move {
-            let reply = answer(&dispatcher, &request).await;
+            let reply = answer(dispatcher.clone(), request).await;
             dispatcher.with(|calls, now| calls.reply(now, back, reply));
         }));
     }
 }
 
-/// Answers one request.
-pub(in crate::runtime) async fn answer(dispatcher: &Arc<Dispatcher>, request: &rpc::Request) -> Result<Bytes, Ended> {
+/// Answers one request. The future is boxed, or its code would be compiled again for each caller.
+pub(in crate::runtime) fn answer(dispatcher: Arc<Dispatcher>, request: rpc::Request) -> BoxCall<Result<Bytes, Ended>> {
+    Box::pin(async move { checked_answer(&dispatcher, &request).await })
+}
+
+async fn checked_answer(dispatcher: &Arc<Dispatcher>, request: &rpc::Request) -> Result<Bytes, Ended> {
     if request.body.len() > REQUEST_BYTES_MAX {
         return Err(Ended::Refused(format!("a request to a node is limited to {REQUEST_BYTES_MAX} bytes")));
     }

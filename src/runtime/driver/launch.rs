@@ -56,11 +56,16 @@ struct Launch {
     workers: Workers,
 }
 
+type Started = Result<NodeParts, StartNodeError>;
 /// Where the thread reports whether the node has started.
-type Ready = oneshot::Sender<Result<NodeParts, StartNodeError>>;
+type Ready = oneshot::Sender<Started>;
 
 /// Opens the sockets and starts the protocol loop.
-pub(crate) async fn node(mut config: Config, options: NodeOptions) -> Result<NodeParts, StartNodeError> {
+pub(crate) async fn node(config: Config, options: NodeOptions) -> Result<NodeParts, StartNodeError> {
+    begin(config, options)?.await.map_err(|_| StartNodeError::Crashed)?
+}
+
+fn begin(mut config: Config, options: NodeOptions) -> Result<oneshot::Receiver<Started>, StartNodeError> {
     config.check()?;
     options.check()?;
     keyring::load(&mut config.security)?;
@@ -84,7 +89,7 @@ pub(crate) async fn node(mut config: Config, options: NodeOptions) -> Result<Nod
         workers.finish(Duration::ZERO);
         return Err(no_thread(source));
     }
-    started.await.map_err(|_| StartNodeError::Crashed)?
+    Ok(started)
 }
 
 /// Returns the address to advertise. Port 0 stands for the bound port. If all interfaces are bound and `advertise` is not set, the IP

@@ -165,7 +165,7 @@ async fn run(
             };
             write_compact(&status)
         }
-        _ => return admin::answer(dispatcher, &request).await.map_err(Failure::Ended),
+        _ => return admin::answer(dispatcher.clone(), request).await.map_err(Failure::Ended),
     };
     written.map(Bytes::from).map_err(refused)
 }

@@ -3,13 +3,14 @@
 use std::any::type_name;
 use std::cell::Cell;
 
+use rmp_serde::Deserializer as Rmp;
 use rmp_serde::decode::Error;
 use serde::de::value::SeqDeserializer;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use super::scalar::{Rmp, Scalar};
+use super::scalar::Scalar;
 use super::{Step, field_name, in_field, option_content};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
@@ -218,6 +219,24 @@ impl<'de> Reader<'_, 'de> {
         })
     }
 
+    fn visit_untyped<V: Visitor<'de>>(
+        &mut self,
+        visitor: V,
+        scalar: impl FnOnce(&'de [u8], V) -> Result<V::Value, Error>,
+    ) -> Result<V::Value, Error> {
+        match self.take_untyped()? {
+            (Token::Mark(Mark::TwoForms), _) => {
+                self.report.took_readable = true;
+                let outer = std::mem::replace(&mut self.is_readable, true);
+                let value = self.deeper(|reader| reader.visit_untyped(visitor, scalar))?;
+                self.is_readable = outer;
+                self.skip_value().map(|()| value)
+            }
+            (Token::Mark(_), _) => self.deeper(|reader| visitor.visit_some(reader)),
+            token => self.visit(token, visitor, scalar),
+        }
+    }
+
     fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
         self.depth += 1;
         if self.depth >= DEPTH_MAX {
@@ -296,22 +315,12 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
 
     /// This is how serde fills its buffer.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.take_untyped()? {
-            (Token::Mark(Mark::TwoForms), _) => {
-                self.report.took_readable = true;
-                let outer = std::mem::replace(&mut self.is_readable, true);
-                let value = self.deeper(|reader| reader.deserialize_any(visitor))?;
-                self.is_readable = outer;
-                self.skip_value().map(|()| value)
-            }
-            (Token::Mark(_), _) => self.deeper(|reader| visitor.visit_some(reader)),
-            token => self.visit(token, visitor, visit_scalar),
-        }
+        self.visit_untyped(visitor, |bytes, visitor| Rmp::from_read_ref(bytes).deserialize_any(visitor))
     }
 
     /// A struct with `flatten` buffers the keys that it doesn't know.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_any(visitor)
+        self.visit_untyped(visitor, visit_scalar)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

@@ -11,6 +11,7 @@ use super::samples::{Ordered, Patch, Sample, Value, present, sample};
 use super::*;
 use crate::proto::ScopeId;
 use crate::proto::crdt::EntryName;
+use crate::proto::wire::values::take_value;
 use crate::runtime::child::state_codec::{self, StateType};
 use crate::runtime::{BoxError, Child, ChildContext};
 use crate::spec::{ChildSet, ChildSpec, Encoding, Forms};
@@ -301,12 +302,13 @@ fn damaged_values_do_not_panic() {
     }
 }
 
-/// Goal: the reader accepts the same scalars as rmp-serde, with the same results. Method: every marker that begins a scalar, before
+/// Goal: the reader accepts the same scalars as rmp-serde, with the same errors. Method: every marker that begins a scalar, before
 /// lengths of each width and invalid UTF-8, read as several types.
 #[test]
 fn scalars_are_read_as_rmp_serde_reads_them() {
     fn check<T: DeserializeOwned + Debug>(bytes: &[u8]) {
-        let (own, theirs) = (read_own::<T>(bytes).ok(), rmp_serde::from_slice::<T>(bytes).ok());
+        let (own, theirs) =
+            (read_own::<T>(bytes), rmp_serde::from_slice::<T>(bytes).map_err(|error| error.to_string()));
         assert_eq!(format!("{own:?}"), format!("{theirs:?}"), "{bytes:x?}");
     }
     for marker in (0..=0x7f).chain(0xa0..=0xc0).chain(0xc2..=0xdb).chain(0xe0..=0xff) {
@@ -314,7 +316,11 @@ fn scalars_are_read_as_rmp_serde_reads_them() {
             [&b""[..], b"\x02ab", b"\0\x02ab", b"\0\0\0\x02ab", b"\x01\xff", b"\xf1234567890", b"brutal", b"timeout"]
         {
             let bytes = [&[marker], rest].concat();
-            check::<serde_json::Value>(&bytes);
+            if take_value(&mut &bytes[..]).is_none() {
+                assert!(read_own::<String>(&bytes).is_err());
+                continue;
+            }
+            check::<String>(&bytes);
             check::<Bytes>(&bytes);
             check::<Vec<u8>>(&bytes);
             check::<crate::Shutdown>(&bytes);
