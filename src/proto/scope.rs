@@ -275,14 +275,15 @@ impl Scope {
         self.writer().start_listed(cx);
         cx.event(self.id(), Event::Settled);
         self.durability().into_iter().for_each(|mut it| it.settled(cx));
+        // Calls fail for a child without an owner, and this node may be the first that can own any.
+        self.refresh_members(cx);
+        self.placement.place_groups(&mut self.table, &self.roster);
         self.api().run_queued(cx);
     }
 
     /// Acts on everything that has changed since the last call.
     pub(crate) fn reconcile_dirty(&mut self, cx: &mut Context) {
-        if let Some(changed) = self.roster.refresh(cx) {
-            self.members_changed(cx, &changed);
-        }
+        self.refresh_members(cx);
         self.runner().recheck_broken_kinds(cx);
         let mut visits = 0_usize;
         loop {
@@ -303,7 +304,9 @@ impl Scope {
         self.runner().watch_progress(cx);
     }
 
-    fn members_changed(&mut self, cx: &mut Context, changed: &OrdSet<InstanceId>) {
+    /// Acts on the changes of member records since the last call.
+    fn refresh_members(&mut self, cx: &mut Context) {
+        let Some(changed) = &self.roster.refresh(cx) else { return };
         let (downgrade, mut writer) = self.downgrade();
         writer.compare_lists(cx);
         downgrade.members_changed(cx, &mut writer);
