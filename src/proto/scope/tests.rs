@@ -2,7 +2,8 @@ use std::time::Duration;
 
 use crate::error::StartError;
 use crate::proto::Reply;
-use crate::proto::testing::{Nodes, spec};
+use crate::proto::crdt::{ChildKey, Record};
+use crate::proto::testing::{Nodes, dot, spec};
 use crate::status::Event;
 
 /// Goal: a new node accepts no command before it has the state of the scope. Method: a start on an unsettled node, which runs once the node
@@ -48,4 +49,20 @@ fn the_children_of_a_dead_member_run_elsewhere() {
         assert!(nodes.runs_of(id).iter().any(|(node, _)| *node < 2), "{id} was taken over");
     }
     assert!(nodes.events.iter().any(|(node, event)| *node == 0 && matches!(event, Event::MemberDown(_))));
+}
+
+/// Goal: a version that many members name in their answers to a removal is removed once. Method: four members remember five versions that
+/// have lost, and name one at a time. The removals are counted by their tokens.
+#[test]
+fn losers_are_removed_once() {
+    let (mut nodes, key) = (Nodes::settled(5), ChildKey::new(spec("one").id().clone()));
+    nodes.start(0, spec("one"));
+    let (now, winner) = (nodes.now, nodes.scope(0).table.record(&key).unwrap().clone());
+    for lost in (1..=5).map(|n| Record { dot: dot(99, n), ..winner.clone() }) {
+        nodes.scope(0).table.merge_removal(&key, lost.dot, 0);
+        (1..5).for_each(|node| nodes.scope(node).delivery.losers().note(now, &key, lost.clone()));
+    }
+    let before = nodes.scope(0).delivery.next_token();
+    assert!(matches!(nodes.terminate(0, "one"), Some(Reply::Terminated(Ok(())))));
+    assert_eq!(nodes.scope(0).delivery.next_token() - before - 1, 6);
 }

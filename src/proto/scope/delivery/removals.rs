@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use super::seen_removals::SeenRemovals;
 use super::{Acks, Delivery, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::InstanceSet;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::transport::outbox::MESSAGES_BYTES_MAX;
@@ -108,6 +108,8 @@ pub(super) struct Removals {
     sent: OrdMap<u64, Group>,
     /// The number of removals in `sent`.
     in_flight: usize,
+    /// The versions that members have named in their answers, while the removal of each is on its way.
+    following: OrdSet<Dot>,
     conflicts: Vec<Conflict>,
     seen: SeenRemovals,
 }
@@ -287,7 +289,10 @@ impl Delivery<'_> {
     fn end_group(&mut self, cx: &mut Context, token: u64) {
         let Some(group) = self.state.removals.sent.remove(&token) else { return };
         self.state.removals.in_flight -= group.removals.len();
-        group.removals.into_iter().for_each(|removal| self.notify(cx, removal.notices));
+        for removal in group.removals {
+            self.state.removals.following.remove(&removal.dot);
+            self.notify(cx, removal.notices);
+        }
     }
 
     /// Tells a member that has sent a version of an on-demand child that it is over, if this node has seen it and has no record now.
@@ -321,7 +326,9 @@ impl Delivery<'_> {
         let is_concurrent = held.over.is_some() || held.birth <= removal.first.1;
         let is_own = held.dot.writer == self.table.me();
         let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.lacks(Rule::TerminateFollows);
-        (is_gone || is_followed).then(|| Removal {
+        // Many members name the same version, and each removal of it makes all of them name the next one.
+        let mut is_needed = || self.state.removals.following.insert(held.dot) || !removal.notices.is_empty();
+        ((is_gone || is_followed) && is_needed()).then(|| Removal {
             key: key.clone(),
             dot: held.dot,
             notices: std::mem::take(&mut removal.notices),
