@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use clap::Args;
@@ -16,6 +17,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::Wrong;
 use super::args::{Given, reproduce};
 use super::run::undecided;
+
+/// A seed that takes this long is named, because it may never end.
+const SLOW_AFTER: Duration = Duration::from_secs(120);
 
 /// The arguments of `batch`.
 #[derive(Args)]
@@ -55,9 +59,18 @@ impl Batch {
         let jobs = self.jobs.unwrap_or_else(crew::cores);
         // Panics of nodes are caught and counted. Hundreds of backtraces would hide the report.
         std::panic::set_hook(Box::new(|_| {}));
-        let scenario = |seed| self.given.scenario(Some(seed)).map_err(|error| error.to_string());
+        let ((begins, begun), mut running) = (mpsc::channel(), BTreeMap::new());
+        let scenario = |seed| {
+            let _ = begins.send((seed, Stopwatch::start()));
+            self.given.scenario(Some(seed)).map_err(|error| error.to_string())
+        };
         crew::run_all_with_cases(jobs, seeds, scenario, |seed, ended, cases| {
             bar.inc(1);
+            running.extend(begun.try_iter());
+            running.remove(&seed);
+            if let Some(slow) = running.first_entry().filter(|oldest| oldest.get().elapsed() >= SLOW_AFTER) {
+                bar.suspend(|| println!("SLOW seed={} is still running", slow.remove_entry().0));
+            }
             results.add(seed, &ended, &cases);
             let undecided = undecided(&cases);
             if ended.verdict != Verdict::Passed || !undecided.is_empty() {
