@@ -26,7 +26,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 _ if is_disturbed => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => {
-                    has_limit && meets_stream(all, ask)
+                    has_limit && (meets_stream(all, ask) || meets_abandoned_run(all, ask))
                 }
                 _ => false,
             };
@@ -50,6 +50,16 @@ fn meets_stream(all: &Demands<'_>, ask: &Ask) -> bool {
     all.cluster.subscriptions().iter().any(|(number, it)| {
         let over = it.dropped.or(it.ended.as_ref().map(|(at, _)| *at)).unwrap_or(END);
         all.cluster.asks()[*number].taken.first().is_some_and(|(opened, _)| *opened <= ask.until && ask.asked <= over)
+    })
+}
+
+/// Whether a run held room while a call waited, because it expected a first request whose caller had given up. That call is judged too.
+fn meets_abandoned_run(all: &Demands<'_>, ask: &Ask) -> bool {
+    let mut runs = all.runs().filter(|(_, run)| (ask.asked..ask.until).contains(&run.began));
+    runs.any(|(entry, run)| {
+        let calls = || all.calls().map(|(_, ask, _)| ask).filter(|ask| ask.to.1 == run.id);
+        calls().all(|ask| ask.taken.iter().all(|(_, by)| *by != entry))
+            && calls().any(|ask| ask.taken.is_empty() && ask.until <= run.began)
     })
 }
 
