@@ -37,6 +37,7 @@ use super::{
 use crate::admin::Explanation;
 use crate::logging::line;
 use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::sort::sort_by;
 use crate::spec::ChildId;
 use crate::status::{Event, NotRunning, StoreStatus};
 
@@ -191,7 +192,7 @@ impl Scope {
 impl Scope {
     pub(crate) fn new(cx: &mut Context, mut setup: ScopeSetup, store: Option<StoreSetup>) -> Self {
         let (id, me) = (ScopeId::of(&setup.name), cx.me().instance);
-        setup.kinds.sort();
+        sort_by(&mut setup.kinds, Ord::cmp);
         let mut record = MemberRecord {
             name: cx.name().clone(),
             weight: setup.weight.max(1),

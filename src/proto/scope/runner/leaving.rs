@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::Runner;
+use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Phase, Run};
@@ -56,7 +57,7 @@ impl Runner<'_> {
     /// Stops all children, the lowest stage first. Returns how long the slowest may take once it neither waits for its turn nor saves.
     pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
         let mut keys: Vec<_> = self.table.runs().map(|(key, run)| (run.spec().leave_stage(), key.clone())).collect();
-        keys.sort_by_key(|(stage, _)| *stage);
+        sort_by(&mut keys, |(one, _), (other, _)| one.cmp(other));
         let mut longest = Duration::ZERO;
         for (_, key) in keys {
             longest = longest.max(match self.table.run(&key).map(|run| run.spec().shutdown) {

@@ -125,11 +125,8 @@ impl Runner<'_> {
             Phase::Stopping => self.end_save_wait(cx, run.id()),
             Phase::Waiting(_) => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
-                cx.output(Output::StopChild {
-                    run: run.id(),
-                    shutdown: shutdown.unwrap_or(run.spec().shutdown),
-                    reason,
-                });
+                let shutdown = shutdown.unwrap_or(run.spec().shutdown);
+                cx.output(Output::StopChild { run: run.id(), shutdown, reason });
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.release_in_store(cx, key);
                 }
@@ -146,11 +143,8 @@ impl Runner<'_> {
         self.release_claim(cx, key);
         self.release_in_store(cx, key);
         if was_stopped {
-            self.table.set_previous_run(
-                key,
-                run.version(),
-                PreviousRun { node: self.table.me(), end: RunEnd::Stopped },
-            );
+            let previous = PreviousRun { node: self.table.me(), end: RunEnd::Stopped };
+            self.table.set_previous_run(key, run.version(), previous);
         }
         if let Some(lasted) = run.duplicate_since().map(|since| cx.now().since(since)) {
             cx.count().duplicates_resolved += 1;

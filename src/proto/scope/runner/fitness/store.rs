@@ -7,11 +7,11 @@ use super::{Broken, Cause, Course};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
+use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Runner, RunnerState};
 use crate::proto::scope::store::Health;
-
 use crate::proto::{Rule, Time};
 use crate::spec::{Kind, Restart};
 use crate::status::reasons::StopReason;
@@ -165,7 +165,7 @@ impl Runner<'_> {
             let next = run.and_then(|run| self.owners().next_with_store(key, run.spec(), run.version()));
             next.map(|next| self.stop_run(cx, key, StopReason::Moved { to: self.roster.display_name(next) })).is_some()
         });
-        given_up.sort_unstable();
+        sort_by(&mut given_up, Ord::cmp);
         if let Some(store) = self.store.as_mut().filter(|_| !given_up.is_empty()) {
             store.saves.fail_loads(cx, |run| given_up.binary_search_by_key(&run, |(run, _)| *run).is_ok(), error);
         }
