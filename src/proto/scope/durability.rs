@@ -63,7 +63,7 @@ impl DurabilityState {
             deletions: Deletions::default(),
             applies: Applies::default(),
             comparisons: Comparisons::default(),
-            backfill: Backfill::new(),
+            backfill: Backfill::default(),
             status: Status::new(setup.id),
             closing: None,
             locks_checked: 0,

@@ -8,7 +8,7 @@ use crate::proto::scope::roster::Roster;
 use crate::proto::{InstanceId, Rule};
 
 /// Whether this node may hold changes that are in no journal.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Backfill {
     repair: Repair,
     /// The members that it may have such changes from. Each counts once, or two members would restart each other's backfill forever.
@@ -16,10 +16,6 @@ pub(super) struct Backfill {
 }
 
 impl Backfill {
-    pub(super) fn new() -> Self {
-        Backfill { repair: Repair::Done, sources: OrdSet::new() }
-    }
-
     pub(super) fn is_pending(&self) -> bool {
         self.repair != Repair::Done
     }

@@ -122,10 +122,8 @@ impl DurabilityState {
 /// Returns the reply to a call that could not start its child.
 fn not_started(error: DurabilityError) -> Reply {
     let (DurabilityError::NotApplied(cause) | DurabilityError::NotDurable(cause)) = error;
-    Reply::Found(Err(Undelivered::NotStarted {
-        reason: format!("the store has failed: {cause}").into(),
-        is_temporary: true,
-    }))
+    let reason = format!("the store has failed: {cause}").into();
+    Reply::Found(Err(Undelivered::NotStarted { reason, is_temporary: true }))
 }
 
 /// Returns the reply to a delete that has failed after its first step.
@@ -170,9 +168,9 @@ impl Durability<'_> {
             };
             let (key, commands) = (id.cloned().map(ChildKey::new), &mut self.state.commands);
             commands.open.insert(request, failure);
-            commands
-                .deleting
-                .extend(key.clone().filter(|_| matches!(command, Command::Delete { .. })).map(|key| (request, key)));
+            if let (Command::Delete { .. }, Some(key)) = (&command, &key) {
+                commands.deleting.insert(request, key.clone());
+            }
             match (self.state.status.refusal(), key) {
                 (Some(error), _) => commands.fail(cx, request, DurabilityError::NotApplied(error.clone())),
                 (None, None) => self.begin_apply(cx, request, command),
@@ -286,12 +284,8 @@ impl Durability<'_> {
         for (parent, reply) in cx.subcommands().take(|parent| commands.deciding.contains_key(&parent)) {
             let Some((request, key)) = commands.deciding.remove(&parent) else { continue };
             if promises(&reply) && must_wait(&key, cx) {
-                commands.uncommitted.push_back(Uncommitted {
-                    request,
-                    reply,
-                    barrier: journal.barrier(),
-                    since: cx.now(),
-                });
+                let uncommitted = Uncommitted { request, reply, barrier: journal.barrier(), since: cx.now() };
+                commands.uncommitted.push_back(uncommitted);
             } else {
                 commands.answer(cx, request, reply);
             }
@@ -309,13 +303,12 @@ impl Durability<'_> {
     /// Releases what the store has confirmed, and fails the commands that have waited too long.
     pub(super) fn release_replies(&mut self, cx: &mut Context) {
         let (commands, journal) = (&mut self.state.commands, &self.store.journal);
-        while let Some(first) = commands.uncommitted.front() {
-            let is_late = cx.now().since(first.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
-            let is_committed = journal.has_passed(first.barrier);
-            let Some(first) = (is_committed || is_late).then(|| commands.uncommitted.pop_front()).flatten() else {
-                break;
-            };
-            match is_committed {
+        let now = cx.now();
+        let is_late = |it: &Uncommitted| now.since(it.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
+        while commands.uncommitted.front().is_some_and(|first| journal.has_passed(first.barrier) || is_late(first))
+            && let Some(first) = commands.uncommitted.pop_front()
+        {
+            match journal.has_passed(first.barrier) {
                 true => commands.answer(cx, first.request, first.reply),
                 false => commands.fail(cx, first.request, DurabilityError::NotDurable(journal.channel.error(cx.now()))),
             }

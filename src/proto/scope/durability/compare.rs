@@ -101,13 +101,14 @@ impl Comparisons {
 }
 
 /// Makes the store hold what this node holds when the repair begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Repair {
     Due,
     /// Waits for this comparison.
     Comparing(u64),
     /// Waits for the barrier behind what the comparison has found.
     Writing(u64),
+    #[default]
     Done,
 }
 

@@ -51,12 +51,8 @@ impl Durability<'_> {
 
     pub(super) fn session_deadline(&self) -> Option<Time> {
         let (lease, locks) = (&self.store.lease, &self.store.locks);
-        lease.channel.deadline(match self.close_step() {
-            Some(CloseStep::Done) => None,
-            _ => {
-                Some(locks.next_due().filter(|_| lease.id().is_some()).map_or(lease.due(), |due| due.min(lease.due())))
-            }
-        })
+        let due = locks.next_due().filter(|_| lease.id().is_some()).map_or(lease.due(), |due| due.min(lease.due()));
+        lease.channel.deadline((self.close_step() != Some(CloseStep::Done)).then_some(due))
     }
 
     pub(super) fn send_session(&mut self, cx: &mut Context) {
@@ -70,15 +66,9 @@ impl Durability<'_> {
             (_, None) if self.store.lease.shared.is_some() => self.store.lease.shared.map(Operation::Close),
             (_, None) => {
                 let (me, lease, is_settled) = (cx.me(), self.store.lease.length(), self.sync.is_settled());
-                let session = Session {
-                    id: 0,
-                    number: 0,
-                    lease,
-                    instance: me.instance,
-                    name: cx.name().clone(),
-                    addr: me.addr,
-                    is_settled,
-                };
+                let name = cx.name().clone();
+                let session =
+                    Session { id: 0, number: 0, lease, instance: me.instance, name, addr: me.addr, is_settled };
                 Some(Operation::Open { session, floor: self.store.lease.floor() })
             }
         };
@@ -111,15 +101,8 @@ impl Durability<'_> {
         let release = changes.iter().filter(|it| it.version.is_none()).map(|it| it.key.clone()).collect();
         let acquire = changes.iter().filter_map(|it| Some((it.key.clone(), it.version?))).collect();
         let (session, number) = lease.next_request()?;
-        Some(Renewal {
-            session,
-            number,
-            is_settled: self.sync.is_settled(),
-            floor: lease.floor(),
-            expire,
-            release,
-            acquire,
-        })
+        let is_settled = self.sync.is_settled();
+        Some(Renewal { session, number, is_settled, floor: lease.floor(), expire, release, acquire })
     }
 
     /// Checks that an answer belongs to the request in flight, and is within the limits.

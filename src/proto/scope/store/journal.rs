@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use super::{Channel, REQUEST_TIMEOUT};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
@@ -131,7 +132,7 @@ impl Journal {
             let held = record.as_ref().map(|record| record.dot);
             // The version that is sent is remembered too: a request that has timed out may arrive after it has lost to another.
             entry.versions.extend(record.iter().flat_map(|record| record.over).chain(held));
-            entry.versions.sort_unstable();
+            sort_by(&mut entry.versions, Dot::cmp);
             entry.versions.dedup();
             let removed =
                 entry.versions.iter().copied().filter(|it| Some(*it) != held && table.has_seen(*it)).collect();
@@ -140,7 +141,7 @@ impl Journal {
             changes.push(Change { key: key.clone(), removed, record, runs_here });
             self.sent.push(Sent { key, held, runs_here, entry });
         }
-        self.sent.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        sort_by(&mut self.sent, |one, other| one.key.cmp(&other.key));
         let timeout = self.channel.stretched(REQUEST_TIMEOUT + Duration::from_micros(bytes as u64));
         let write = Operation::Write { instance: table.me(), top: table.desired().top(), changes };
         self.channel.send(cx, table.scope(), timeout, write);

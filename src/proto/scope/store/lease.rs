@@ -199,11 +199,8 @@ impl Lease {
 
     /// L4: returns the sessions that have not been renewed for their lease, with their numbers.
     pub(crate) fn expired(&self, now: Time) -> Vec<(u64, u64)> {
-        self.peers
-            .values()
-            .filter(|peer| peer.expires <= now)
-            .map(|peer| (peer.session.id, peer.session.number))
-            .collect()
+        let expired = self.peers.values().filter(|peer| peer.expires <= now);
+        expired.map(|peer| (peer.session.id, peer.session.number)).collect()
     }
 
     pub(crate) fn open(&mut self, id: u64) {
