@@ -63,7 +63,7 @@ pub(crate) struct Job {
     pub(crate) done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>,
 }
 
-/// A job, and when it times out.
+/// A job, and when it was submitted.
 type Queued = (Job, Instant);
 
 /// A longer timeout is cut to this, so that adding it to the clock cannot overflow.
@@ -188,9 +188,9 @@ impl Store {
     }
 
     /// Queues a job. Never blocks, so the protocol loop may call it.
-    pub(crate) fn submit(&self, job: Job) {
-        let deadline = now() + job.timeout.min(TIMEOUT_MAX);
-        if let Err(mpsc::error::SendError((job, _))) = self.jobs.send((job, deadline)) {
+    pub(crate) fn submit(&self, mut job: Job) {
+        job.timeout = job.timeout.min(TIMEOUT_MAX);
+        if let Err(mpsc::error::SendError((job, _))) = self.jobs.send((job, now())) {
             (job.done)(Err(thread_ended()));
         }
     }
@@ -206,7 +206,7 @@ impl Store {
 
 impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let id = format_args!("{:016x}", self.setup.id).to_string();
+        let id = format!("{:016x}", self.setup.id);
         f.debug_struct("Store").field("id", &id).field("lease", &self.setup.lease).finish_non_exhaustive()
     }
 }

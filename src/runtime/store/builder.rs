@@ -134,16 +134,7 @@ fn sqlite_path(url: &str) -> Result<Option<&str>, StoreError> {
 }
 
 #[cfg(feature = "sqlite")]
-mod sqlite {
-    pub(super) use super::super::sqlite::start;
-    use super::super::{thread_ended, worker};
-    use super::{Started, StoreError};
-
-    /// Waits on another thread, because the caller's may be driving a runtime.
-    pub(super) fn start_blocking(path: &str) -> Result<Started, StoreError> {
-        std::thread::scope(|scope| scope.spawn(|| worker::block_on(start(path))?).join().map_err(|_| thread_ended())?)
-    }
-}
+use super::sqlite;
 
 #[cfg(not(feature = "sqlite"))]
 mod sqlite {

@@ -130,8 +130,18 @@ impl SavedStates {
 
     async fn replace(&self, key: ChildKey, state: Option<Bytes>) -> Result<(), DeleteStateError> {
         let random = getrandom::u64().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
-        for attempt in 1..=DELETE_ATTEMPTS {
-            let Some(token) = self.take_token(&key, InstanceId::new(random), RunId(attempt)).await? else { continue };
+        let instance = InstanceId::new(random);
+        for run in (1..=DELETE_ATTEMPTS).map(RunId) {
+            // Taking a token supersedes the child's run.
+            let load = Load { key: key.clone(), basis: Basis::First { run, version: None }, other_kinds: [].into() };
+            let answer = self.run(Operation::Load { instance, floor: 0, loads: vec![load] }).await?;
+            let Answer::Loaded(loaded) = answer else { return Err(unexpected_answer().into()) };
+            let token = match loaded.first() {
+                Some(Loaded::State(token, _)) => *token,
+                Some(Loaded::Locked) => return Err(DeleteStateError::Locked),
+                // The row is busy.
+                _ => continue,
+            };
             let save = Save { key: key.clone(), token, number: 1, state: state.clone(), kind: None };
             if matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]) {
                 if state.is_none() {
@@ -142,24 +152,6 @@ impl SavedStates {
             }
         }
         Err(StoreError::Timeout.into())
-    }
-
-    /// Supersedes the child's run. Returns `None` if its row is busy.
-    async fn take_token(
-        &self,
-        key: &ChildKey,
-        instance: InstanceId,
-        run: RunId,
-    ) -> Result<Option<u64>, DeleteStateError> {
-        let loads = vec![Load { key: key.clone(), basis: Basis::First { run, version: None }, other_kinds: [].into() }];
-        let Answer::Loaded(loaded) = self.run(Operation::Load { instance, floor: 0, loads }).await? else {
-            return Err(unexpected_answer().into());
-        };
-        match loaded.first() {
-            Some(Loaded::State(token, _)) => Ok(Some(*token)),
-            Some(Loaded::Locked) => Err(DeleteStateError::Locked),
-            _ => Ok(None),
-        }
     }
 
     async fn read(&self, operation: Operation) -> Result<Vec<SavedState>, StoreError> {

@@ -14,7 +14,7 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use super::worker::{self, Jobs};
-use super::{Started, now};
+use super::{Started, now, thread_ended};
 use crate::error::StoreError;
 use database::{Database, Location, is_read};
 use queue::Queue;
@@ -49,6 +49,11 @@ pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
         Err(error) => _ = opened.send(Err(error)),
     })
     .await
+}
+
+/// Waits on another thread, because the caller's may be driving a runtime.
+pub(super) fn start_blocking(path: &str) -> Result<Started, StoreError> {
+    std::thread::scope(|scope| scope.spawn(|| worker::block_on(start(path))?).join().map_err(|_| thread_ended())?)
 }
 
 /// Retries as a whole, because switching to WAL does not wait for a lock.

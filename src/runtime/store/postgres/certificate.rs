@@ -65,15 +65,8 @@ impl<'a> Version1<'a> {
         let [fields, algorithm, signature] = elements(parts)?;
         let [_, signed_algorithm, issuer, validity, subject, key] = elements(fields)?;
         let (signed, signature) = (&parts[..parts.len() - split(parts)?.1.len()], signature.strip_prefix(&[0])?);
-        (fields.first() != Some(&VERSION_TAG) && algorithm == signed_algorithm).then_some(Version1 {
-            signed,
-            algorithm,
-            signature,
-            issuer,
-            validity,
-            subject,
-            key,
-        })
+        let is_version_1 = fields.first() != Some(&VERSION_TAG) && algorithm == signed_algorithm;
+        is_version_1.then_some(Version1 { signed, algorithm, signature, issuer, validity, subject, key })
     }
 
     /// Whether the certificate's key has signed the message with one of these algorithms.

@@ -1,6 +1,7 @@
 //! The operations on durable children. Their SQL is in `sql/1-children.sql` and `sql/addition-1.sql`.
 
-use super::connect::ON_PRIMARY;
+use super::errors::classify;
+use super::install::select;
 use super::statement::{Caller, Parameter, array, dots, get, ids, malformed};
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Record};
@@ -138,11 +139,8 @@ fn child(decoder: &mut RowDecoder, columns: &tokio_postgres::Row) -> Result<(Chi
 }
 
 pub(super) async fn scopes(caller: &Caller<'_>) -> Result<Answer> {
-    let (sql, cluster) = (
-        format!("{ON_PRIMARY} SELECT name FROM \"{}\".scopes WHERE cluster = $1", caller.schema),
-        caller.scope.cluster.as_bytes(),
-    );
-    let rows = caller.client.query_typed(&sql, &[cluster.typed()]).await;
+    let sql = format!("SELECT name FROM \"{}\".scopes WHERE cluster = $1", caller.schema.name);
+    let rows = select(caller.client, &sql, &[caller.scope.cluster.as_bytes().typed()]).await;
     let name = |row| get(row, 0).map(|name| String::from_utf8_lossy(name).into_owned());
-    rows.map_err(|error| super::errors::classify(&error))?.iter().map(name).collect::<Result<_>>().map(Answer::Scopes)
+    rows.map_err(classify)?.iter().map(name).collect::<Result<_>>().map(Answer::Scopes)
 }

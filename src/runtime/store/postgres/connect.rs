@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_postgres::config::{SslMode as Encryption, SslNegotiation};
@@ -61,10 +61,6 @@ impl Sockets {
     pub(super) fn is_answered(&self) -> bool {
         let sockets = lock(&self.0);
         sockets.iter().filter_map(Weak::upgrade).any(|traffic| traffic.heard_at().is_some())
-    }
-
-    fn add(&self, traffic: &Arc<Traffic>) {
-        lock(&self.0).push(Arc::downgrade(traffic));
     }
 }
 
@@ -144,10 +140,7 @@ impl Login {
             }
             let addrs: Vec<SocketAddr> = match host.addr {
                 Some(ip) => vec![(ip, host.port).into()],
-                None => tokio::net::lookup_host((&*host.name, host.port))
-                    .await
-                    .map_err(|it| unreachable(host, it))?
-                    .collect(),
+                None => lookup_host((&*host.name, host.port)).await.map_err(|it| unreachable(host, it))?.collect(),
             };
             let attempts = addrs.into_iter().map(|addr| {
                 let login = self.clone();
@@ -212,11 +205,10 @@ impl Login {
         if encryption == Encryption::Disable {
             config.ssl_negotiation(SslNegotiation::Postgres);
         }
-        self.sockets.add(&traffic);
+        lock(&self.sockets.0).push(Arc::downgrade(&traffic));
         let handshake = Handshake { config: self.tls.clone(), host: host.name.clone(), traffic: traffic.clone() };
         let socket = Metered::new(socket, traffic.clone());
-        let (client, io) =
-            config.ssl_mode(encryption).connect_raw(socket, handshake).await.map_err(|it| classify(&it))?;
+        let (client, io) = config.ssl_mode(encryption).connect_raw(socket, handshake).await.map_err(classify)?;
         Connection::open(client, io, traffic, &name_of(host)).await
     }
 }

@@ -11,7 +11,7 @@ use crate::runtime::store::columns::{check_version, corrupt};
 
 const LOGIN_RETRY_ADVICE: &str = "PgBouncer waits server_login_retry before it tries again, so set that to 1";
 
-pub(super) fn classify(error: &Error) -> StoreError {
+pub(super) fn classify(error: Error) -> StoreError {
     if let Some(error) = error.as_db_error() {
         return classify_reply(error);
     }

@@ -14,21 +14,22 @@ use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::{columns, invalid, schema};
 
-/// What a schema holds.
-pub(super) struct Installed {
+/// The schema that holds the store.
+pub(super) struct Schema {
+    pub(super) name: String,
     /// The id of the store.
     pub(super) id: i64,
     /// Whether the additions exist, and this user may use them.
     has_additions: AtomicBool,
 }
 
-impl Installed {
+impl Schema {
     pub(super) fn has_additions(&self) -> bool {
         self.has_additions.load(Ordering::Relaxed)
     }
 
     /// Goes on without the additions, and logs that once.
-    pub(super) fn forgo_additions(&self, schema: &str, error: &StoreError) {
+    pub(super) fn forgo_additions(&self, error: &StoreError) {
         if self.has_additions.swap(false, Ordering::Relaxed) {
             let reason = match error {
                 StoreError::Replaced => "a table or a function is missing".to_owned(),
@@ -36,7 +37,7 @@ impl Installed {
             };
             line!(
                 NODE,
-                [schema, reason],
+                [schema = self.name.clone(), reason],
                 warn!(
                     %schema,
                     %reason,
@@ -61,7 +62,7 @@ const ADDED_FUNCTIONS: [&str; 8] = [
 ];
 
 /// If the schema is up to date, this needs no right to create anything.
-pub(super) async fn install(client: &Client, name: &str) -> Result<Installed> {
+pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
     let mut found = read_store(client, name).await?;
     if found.is_none_or(|(_, version)| version < schema::VERSION.into()) {
         let migrated = client.batch_execute(&schema::postgres_sql(name)?).await;
@@ -69,17 +70,17 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<Installed> {
         // Above READ COMMITTED, a node that has waited for another does not see its tables, and fails to create them again.
         if let (Err(error), false) = (migrated, found.is_some_and(|(_, version)| version >= schema::VERSION.into())) {
             let is_taken = matches!(error.code(), Some(&SqlState::DUPLICATE_TABLE | &SqlState::DUPLICATE_FUNCTION));
-            return Err(if is_taken { occupied() } else { classify(&error) });
+            return Err(if is_taken { occupied() } else { classify(error) });
         }
     }
     let (id, version) = found.ok_or(StoreError::Replaced)?;
     columns::check_version(version)?;
-    let installed = Installed { id, has_additions: AtomicBool::new(true) };
+    let installed = Schema { name: name.to_owned(), id, has_additions: AtomicBool::new(true) };
     match add(client, name).await {
         Ok(()) => {}
         // The next attempt may succeed.
         Err(error @ (StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))) => return Err(error),
-        Err(error) => installed.forgo_additions(name, &error),
+        Err(error) => installed.forgo_additions(&error),
     }
     Ok(installed)
 }
@@ -90,7 +91,7 @@ async fn add(client: &Client, name: &str) -> Result<()> {
         let added = client.batch_execute(&schema::postgres_sql(name)?).await;
         // As for the other tables, another node may have been first.
         if !has_additions(client, name).await? {
-            return Err(added.map_or_else(|error| classify(&error), |()| StoreError::Replaced));
+            return Err(added.map_or_else(classify, |()| StoreError::Replaced));
         }
     }
     let may_use = "SELECT (SELECT bool_and(has_table_privilege(format('%I.state_kinds', $1), r)) \
@@ -98,7 +99,7 @@ async fn add(client: &Client, name: &str) -> Result<()> {
                    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace \
                    WHERE n.nspname = $1 AND p.proname = ANY ($2)";
     let rows = select(client, may_use, &[(&name, Type::TEXT), (&&ADDED_FUNCTIONS[..], Type::TEXT_ARRAY)]).await;
-    match rows.map_err(|error| classify(&error))?.first().map(|row| get(row, 0)).transpose()?.flatten() {
+    match rows.map_err(classify)?.first().map(|row| get(row, 0)).transpose()?.flatten() {
         Some(true) => Ok(()),
         Some(false) => Err(StoreError::Permission("for the table state_kinds or its functions".into())),
         None => Err(StoreError::Replaced),
@@ -111,15 +112,14 @@ async fn has_additions(client: &Client, name: &str) -> Result<bool> {
         return Ok(false);
     }
     let sql = format!("SELECT FROM \"{name}\".schema_additions WHERE last_addition >= {}", schema::ADDITIONS);
-    Ok(!select(client, &sql, &[]).await.map_err(|error| classify(&error))?.is_empty())
+    Ok(!select(client, &sql, &[]).await.map_err(classify)?.is_empty())
 }
 
 /// Asking before a table is read keeps errors out of the server's log.
 async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
     let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                   WHERE n.nspname = $1 AND c.relname = $2";
-    let rows = select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await;
-    Ok(!rows.map_err(|error| classify(&error))?.is_empty())
+    Ok(!select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await.map_err(classify)?.is_empty())
 }
 
 /// Returns the id and the version, or `None` if the table does not exist.
@@ -129,13 +129,13 @@ async fn read_store(client: &Client, name: &str) -> Result<Option<(i64, i64)>> {
     }
     let rows = select(client, &format!("SELECT id, version::bigint FROM \"{name}\".store WHERE one"), &[]).await;
     let is_foreign = |error: &tokio_postgres::Error| error.code() == Some(&SqlState::UNDEFINED_COLUMN);
-    let rows = rows.map_err(|error| if is_foreign(&error) { occupied() } else { classify(&error) })?;
+    let rows = rows.map_err(|error| if is_foreign(&error) { occupied() } else { classify(error) })?;
     let row = rows.first().ok_or(StoreError::Replaced)?;
     Ok(Some((get(row, 0)?, get(row, 1)?)))
 }
 
 /// Reads from the primary, because a standby may not have the tables yet that were just created.
-async fn select(
+pub(super) async fn select(
     client: &Client,
     sql: &str,
     arguments: &[(&(dyn ToSql + Sync), Type)],

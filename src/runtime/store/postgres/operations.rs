@@ -7,7 +7,7 @@ use crate::proto::store::{Answer, Operation};
 
 pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
     match operation {
-        Operation::Identify => Ok(Answer::Identity(caller.installed.id.cast_unsigned())),
+        Operation::Identify => Ok(Answer::Identity(caller.schema.id.cast_unsigned())),
         Operation::Open { session, floor } => sessions::open(caller, session, *floor).await,
         Operation::Renew(renewal) => sessions::renew(caller, renewal).await,
         Operation::Close(id) => sessions::close(caller, *id).await,

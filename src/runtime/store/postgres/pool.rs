@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep};
 
 use super::connect::{Connection, Connector};
 use super::errors::classify;
-use super::install::Installed;
+use super::install::Schema;
 use super::operations::execute;
 use super::statement::Caller;
 use crate::error::StoreError;
@@ -37,7 +37,7 @@ use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
 use crate::runtime::store::worker::Jobs;
 use crate::runtime::store::{Queued, thread_ended};
 use connections::{Connections, Purpose};
-use inspection::Finding;
+use inspection::{Finding, Suspect};
 use logins::Logins;
 use queues::{Lane, Queues};
 use waiter::{Request, Waiter};
@@ -55,15 +55,9 @@ pub(super) struct Pool {
     inspect_at: Instant,
 }
 
-/// The schema that holds the store.
-struct Schema {
-    name: String,
-    installed: Installed,
-}
-
 /// How a task of the pool has ended.
 enum Outcome {
-    LoggedIn(Result<(Box<Connection>, Arc<Schema>)>),
+    LoggedIn(Result<(Arc<Connection>, Arc<Schema>)>),
     /// One answer for each job.
     Executed(Result<Vec<Answer>>),
     /// A ping finds nothing.
@@ -89,8 +83,8 @@ impl Pool {
     /// Makes one attempt to log in and to install the schema. Returns the id of the store.
     pub(super) async fn open(&mut self) -> Result<u64> {
         let (connection, schema) = self.logins.once().await?;
-        self.connections.put_back(Arc::from(connection));
-        Ok(self.schema.insert(schema).id())
+        self.connections.put_back(connection);
+        Ok(self.schema.insert(schema).id.cast_unsigned())
     }
 
     /// Returns when the queue is closed, and each job has its result.
@@ -131,7 +125,7 @@ impl Pool {
     fn accept(&mut self, job: Queued) {
         let mut waiter = Waiter::new(job);
         match (&self.schema, &waiter.request.operation) {
-            (Some(schema), Operation::Identify) => waiter.finish(Ok(Answer::Identity(schema.id()))),
+            (Some(schema), Operation::Identify) => waiter.finish(Ok(Answer::Identity(schema.id.cast_unsigned()))),
             _ => self.queues.push(waiter),
         }
     }
@@ -155,7 +149,7 @@ impl Pool {
         self.connections.retire(now);
         if !self.queues.is_empty() {
             for connection in self.connections.take_unproven(now) {
-                self.check(connection, Purpose::Ping, Vec::new(), now);
+                self.check(connection, Vec::new(), now);
             }
         }
         let sessions = self.dispatch_lane(Lane::Sessions, now);
@@ -224,16 +218,9 @@ impl Pool {
 
     /// Fails jobs that need a new connection, unless one of the lane's open ones may still serve them.
     fn fail_queued(&mut self, lane: Lane, error: &StoreError, now: Instant, is_due: impl Fn(&Waiter) -> bool) {
-        if self.connections.may_serve(lane, now) {
-            return;
+        if !self.connections.may_serve(lane, now) {
+            self.queues.finish_where(&Err(error.clone()), |waiter, class| class.lane() == lane && is_due(waiter));
         }
-        self.queues.retain(|waiter, class| {
-            let fails = class.lane() == lane && is_due(waiter);
-            if fails {
-                waiter.finish(Err(error.clone()));
-            }
-            !fails
-        });
     }
 
     /// Asks the server about lost and silent connections. Returns whether that is urgent, and needs a login.
@@ -250,26 +237,22 @@ impl Pool {
             && self.connections.is_far()
             && self.connections.may_log_in(self.logins.count());
         for connection in self.connections.take_unproven(now) {
-            self.check(connection, Purpose::Ping, Vec::new(), now);
+            self.check(connection, Vec::new(), now);
         }
         let Some(connection) = self.connections.take_idle(keeps_one) else { return is_starved };
         self.inspect_at = now + INSPECTION_INTERVAL;
-        self.check(connection, Purpose::Inspection, suspects, now);
+        self.check(connection, suspects, now);
         false
     }
 
-    fn check(
-        &mut self,
-        connection: Arc<Connection>,
-        purpose: Purpose,
-        suspects: Vec<inspection::Suspect>,
-        now: Instant,
-    ) {
+    /// Inspects the suspects over a connection, or pings it if there are none.
+    fn check(&mut self, connection: Arc<Connection>, suspects: Vec<Suspect>, now: Instant) {
+        let purpose = if suspects.is_empty() { Purpose::Ping } else { Purpose::Inspection };
         let (own, schema) = (connection.clone(), self.schema.clone());
         let task = self.tasks.spawn(async move {
             Outcome::Checked(match schema.filter(|_| !suspects.is_empty()) {
                 Some(schema) => inspection::inspect(&own.client, &schema.name, &suspects).await,
-                None => own.client.batch_execute("SELECT 1").await.map(|()| Vec::new()).map_err(|it| classify(&it)),
+                None => own.client.batch_execute("SELECT 1").await.map(|()| Vec::new()).map_err(classify),
             })
         });
         self.connections.note_busy(connection, task, purpose, Vec::new(), now);
@@ -294,19 +277,14 @@ impl Pool {
         }
     }
 
-    fn handle_login(&mut self, task: Id, result: Result<(Box<Connection>, Arc<Schema>)>, now: Instant) {
+    fn handle_login(&mut self, task: Id, result: Result<(Arc<Connection>, Arc<Schema>)>, now: Instant) {
         let Some(lane) = self.logins.note_end(task, result.as_ref().err(), now) else { return };
         match result {
             Ok((connection, schema)) => {
-                self.connections.put_back(Arc::from(connection));
+                self.connections.put_back(connection);
                 self.connections.note_login(lane.filter(|_| self.schema.is_some()), now);
-                self.queues.retain(|waiter, _| {
-                    let is_answered = matches!(waiter.request.operation, Operation::Identify);
-                    if is_answered {
-                        waiter.finish(Ok(Answer::Identity(schema.id())));
-                    }
-                    !is_answered
-                });
+                let asks_for_id = |waiter: &Waiter, _| matches!(waiter.request.operation, Operation::Identify);
+                self.queues.finish_where(&Ok(Answer::Identity(schema.id.cast_unsigned())), asks_for_id);
                 self.schema = Some(schema);
             }
             Err(error) => {
@@ -340,16 +318,10 @@ impl Pool {
     }
 }
 
-impl Schema {
-    fn id(&self) -> u64 {
-        self.installed.id.cast_unsigned()
-    }
-}
-
 /// Carries out one job, or several renewals.
 async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
     let (client, first) = (&connection.client, &requests[0]);
-    let caller = Caller { client, schema: &schema.name, installed: &schema.installed, scope: &first.scope };
+    let caller = Caller { client, schema: &schema, scope: &first.scope };
     let result = match requests.len() {
         1 => execute(&caller, &first.operation).await.map(|answer| vec![answer]),
         _ => renewals::renew_all(&caller, &requests).await,

@@ -8,7 +8,7 @@ use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
-use super::install::Installed;
+use super::install::Schema;
 use crate::error::StoreError;
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
@@ -51,17 +51,16 @@ parameters! {
 /// A connection, and the arguments with which every function begins.
 pub(super) struct Caller<'a> {
     pub(super) client: &'a Client,
-    pub(super) schema: &'a str,
-    pub(super) installed: &'a Installed,
+    pub(super) schema: &'a Schema,
     pub(super) scope: &'a ScopeName,
 }
 
 impl Caller<'_> {
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
         let (cluster, scope) = (self.scope.cluster.as_bytes(), self.scope.scope.as_bytes());
-        let common: [&dyn Parameter; 4] = [&self.installed.id, &schema::VERSION.cast_signed(), &cluster, &scope];
+        let common: [&dyn Parameter; 4] = [&self.schema.id, &schema::VERSION.cast_signed(), &cluster, &scope];
         let arguments: Vec<_> = common.iter().chain(arguments).map(|argument| argument.typed()).collect();
-        let mut sql = format!("{ON_PRIMARY} SELECT * FROM \"{}\".{function}($1", self.schema);
+        let mut sql = format!("{ON_PRIMARY} SELECT * FROM \"{}\".{function}($1", self.schema.name);
         (2..=arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
         sql.push(')');
         until_serialized(|| self.client.query_typed(&sql, &arguments)).await
@@ -80,12 +79,12 @@ impl Caller<'_> {
         with: impl Future<Output = Result<T>>,
         without: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        if !self.installed.has_additions() {
+        if !self.schema.has_additions() {
             return without.await;
         }
         match with.await {
             Err(error @ (StoreError::Replaced | StoreError::Permission(_))) => {
-                without.await.inspect(|_| self.installed.forgo_additions(self.schema, &error))
+                without.await.inspect(|_| self.schema.forgo_additions(&error))
             }
             result => result,
         }
@@ -102,9 +101,9 @@ impl Caller<'_> {
              _verdicts bigint[] := '{{}}'; {variables} BEGIN {settings}\n{}\
              PERFORM set_config('haulout.verdicts', array_to_string(_verdicts, ' '), true); END $block$; \
              SELECT current_setting('haulout.verdicts')",
-            self.installed.id,
+            self.schema.id,
             schema::VERSION,
-            block.replace("{schema}", &format!("\"{}\"", self.schema)),
+            block.replace("{schema}", &format!("\"{}\"", self.schema.name)),
         );
         let messages = until_serialized(|| self.client.simple_query(&sql)).await?;
         let verdicts = messages.iter().find_map(|message| match message {
@@ -124,7 +123,7 @@ where
     loop {
         match send().await {
             Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
-            result => return result.map_err(|error| classify(&error)),
+            result => return result.map_err(classify),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The operations on saved state. Their SQL is in `sql/1-states.sql` and `sql/addition-1*.sql`.
 
 use bytes::Bytes;
+use tokio_postgres::Row;
 
 use super::statement::{
     self, BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, array, dots, ids, literal, malformed,
@@ -45,23 +46,12 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
     Ok(Answer::Loaded(loaded))
 }
 
-async fn take_tokens(
-    caller: &Caller<'_>,
-    instance: InstanceId,
-    floor: u64,
-    loads: &[Load],
-) -> Result<tokio_postgres::Row> {
-    let (mut tokens, mut numbers, mut runs, mut versions) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    for load in loads {
-        let (token, number, run, version) = match load.basis {
-            Basis::First { run, version } => (None, None, Some(run.0), version),
-            Basis::Token { token, number } => (Some(token), Some(number), None, None),
-        };
-        tokens.push(token.map(ordered));
-        numbers.push(number.map(ordered));
-        runs.push(run.map(ordered));
-        versions.push(version);
-    }
+async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Row> {
+    let bases = loads.iter().map(|load| match load.basis {
+        Basis::First { run, version } => (None, None, Some(ordered(run.0)), version),
+        Basis::Token { token, number } => (Some(ordered(token)), Some(ordered(number)), None, None),
+    });
+    let (tokens, numbers, runs, versions): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = bases.collect();
     let (ids, (writers, serials)) = (ids(loads.iter().map(|load| &load.key)), dots(versions.into_iter()));
     let (instance, floor) = (columns::instance_column(instance), ordered(floor));
     let (lists, (other_lists, other_kinds)) = other_kinds(loads);
@@ -93,7 +83,7 @@ async fn read(caller: &Caller<'_>, keys: &[&ChildKey]) -> Result<Vec<(Option<u64
     if rows.len() != keys.len() {
         return Err(malformed());
     }
-    let slot = |(key, row): (&&ChildKey, &tokio_postgres::Row)| {
+    let slot = |(key, row): (&&ChildKey, &Row)| {
         Ok((statement::get::<Option<i64>>(row, 0)?.map(i64::cast_unsigned), state_of(key, statement::get(row, 1)?)?))
     };
     keys.iter().zip(&rows).map(slot).collect()
@@ -168,7 +158,7 @@ pub(super) async fn get(caller: &Caller<'_>, key: &ChildKey) -> Result<Answer> {
 pub(super) async fn list(caller: &Caller<'_>, after: Option<&ChildKey>) -> Result<Answer> {
     let after = after.map_or(&[][..], |key| key.id().as_bytes());
     let arguments: [&dyn Parameter; 3] = [&after, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)];
-    let state = |row: &tokio_postgres::Row| {
+    let state = |row: &Row| {
         let key = columns::key(statement::get(row, 0)?)?;
         columns::state(&key, statement::get(row, 1)?).map(|state| (key, state))
     };

@@ -12,19 +12,22 @@ mod startup;
 mod urls;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 use tokio_postgres::{Client, NoTls};
 
 use super::settings::Settings;
 use crate::error::StoreError;
 use crate::proto::store::{Answer, Operation};
-use crate::runtime::store::tests::support::{PATIENCE, Scope, unique_name};
+use crate::runtime::store::tests::support::*;
 use crate::runtime::store::{Job, Store, variable};
+use proxy::Proxy;
 
-const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
+pub(crate) const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
 const PGBOUNCER: &str = "HAULOUT_TEST_PGBOUNCER";
 const STANDBY: &str = "HAULOUT_TEST_STANDBY";
 const NO_STANDBY: &str = "HAULOUT_TEST_NO_STANDBY";
@@ -35,7 +38,7 @@ pub(crate) fn required(name: &str) -> String {
 
 /// Connects as the superuser, without haulout's pool.
 pub(crate) async fn admin() -> Client {
-    client(&required("HAULOUT_TEST_POSTGRES")).await
+    client(&required(PRIMARY)).await
 }
 
 async fn client(url: &str) -> Client {
@@ -62,7 +65,7 @@ async fn await_value(client: &Client, sql: &str, expected: &str) {
         if value(client, sql).await == expected {
             return;
         }
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        sleep(Duration::from_millis(10)).await;
     }
     panic!("{sql} did not become {expected}");
 }
@@ -98,7 +101,7 @@ impl Watched {
     /// `NAME` in the parameters is the store's name.
     async fn connect(server: &str, name: String, parameters: &str) -> Watched {
         let url = with(&format!("schema=NAME application_name=NAME {parameters}").replace("NAME", &name));
-        let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+        let scope = Scope::connect(url).await;
         Watched { name, scope, admin: client(&required(server)).await }
     }
 
@@ -169,14 +172,14 @@ impl Submitted {
     /// Also returns how often the job has reported progress.
     async fn outcome(self) -> (Result<Answer, StoreError>, usize) {
         let result = tokio::time::timeout(PATIENCE * 2, self.answer).await.expect("the job has no result");
-        (result.unwrap(), self.reports.load(Ordering::Relaxed))
+        (result.unwrap(), self.reports.load(Relaxed))
     }
 }
 
 fn submit(scope: &Scope, operation: Operation, timeout: Duration) -> Submitted {
     let ((sender, answer), reports) = (oneshot::channel(), Arc::new(AtomicUsize::new(0)));
     let counter = reports.clone();
-    let progress = Box::new(move || _ = counter.fetch_add(1, Ordering::Relaxed));
+    let progress = Box::new(move || _ = counter.fetch_add(1, Relaxed));
     let done = Box::new(|result| _ = sender.send(result));
     scope.store.submit(Job { scope: scope.name.clone(), operation, timeout, progress, done });
     Submitted { answer, reports }
@@ -190,7 +193,7 @@ async fn until_it_works(scope: &Scope, mut operation: impl FnMut() -> Operation)
             Ok(answer) => return answer,
             Err(error) => last = Some(error),
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        sleep(Duration::from_millis(100)).await;
     }
     panic!("it still fails: {last:?}");
 }

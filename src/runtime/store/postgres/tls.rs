@@ -63,10 +63,8 @@ pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError>
 fn read_identity(chain: &Path, key: &Path, provider: &CryptoProvider) -> Result<SingleCertAndKey, StoreError> {
     let key = PrivateKeyDer::from_pem_file(key)
         .map_err(|_| invalid("sslkey must be a readable PEM file with an unencrypted key"))?;
-    let key = provider
-        .key_provider
-        .load_private_key(key)
-        .map_err(|error| invalid(format!("sslkey cannot be used ({error})")))?;
+    let key = provider.key_provider.load_private_key(key);
+    let key = key.map_err(|error| invalid(format!("sslkey cannot be used ({error})")))?;
     let chain = read_certificates(chain, "sslcert")?;
     let certified = chain.first().and_then(|own| certificate::public_key(own));
     if certified.is_none_or(|certified| key.public_key().is_some_and(|own| *own != *certified)) {

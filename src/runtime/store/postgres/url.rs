@@ -34,12 +34,8 @@ fn parse_url(url: &str) -> Result<(Parameters, Parameters)> {
     let (hosts, ports) = (hosts.join(","), ports.join(","));
     let implied = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
     let pair = |(name, value): (&str, &str)| Ok((decode(name)?, decode(value)?));
-    let named = query.split('&').filter(|it| !it.is_empty()).map(|it| {
-        pair(
-            it.split_once('=')
-                .ok_or_else(|| invalid(format!("a parameter of the URL has no value: {HOW_TO_ENCODE}")))?,
-        )
-    });
+    let no_value = || invalid(format!("a parameter of the URL has no value: {HOW_TO_ENCODE}"));
+    let named = query.split('&').filter(|it| !it.is_empty()).map(|it| pair(it.split_once('=').ok_or_else(no_value)?));
     Ok((implied.into_iter().map(pair).collect::<Result<_>>()?, named.collect::<Result<_>>()?))
 }
 

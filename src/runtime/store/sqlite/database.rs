@@ -78,13 +78,9 @@ impl Database {
         }
         connection.execute_batch(SETTINGS).map_err(classify)?;
         connection.pragma_update(None, "journal_mode", "WAL").map_err(classify)?;
-        if version(&connection)? < MIGRATIONS.len() {
-            migrate(&mut connection)?;
-        }
+        upgrade(&mut connection, &MIGRATIONS, version, "UPDATE haulout_store SET version = ?")?;
         let id = checked_id(&connection)?;
-        if last_addition(&connection)? < ADDITIONS.len() {
-            add(&mut connection)?;
-        }
+        upgrade(&mut connection, &ADDITIONS, last_addition, "UPDATE haulout_schema_additions SET last_addition = ?")?;
         Ok(Database { id, connection, file, data_version: None })
     }
 
@@ -168,16 +164,6 @@ fn version(connection: &Connection) -> Result<usize> {
     Ok(version.optional().map_err(classify)?.ok_or(StoreError::Replaced)? as usize)
 }
 
-fn migrate(connection: &mut Connection) -> Result<()> {
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(classify)?;
-    // Another process may have migrated since the first check.
-    for (to, sql) in (1u32..).zip(MIGRATIONS).skip(version(&transaction)?) {
-        transaction.execute_batch(sql).map_err(classify)?;
-        transaction.execute("UPDATE haulout_store SET version = ?", [to]).map_err(classify)?;
-    }
-    transaction.commit().map_err(classify)
-}
-
 /// Returns the number of the last addition, which may be one of a later release, or 0.
 fn last_addition(connection: &Connection) -> Result<usize> {
     let sql = "SELECT coalesce(max(last_addition), 0) FROM haulout_schema_additions";
@@ -187,12 +173,16 @@ fn last_addition(connection: &Connection) -> Result<usize> {
     }
 }
 
-fn add(connection: &mut Connection) -> Result<()> {
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(classify)?;
-    // Another process may have added them since the first check.
-    for (number, sql) in (1u32..).zip(ADDITIONS).skip(last_addition(&transaction)?) {
+/// Runs the steps that follow the `last` one that the file has had. The statement `mark` records the number of each.
+fn upgrade(db: &mut Connection, steps: &[&str], last: fn(&Connection) -> Result<usize>, mark: &str) -> Result<()> {
+    if last(db)? >= steps.len() {
+        return Ok(());
+    }
+    let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate).map_err(classify)?;
+    // Another process may have run them since the first check.
+    for (number, sql) in (1u32..).zip(steps).skip(last(&transaction)?) {
         transaction.execute_batch(sql).map_err(classify)?;
-        transaction.execute("UPDATE haulout_schema_additions SET last_addition = ?", [number]).map_err(classify)?;
+        transaction.execute(mark, [number]).map_err(classify)?;
     }
     transaction.commit().map_err(classify)
 }

@@ -7,7 +7,7 @@ use super::database::is_read;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, PROGRESS_INTERVAL};
-use crate::runtime::store::{Job, Queued, TIMEOUT_MAX};
+use crate::runtime::store::{Job, Queued};
 
 #[derive(Default)]
 pub(super) struct Queue {
@@ -41,9 +41,8 @@ impl Queue {
         self.waiting.is_empty()
     }
 
-    pub(super) fn push(&mut self, (job, deadline): Queued) {
-        let reported = deadline.checked_sub(job.timeout.min(TIMEOUT_MAX)).unwrap_or(deadline);
-        self.waiting.push_back(Waiting { job, deadline, reported });
+    pub(super) fn push(&mut self, (job, submitted): Queued) {
+        self.waiting.push_back(Waiting { deadline: submitted + job.timeout, job, reported: submitted });
     }
 
     /// Notes that another process has committed, so that the write lock is not stuck.
@@ -56,7 +55,7 @@ impl Queue {
         let progress = std::mem::take(&mut self.progress);
         for Waiting { job, deadline, reported } in &mut self.waiting {
             if progress == Progress::All || (progress == Progress::Reads && is_read(&job.operation)) {
-                *deadline = now + job.timeout.min(TIMEOUT_MAX);
+                *deadline = now + job.timeout;
                 if now >= *reported + PROGRESS_INTERVAL {
                     *reported = now;
                     (job.progress)();
@@ -103,7 +102,7 @@ mod tests {
     use super::*;
     use crate::proto::store::Operation;
     use crate::runtime::store::tests::support::renewal;
-    use crate::runtime::store::{ScopeName, now};
+    use crate::runtime::store::{export, now};
 
     /// A queue in virtual time. Its jobs have a timeout of 300 ms, and log what happens to them.
     struct Fixture {
@@ -119,14 +118,10 @@ mod tests {
 
         fn push(&mut self, name: &'static str, operation: Operation) {
             let (log, same, timeout) = (self.log.clone(), self.log.clone(), Duration::from_millis(300));
-            let job = Job {
-                scope: Arc::new(ScopeName { cluster: "shop".into(), scope: "bank".into() }),
-                operation,
-                timeout,
-                progress: Box::new(move || log.lock().unwrap().push(format!("{name} progress"))),
-                done: Box::new(move |result| same.lock().unwrap().push(format!("{name} {result:?}"))),
-            };
-            self.queue.push((job, self.now + timeout));
+            let progress = Box::new(move || log.lock().unwrap().push(format!("{name} progress")));
+            let done = Box::new(move |result| same.lock().unwrap().push(format!("{name} {result:?}")));
+            let job = Job { scope: export::name("shop", "bank"), operation, timeout, progress, done };
+            self.queue.push((job, self.now));
         }
 
         /// Spends 50 ms on the next job.

@@ -7,7 +7,7 @@ use super::*;
 use crate::proto::store::{Operation, Saved};
 use crate::runtime::store::tests::logs::output_of_connecting;
 use crate::runtime::store::tests::support::*;
-use crate::runtime::store::{Store, variable};
+use crate::runtime::store::{Job, Store, variable};
 
 fn path(place: &Place) -> String {
     place.url().replace("sqlite:", "")
@@ -99,7 +99,7 @@ async fn a_long_queue_times_no_job_out() {
     let (token, _) = scope.load("a", 1).await;
     for number in 0..300 {
         let (sender, reports) = (sender.clone(), reports.clone());
-        scope.store.submit(crate::runtime::store::Job {
+        scope.store.submit(Job {
             scope: scope.name.clone(),
             operation: save("a", token, number, b""),
             timeout: if number == 299 { Duration::from_millis(200) } else { PATIENCE },
@@ -163,14 +163,7 @@ async fn a_stream_of_saves_lets_other_processes_renew() {
     let states = [save("a", token, 1, &[0; 2_000_000]), save("a", token, 1, &[1; 1_999_999])];
     for operation in states.into_iter().cycle().take(300) {
         let saved = saved.clone();
-        let done = Box::new(move |_| _ = saved.fetch_add(1, Ordering::Relaxed));
-        saver.store.submit(crate::runtime::store::Job {
-            progress: Box::new(|| {}),
-            scope: saver.name.clone(),
-            operation,
-            timeout: PATIENCE,
-            done,
-        });
+        saver.queue(operation, Box::new(move |_| _ = saved.fetch_add(1, Ordering::Relaxed)));
     }
     for number in 1..=10 {
         renewer.renew(renewal(session, number)).await;
@@ -182,7 +175,7 @@ async fn a_stream_of_saves_lets_other_processes_renew() {
 #[tokio::test]
 async fn simultaneous_first_opens_by_processes_succeed() {
     if let Some(url) = variable("HAULOUT_TEST_OPEN") {
-        Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank").open().await;
+        Scope::connect(url).await.open().await;
         return;
     }
     let (place, mut command) = (Place::sqlite(), std::process::Command::new(std::env::current_exe().unwrap()));

@@ -177,7 +177,7 @@ async fn dropped_or_replaced_tables_fail_every_operation(place: Place) {
             place.sql(&format!("DROP TABLE @{table}")).await;
         }
     } else {
-        place.sql(&format!("DROP SCHEMA {} CASCADE", place.expand("@").trim_end_matches('.'))).await;
+        place.sql(&format!("DROP SCHEMA {} CASCADE", place.schema())).await;
     }
     assert_all_fail(&scope, StoreError::Replaced).await;
     assert_ne!(place.connect().await.store.setup().id, scope.store.setup().id);
@@ -228,21 +228,15 @@ async fn a_job_that_has_timed_out_is_not_sent(place: Place) {
 }
 
 async fn queued_jobs_finish_after_the_last_clone_is_dropped(place: Place) {
-    let (Scope { store, name }, (sender, answer)) = (place.connect().await, tokio::sync::oneshot::channel());
+    let (scope, (sender, answer)) = (place.connect().await, tokio::sync::oneshot::channel());
     let (exit_sender, exited) = tokio::sync::oneshot::channel::<()>();
     thread_local!(static ON_EXIT: std::cell::Cell<Option<tokio::sync::oneshot::Sender<()>>> = const { std::cell::Cell::new(None) });
     let done = Box::new(move |result| {
         ON_EXIT.set(Some(exit_sender));
         let _ = sender.send(result);
     });
-    store.submit(crate::runtime::store::Job {
-        scope: name,
-        operation: Operation::Close(1),
-        timeout: PATIENCE,
-        progress: Box::new(|| {}),
-        done,
-    });
-    drop(store);
+    scope.queue(Operation::Close(1), done);
+    drop(scope);
     assert!(matches!(answer.await, Ok(Ok(Answer::Done))));
     assert!(tokio::time::timeout(PATIENCE, exited).await.is_ok(), "the thread did not end");
 }

@@ -4,7 +4,7 @@ use super::support::*;
 use crate::InstanceId;
 use crate::proto::crdt::Record;
 use crate::proto::store::{Change, Grant, Operation, Row, Save, Saved, Session};
-use crate::runtime::store::{Store, columns, schema, variable};
+use crate::runtime::store::{columns, schema, variable};
 
 super::for_each_back_end!(the_dump_of_each_version_opens_whole);
 
@@ -18,7 +18,7 @@ async fn the_data_of_the_dumps_can_be_written() {
     let Some(url) = variable("HAULOUT_TEST_FILL").or(cfg!(feature = "sqlite").then(|| "sqlite::memory:".into())) else {
         return;
     };
-    let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+    let scope = Scope::connect(url).await;
     let update =
         Change { removed: [dot(1, 2)].into(), record: Some(updated()), runs_here: true, ..start("job", dot(1, 2)) };
     scope.run(write(vec![start("account", dot(1, 1)), update])).await.unwrap();

@@ -7,11 +7,9 @@ use tokio_postgres::Client;
 use super::logs::output_of_connecting;
 use super::support::*;
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Erased, Grant, Operation, Renewal};
+use crate::proto::store::{Answer, Erased, Grant, Operation};
 use crate::runtime::store::Store;
-use crate::runtime::store::postgres::tests::admin;
-
-const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
+use crate::runtime::store::postgres::tests::{PRIMARY, admin};
 
 const GRANTS: &str = "GRANT USAGE ON SCHEMA NAME TO NAME; \
                       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA NAME TO NAME; \
@@ -65,10 +63,6 @@ async fn run_blocked(scope: &Scope, operation: Operation, blocker: &Client, mean
         panic!("it stayed blocked")
     };
     tokio::join!(run, unblock).0
-}
-
-fn acquiring(session: u64, number: u64) -> Operation {
-    Operation::Renew(Renewal { acquire: vec![(key("job"), dot(9, 1))], ..renewal(session, number) })
 }
 
 #[tokio::test]
@@ -142,7 +136,7 @@ async fn a_probe_waits_for_what_loads_and_saves_wait_for() {
 async fn a_probe_needs_the_rights_of_loads_and_saves() {
     let place = Place::postgres(PRIMARY);
     place.connect().await.open().await;
-    let scope = Scope::of(&Store::connect(service(&place).await).await.unwrap(), "shop", "bank");
+    let scope = Scope::connect(service(&place).await).await;
     for right in ["INSERT ON @slots", "UPDATE ON @slots", "UPDATE ON @counter", "SELECT ON @sessions"] {
         administer(&place, &format!("REVOKE {right} FROM NAME")).await;
         assert!(matches!(scope.run(Operation::Probe).await, Err(StoreError::Permission(_))), "{right}");
@@ -195,7 +189,8 @@ async fn a_renewal_overtakes_one_that_waits_for_the_counter() {
     let place = Place::postgres(PRIMARY);
     let (scope, spare) = (place.connect().await, place.connect().await);
     let (session, blocker) = (scope.open().await, holding(&place, "SELECT FROM @counter FOR UPDATE").await);
-    let answer = run_blocked(&scope, acquiring(session, 1), &blocker, spare.renew(renewal(session, 2))).await;
+    let waiting = Operation::Renew(acquiring(session, 1));
+    let answer = run_blocked(&scope, waiting, &blocker, spare.renew(renewal(session, 2))).await;
     assert!(matches!(answer, Answer::Ignored), "{answer:?}");
     assert!(matches!(scope.acquire(session, 3, "job").await, Grant::Token(_)));
 }
@@ -213,7 +208,7 @@ async fn a_renewal_that_waits_for_its_session_does_not_hold_the_counter() {
     {
         let old = holding(&place, step).await;
         let meanwhile = async { old.batch_execute(&lock_counter).await.unwrap() };
-        let answer = run_blocked(&scope, acquiring(session, number), &old, meanwhile).await;
+        let answer = run_blocked(&scope, Operation::Renew(acquiring(session, number)), &old, meanwhile).await;
         assert!(format!("{answer:?}").contains(expected), "{answer:?}");
     }
 }

@@ -138,13 +138,12 @@ impl Generator {
             15..18 => {
                 Operation::Load { instance: self.instance(), floor, loads: self.each(|it, key| it.load(scope, key)) }
             }
-            18..21 => Operation::Save(self.each(|it, key| it.save(scope, key))),
+            18..21 | 28..31 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             21 => Operation::Forget(self.each(|it, key| (key.clone(), it.token(scope, &key)))),
             22 => Operation::Get(key(IDS[self.below(7) as usize])),
             23..26 => Operation::Inspect(self.held(scope)),
             26 => Operation::Probe,
             27 => Operation::Erase { floor, slots: self.each(|it, key| (key.clone(), it.token(scope, &key))) },
-            28..31 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             _ => Operation::List(self.keys().pop().filter(|_| self.below(2) == 0)),
         }
     }

@@ -13,7 +13,7 @@ use crate::proto::store::{
 use crate::proto::{Dot, InstanceId, RunId};
 #[cfg(feature = "postgres")]
 use crate::runtime::store::postgres::tests::admin;
-use crate::runtime::store::{ScopeName, Store};
+use crate::runtime::store::{Job, ScopeName, Store, export};
 use crate::spec::{ChildId, Kind, Restart, Shutdown, Spec};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -143,8 +143,18 @@ impl Place {
     }
 
     pub(crate) async fn connect(&self) -> Scope {
-        Scope::of(&Store::connect(self.url()).await.unwrap(), "shop", "bank")
+        Scope::connect(self.url()).await
     }
+}
+
+/// Takes a value apart that must match the pattern.
+macro_rules! expect {
+    ($value:expr, $pattern:pat => $part:expr) => {
+        match $value {
+            $pattern => $part,
+            other => panic!("{other:?}"),
+        }
+    };
 }
 
 /// One scope of a store.
@@ -156,25 +166,30 @@ pub(crate) struct Scope {
 
 impl Scope {
     pub(crate) fn of(store: &Store, cluster: &str, scope: &str) -> Scope {
-        Scope { store: store.clone(), name: Arc::new(ScopeName { cluster: cluster.into(), scope: scope.into() }) }
+        Scope { store: store.clone(), name: export::name(cluster, scope) }
+    }
+
+    pub(crate) async fn connect(url: String) -> Scope {
+        Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank")
     }
 
     pub(crate) async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
         self.store.run(&self.name, operation, PATIENCE).await
     }
 
+    /// Queues an operation without waiting for it.
+    pub(crate) fn queue(&self, operation: Operation, done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>) {
+        let progress = Box::new(|| {});
+        self.store.submit(Job { scope: self.name.clone(), operation, timeout: PATIENCE, progress, done });
+    }
+
     pub(crate) async fn open(&self) -> u64 {
-        match self.run(Operation::Open { session: session(1), floor: 0 }).await {
-            Ok(Answer::Opened { id, .. }) => id,
-            other => panic!("{other:?}"),
-        }
+        let operation = Operation::Open { session: session(1), floor: 0 };
+        expect!(self.run(operation).await, Ok(Answer::Opened { id, .. }) => id)
     }
 
     pub(crate) async fn renew(&self, renewal: Renewal) -> Renewed {
-        match self.run(Operation::Renew(renewal)).await {
-            Ok(Answer::Renewed(renewed)) => renewed,
-            other => panic!("{other:?}"),
-        }
+        expect!(self.run(Operation::Renew(renewal)).await, Ok(Answer::Renewed(renewed)) => renewed)
     }
 
     pub(crate) async fn acquire(&self, session: u64, number: u64, id: &str) -> Grant {
@@ -182,31 +197,21 @@ impl Scope {
     }
 
     pub(crate) async fn snapshot(&self) -> Snapshot {
-        match self.run(Operation::Snapshot { unless: None }).await {
-            Ok(Answer::Snapshot(snapshot)) => snapshot,
-            other => panic!("{other:?}"),
-        }
+        let operation = Operation::Snapshot { unless: None };
+        expect!(self.run(operation).await, Ok(Answer::Snapshot(snapshot)) => snapshot)
     }
 
     pub(crate) async fn load_all(&self, loads: Vec<Load>) -> Vec<Loaded> {
-        match self.run(Operation::Load { instance: InstanceId::new(1), floor: 0, loads }).await {
-            Ok(Answer::Loaded(loaded)) => loaded,
-            other => panic!("{other:?}"),
-        }
+        let operation = Operation::Load { instance: InstanceId::new(1), floor: 0, loads };
+        expect!(self.run(operation).await, Ok(Answer::Loaded(loaded)) => loaded)
     }
 
     pub(crate) async fn load(&self, id: &str, run: u64) -> (u64, Option<Bytes>) {
-        match self.load_all(vec![first_load(id, run)]).await.remove(0) {
-            Loaded::State(token, state) => (token, state),
-            other => panic!("{other:?}"),
-        }
+        expect!(self.load_all(vec![first_load(id, run)]).await.remove(0), Loaded::State(token, state) => (token, state))
     }
 
     pub(crate) async fn save(&self, id: &str, token: u64, number: u64, state: &[u8]) -> Saved {
-        match self.run(save(id, token, number, state)).await {
-            Ok(Answer::Saved(saved)) => saved[0],
-            other => panic!("{other:?}"),
-        }
+        expect!(self.run(save(id, token, number, state)).await, Ok(Answer::Saved(saved)) => saved[0])
     }
 
     /// Loads, saves a state of the kind `cart`, and returns the token.
@@ -218,17 +223,13 @@ impl Scope {
     }
 
     pub(crate) async fn kind(&self, id: &str) -> Option<Kind> {
-        match self.run(Operation::Inspect(vec![(key(id), None)])).await {
-            Ok(Answer::Inspected { mut kinds, .. }) => kinds.remove(0),
-            other => panic!("{other:?}"),
-        }
+        let operation = Operation::Inspect(vec![(key(id), None)]);
+        expect!(self.run(operation).await, Ok(Answer::Inspected { mut kinds, .. }) => kinds.remove(0))
     }
 
     pub(crate) async fn erase(&self, id: &str, token: u64) -> Erased {
-        match self.run(Operation::Erase { floor: 0, slots: vec![(key(id), token)] }).await {
-            Ok(Answer::Erased(erased)) => erased[0],
-            other => panic!("{other:?}"),
-        }
+        let operation = Operation::Erase { floor: 0, slots: vec![(key(id), token)] };
+        expect!(self.run(operation).await, Ok(Answer::Erased(erased)) => erased[0])
     }
 }
 
@@ -273,6 +274,11 @@ pub(crate) fn session(instance: u64) -> Session {
 
 pub(crate) fn renewal(session: u64, number: u64) -> Renewal {
     Renewal { session, number, is_settled: true, floor: 0, expire: vec![], release: vec![], acquire: vec![] }
+}
+
+#[cfg(feature = "postgres")]
+pub(crate) fn acquiring(session: u64, number: u64) -> Renewal {
+    Renewal { acquire: vec![(key("job"), dot(9, 1))], ..renewal(session, number) }
 }
 
 pub(crate) fn first_load(id: &str, run: u64) -> Load {

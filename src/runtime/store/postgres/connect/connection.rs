@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_postgres::error::{DbError, Severity};
 use tokio_postgres::{AsyncMessage, Client};
@@ -37,7 +37,9 @@ pub(crate) struct Connection {
     /// Whether the server sends no warnings, and haulout can't change that.
     pub(super) hides_warnings: bool,
     is_unreplicated: Arc<AtomicBool>,
-    task: Task,
+    /// The task that reads and writes the socket. Dropping the set aborts it, or it would wait for the answer to a statement that was
+    /// given up.
+    task: JoinSet<()>,
 }
 
 /// Identifies a process of a server, although process ids are reused. Times are microseconds on the server's clock.
@@ -47,15 +49,6 @@ pub(crate) struct Backend {
     pub(crate) server_started_at: i64,
     /// A time at which the process existed.
     pub(crate) seen_at: i64,
-}
-
-/// The task that reads and writes a socket. It would otherwise wait for the answer to a statement that was given up.
-struct Task(JoinHandle<()>);
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 impl Connection {
@@ -72,13 +65,13 @@ impl Connection {
     {
         let is_unreplicated = Arc::new(AtomicBool::new(false));
         let flag = is_unreplicated.clone();
-        let task = Task(tokio::spawn(async move {
+        let task = JoinSet::from_iter([async move {
             while let Some(Ok(message)) = std::future::poll_fn(|cx| io.poll_message(cx)).await {
                 if matches!(message, AsyncMessage::Notice(notice) if is_cancelled_wait(&notice)) {
                     flag.store(true, Ordering::Relaxed);
                 }
             }
-        }));
+        }]);
         let mut connection = Connection {
             client,
             traffic,
@@ -107,8 +100,7 @@ impl Connection {
             micros("pg_postmaster_start_time()"),
             micros("clock_timestamp()"),
         );
-        let row =
-            self.client.query_typed(&sql, &[]).await.map_err(|error| classify(&error))?.pop().ok_or_else(malformed)?;
+        let row = self.client.query_typed(&sql, &[]).await.map_err(classify)?.pop().ok_or_else(malformed)?;
         check_version(get(&row, 0)?)?;
         if !get::<bool>(&row, 1)? {
             return Err(StoreError::ReadOnly(format!("{host} accepts no writes").into()));
@@ -129,7 +121,7 @@ impl Connection {
     pub(crate) async fn close(self) {
         let Connection { client, mut task, .. } = self;
         drop(client);
-        let _ = timeout(CLOSE_TIMEOUT, &mut task.0).await;
+        let _ = timeout(CLOSE_TIMEOUT, task.join_next()).await;
     }
 }
 

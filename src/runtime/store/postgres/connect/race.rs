@@ -45,10 +45,8 @@ pub(super) async fn first_success<T: Send + 'static>(
         StoreError::ReadOnly(_) => 1,
         _ => 0,
     };
-    Err(errors
-        .into_iter()
-        .min_by_key(rank)
-        .unwrap_or_else(|| StoreError::Unreachable("the host has no address".into())))
+    let error = errors.into_iter().min_by_key(rank);
+    Err(error.unwrap_or_else(|| StoreError::Unreachable("the host has no address".into())))
 }
 
 /// Starts a further attempt after each `pause` in which the server is silent. An attempt that began in an outage may hang for long after

@@ -88,6 +88,12 @@ impl Busy {
     fn moved_at(&self) -> Instant {
         self.connection.traffic.moved_at().map_or(self.began, |at| at.max(self.began))
     }
+
+    /// Returns what remains known of the connection if it is lost now.
+    fn to_lost(&self, is_unused: bool) -> Lost {
+        let (serial, backend, group) = (self.serial, self.connection.backend, self.group());
+        Lost { serial, backend, group, began: self.began, moved_at: self.moved_at(), is_unused, was_terminated: false }
+    }
 }
 
 struct Lost {
@@ -208,31 +214,12 @@ impl Connections {
         let connection = self.idle.remove(at);
         self.serial += 1;
         let (serial, backend) = (self.serial, connection.backend);
-        self.remember(Lost {
-            serial,
-            backend,
-            group: None,
-            began: now,
-            moved_at: now,
-            is_unused: false,
-            was_terminated: false,
-        });
+        let lost =
+            Lost { serial, backend, group: None, began: now, moved_at: now, is_unused: false, was_terminated: false };
+        self.remember(lost);
         if let Some(connection) = Arc::into_inner(connection) {
             tokio::spawn(connection.close());
         }
-    }
-
-    fn lose(&mut self, busy: &Busy, is_unused: bool) {
-        let (serial, backend, group) = (busy.serial, busy.connection.backend, busy.group());
-        self.remember(Lost {
-            serial,
-            backend,
-            group,
-            began: busy.began,
-            moved_at: busy.moved_at(),
-            is_unused,
-            was_terminated: false,
-        });
     }
 
     fn remember(&mut self, lost: Lost) {
@@ -279,7 +266,7 @@ impl Connections {
                 return Some(busy);
             }
         }
-        self.lose(&busy, false);
+        self.remember(busy.to_lost(false));
         Some(busy)
     }
 
@@ -294,13 +281,13 @@ impl Connections {
 
     /// Returns the connections to ask the server about. A silent one may yet recover, so it is left alone until jobs need its place.
     pub(super) fn suspects(&self, is_starved: bool, now: Instant) -> Vec<Suspect> {
-        let suspect = |serial, backend, group: Option<Group>, began, moved_at, ends| Suspect {
-            serial,
-            backend,
-            has_jobs: group.is_some(),
-            age: now - began,
-            silence: now - moved_at,
-            ends,
+        let suspect = |lost: &Lost| Suspect {
+            serial: lost.serial,
+            backend: lost.backend,
+            has_jobs: lost.group.is_some(),
+            age: now - lost.began,
+            silence: now - lost.moved_at,
+            ends: lost.is_unused,
         };
         // A data job that still waits may be a large one in a proxy's buffer. A renewal is small, and has been sent again.
         let silent = self.busy.iter().filter(|busy| {
@@ -308,11 +295,7 @@ impl Connections {
                 && (is_starved || now >= busy.moved_at() + SUSPECT_AFTER)
                 && !(busy.is_in(Lane::Data) && busy.is_awaited())
         });
-        let silent =
-            silent.map(|it| suspect(it.serial, it.connection.backend, it.group(), it.began, it.moved_at(), false));
-        let lost =
-            self.lost.iter().map(|it| suspect(it.serial, it.backend, it.group, it.began, it.moved_at, it.is_unused));
-        silent.chain(lost).collect()
+        silent.map(|busy| suspect(&busy.to_lost(false))).chain(self.lost.iter().map(suspect)).collect()
     }
 
     /// Returns whether a login for an inspection may begin. If the budget is used up, it takes the place of a check that is silent or lost.
@@ -325,7 +308,7 @@ impl Connections {
             return false;
         };
         let busy = self.abort(at);
-        self.lose(&busy, false);
+        self.remember(busy.to_lost(false));
         true
     }
 
@@ -344,7 +327,7 @@ impl Connections {
             if let Some(at) = self.busy.iter().position(|busy| busy.serial == serial && busy.moved_at() < began) {
                 let busy = self.abort(at);
                 if verdict == Verdict::Unused {
-                    self.lose(&busy, true);
+                    self.remember(busy.to_lost(true));
                     is_ending = true;
                 }
             } else if verdict == Verdict::Gone {

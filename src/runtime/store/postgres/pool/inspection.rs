@@ -108,7 +108,7 @@ async fn terminate(client: &Client, Backend { pid, server_started_at, seen_at }:
         micros("backend_start"),
         micros("pg_postmaster_start_time()"),
     );
-    client.batch_execute(&sql).await.map_err(|error| classify(&error))
+    client.batch_execute(&sql).await.map_err(classify)
 }
 
 async fn read_activities(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Activity>> {
@@ -127,7 +127,7 @@ async fn read_activities(client: &Client, schema: &str, suspects: &[Suspect]) ->
     let pids = Vec::from_iter(suspects.iter().filter_map(|suspect| Some(suspect.backend?.pid)));
     let prefix = format!("\"{schema}\".");
     let rows = client.query_typed(&sql, &[(&pids, Type::INT4_ARRAY), (&prefix, Type::TEXT)]).await;
-    rows.map_err(|error| classify(&error))?.iter().map(activity).collect()
+    rows.map_err(classify)?.iter().map(activity).collect()
 }
 
 fn activity(row: &Row) -> Result<Activity> {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, timeout};
 
+use super::Outcome;
 use super::queues::Lane;
-use super::{Outcome, Schema};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::connect::{Connection, Connector, Sockets};
-use crate::runtime::store::postgres::install::install;
+use crate::runtime::store::postgres::install::{Schema, install};
 
 /// How long creating or checking the schema may take, with the wait for other nodes that do the same.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,7 +48,7 @@ impl Logins {
         Logins { connector, under_way: Vec::new(), failure: None, next_at: now }
     }
 
-    pub(super) fn once(&self) -> impl Future<Output = Result<(Box<Connection>, Arc<Schema>)>> + use<> {
+    pub(super) fn once(&self) -> impl Future<Output = Result<(Arc<Connection>, Arc<Schema>)>> + use<> {
         log_in(self.connector.clone(), Arc::default(), None, None)
     }
 
@@ -105,13 +105,12 @@ async fn log_in(
     sockets: Arc<Sockets>,
     repeat_after: Option<Duration>,
     schema: Option<Arc<Schema>>,
-) -> Result<(Box<Connection>, Arc<Schema>)> {
-    let connection = Box::new(connector.connect(sockets, repeat_after).await?);
+) -> Result<(Arc<Connection>, Arc<Schema>)> {
+    let connection = Arc::new(connector.connect(sockets, repeat_after).await?);
     if let Some(schema) = schema {
         return Ok((connection, schema));
     }
-    let name = connector.schema().to_owned();
-    let installed = timeout(INSTALL_TIMEOUT, install(&connection.client, &name)).await;
-    let installed = connection.confirm(installed.unwrap_or(Err(StoreError::Timeout)))?;
-    Ok((connection, Arc::new(Schema { name, installed })))
+    let installed = timeout(INSTALL_TIMEOUT, install(&connection.client, connector.schema())).await;
+    let schema = connection.confirm(installed.unwrap_or(Err(StoreError::Timeout)))?;
+    Ok((connection, Arc::new(schema)))
 }

@@ -8,6 +8,8 @@ use tokio::time::Instant;
 
 use super::connections::Busy;
 use super::waiter::Waiter;
+use crate::proto::store::Answer;
+use crate::proto::store::transactions::Result;
 
 /// Session jobs wait this long behind a transaction of their group, and then take another connection.
 const GATHER_TIME: Duration = Duration::from_millis(200);
@@ -111,6 +113,17 @@ impl Queues {
             keep(waiter, class)
         });
         self.data.retain_mut(|waiter| keep(waiter, Class::Data));
+    }
+
+    /// Ends the jobs for which `is_due` holds with this result.
+    pub(super) fn finish_where(&mut self, result: &Result<Answer>, is_due: impl Fn(&Waiter, Class) -> bool) {
+        self.retain(|waiter, class| {
+            let ends = is_due(waiter, class);
+            if ends {
+                waiter.finish(result.clone());
+            }
+            !ends
+        });
     }
 
     /// Notes how long a session transaction took.

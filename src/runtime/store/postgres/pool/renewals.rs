@@ -41,8 +41,8 @@ async fn call(
     locks_first: bool,
     renewals: &[(&ScopeName, &Renewal)],
 ) -> Result<Vec<Row>> {
-    let (name, mut sql) = (caller.schema, ON_PRIMARY.to_owned());
-    let mut all: Arguments<'_> = vec![Box::new(caller.installed.id), Box::new(schema::VERSION.cast_signed())];
+    let (name, mut sql) = (&caller.schema.name, ON_PRIMARY.to_owned());
+    let mut all: Arguments<'_> = vec![Box::new(caller.schema.id), Box::new(schema::VERSION.cast_signed())];
     for (at, (scope, renewal)) in renewals.iter().enumerate() {
         let union = if at == 0 { "" } else { " UNION ALL" };
         let _ = write!(sql, "{union} SELECT * FROM \"{name}\".{function}($1,$2");

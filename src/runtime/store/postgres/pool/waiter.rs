@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL, Renewal};
-use crate::runtime::store::{Job, Queued, ScopeName, TIMEOUT_MAX};
+use crate::runtime::store::{Job, Queued, ScopeName};
 
 /// The part of a job that goes to the database.
 pub(super) struct Request {
@@ -38,9 +38,8 @@ pub(super) struct Waiter {
 }
 
 impl Waiter {
-    pub(super) fn new((Job { scope, operation, timeout, progress, done }, deadline): Queued) -> Waiter {
-        let timeout = timeout.min(TIMEOUT_MAX);
-        let (request, at) = (Arc::new(Request { scope, operation }), Instant::from(deadline - timeout));
+    pub(super) fn new((Job { scope, operation, timeout, progress, done }, submitted): Queued) -> Waiter {
+        let (request, at) = (Arc::new(Request { scope, operation }), Instant::from(submitted));
         Waiter { request, timeout, progressed_at: at, reported_at: at, progress, done: Some(done), may_retry: true }
     }
 

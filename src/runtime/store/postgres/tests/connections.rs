@@ -7,15 +7,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::error::StoreError;
-use crate::proto::store::Operation;
-use crate::runtime::store::Store;
 use crate::runtime::store::postgres::certificate::Version1;
-use crate::runtime::store::tests::support::*;
-
-async fn connect(parameters: &str) -> Scope {
-    Scope::of(&Store::connect(with(parameters)).await.unwrap(), "shop", "bank")
-}
 
 /// Connects, and compares how that ends: with `TLS`, `plain`, or the name of an error.
 async fn check(parameters: &str, expected: &str) {
@@ -40,7 +32,7 @@ async fn check_at(server: &str, parameters: &str, expected: &str) {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn each_refusal_has_its_error() {
-    for server in [PRIMARY, "HAULOUT_TEST_PGBOUNCER"].map(|server| format!("port={}", port(server))) {
+    for server in [PRIMARY, PGBOUNCER].map(|server| format!("port={}", port(server))) {
         check(&format!("{server} password=wrong-password"), "Authentication").await;
         check(&format!("{server} user=nobody"), "Authentication").await;
         check(&format!("{server} dbname=missing"), "NoDatabase").await;
@@ -59,7 +51,7 @@ async fn each_sslmode_means_what_it_does_in_libpq() {
     for role in ["only_tls", "never_tls", "by_certificate"] {
         create_role(role, "SUPERUSER").await;
     }
-    let (pooler, standby) = (port("HAULOUT_TEST_PGBOUNCER"), port(STANDBY));
+    let (pooler, standby) = (port(PGBOUNCER), port(STANDBY));
     for (parameters, expected) in [
         ("", "TLS"),
         ("host=DIR sslmode=require", "plain"),
@@ -159,7 +151,8 @@ async fn the_host_that_accepts_writes_is_chosen() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let ports = format!("1,{},{},{}", listener.local_addr().unwrap().port(), port(STANDBY), port(PRIMARY));
     let hosts = format!("host=DIR,127.0.0.1,127.0.0.1,127.0.0.1 port={ports} connect_timeout=600");
-    tokio::time::timeout(PATIENCE, connect(&hosts)).await.expect("the silent host held up the others").snapshot().await;
+    let scope = tokio::time::timeout(PATIENCE, Scope::connect(with(&hosts))).await;
+    scope.expect("the silent host held up the others").snapshot().await;
     check(&format!("{hosts} connect_timeout=3 password=wrong-password"), "Authentication").await;
 }
 
@@ -178,7 +171,7 @@ async fn the_documented_grants_suffice() {
     let grants =
         include_str!("../../../../../docs/store-databases.md").lines().filter(|line| line.starts_with("GRANT"));
     admin.batch_execute(&grants.collect::<String>().replace("haulout", &name).replace("app", &name)).await.unwrap();
-    let scope = connect(&parameters).await;
+    let scope = Scope::connect(with(&parameters)).await;
     for operation in one_of_each_operation() {
         scope.run(operation).await.unwrap();
     }
@@ -192,7 +185,7 @@ async fn the_documented_grants_suffice() {
 async fn errors_of_an_open_connection_are_handled() {
     let place = Place::postgres(PRIMARY);
     let url = place.url() + "&options=-c%20synchronous_commit%3Doff";
-    let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
+    let scope = Scope::connect(url).await;
     let on_write = async |body: &str| {
         let function = format!(
             "CREATE OR REPLACE FUNCTION @hook() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; RETURN NEW; END $$"
@@ -215,16 +208,13 @@ async fn errors_of_an_open_connection_are_handled() {
 #[ignore = "needs .ci/postgres"]
 async fn a_stricter_default_isolation_causes_no_errors() {
     let url = with(r"options='-c default_transaction_isolation=repeatable\\ read'");
-    let node = |writer| {
-        let url = url.clone();
-        async move {
-            let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", "bank");
-            for n in 1..=20 {
-                scope.run(write(vec![start(&format!("{writer}-{n}"), dot(writer, n))])).await.unwrap();
-            }
-            scope
+    let node = |url: String, writer| async move {
+        let scope = Scope::connect(url).await;
+        for n in 1..=20 {
+            scope.run(write(vec![start(&format!("{writer}-{n}"), dot(writer, n))])).await.unwrap();
         }
+        scope
     };
-    let scopes = JoinSet::from_iter((1..=4).map(node)).join_all().await;
+    let scopes = JoinSet::from_iter((1..=4).map(|writer| node(url.clone(), writer))).join_all().await;
     assert_eq!(scopes[0].snapshot().await.rows.unwrap().len(), 80);
 }

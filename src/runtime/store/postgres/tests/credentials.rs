@@ -4,7 +4,6 @@ use std::sync::Mutex;
 
 use super::*;
 use crate::runtime::BoxError;
-use crate::runtime::store::tests::support::*;
 
 #[derive(Clone, Copy)]
 enum Vault {
@@ -25,7 +24,7 @@ async fn each_login_asks_for_the_password() {
         let (state, released) = (*shared.lock().unwrap(), released.clone());
         async move {
             // This needs the test's runtime.
-            tokio::spawn(tokio::time::sleep(Duration::from_millis(1))).await?;
+            tokio::spawn(sleep(Duration::from_millis(1))).await?;
             match state {
                 Vault::Has(password) => Ok(password.to_owned()),
                 Vault::Fails => Err(BoxError::from("sealed")),

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::proto::store::{Answer, Basis, Grant, Load, Loaded, Operation, Renewal, Saved};
-use crate::runtime::store::tests::support::*;
 
 /// Returns the message of the check's error, if it fails.
 async fn refusal(place: &Place, id: &str, token: u64) -> Option<String> {
@@ -15,7 +14,7 @@ async fn refusal(place: &Place, id: &str, token: u64) -> Option<String> {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn a_checked_token_blocks_a_grant_but_not_a_save() {
-    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
+    let place = Place::postgres(PRIMARY);
     let (scope, user) = (place.connect().await, admin().await);
     let (old, new) = (scope.open().await, scope.open().await);
     let Grant::Token(token) = scope.acquire(old, 1, "job").await else { panic!("no grant") };
@@ -43,7 +42,7 @@ async fn a_checked_token_blocks_a_grant_but_not_a_save() {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn the_token_of_a_load_is_checked_with_its_id() {
-    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
+    let place = Place::postgres(PRIMARY);
     let (token, _) = place.connect().await.load("a\0", 1).await;
     assert_eq!(refusal(&place, r"'\x6100'::bytea", token).await, None);
     for id in ["'a'", "NULL"] {
@@ -54,7 +53,7 @@ async fn the_token_of_a_load_is_checked_with_its_id() {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn a_frozen_transaction_is_ended_after_a_lease() {
-    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
+    let place = Place::postgres(PRIMARY);
     let (scope, user) = (place.connect().await, admin().await);
     let session = scope.open().await;
     place.sql("UPDATE @sessions SET lease_ms = 1000").await;
@@ -68,7 +67,7 @@ async fn a_frozen_transaction_is_ended_after_a_lease() {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn locked_rows_are_skipped() {
-    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
+    let place = Place::postgres(PRIMARY);
     let (scope, user) = (place.connect().await, admin().await);
     let (own, other, (token, _)) = (scope.open().await, scope.open().await, scope.load("a", 1).await);
     let locks = format!("BEGIN; SELECT FROM @slots FOR UPDATE; SELECT FROM @sessions WHERE id = {other} FOR UPDATE");
@@ -84,7 +83,7 @@ async fn locked_rows_are_skipped() {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn repetitions_really_write() {
-    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
+    let place = Place::postgres(PRIMARY);
     let (scope, admin) = (place.connect().await, admin().await);
     let (token, _) = scope.load("a", 1).await;
     let load = Operation::Load { instance: crate::InstanceId::new(1), floor: 0, loads: vec![first_load("a", 1)] };

@@ -1,12 +1,6 @@
 //! Connections that die without a word, and logins that hang or fail.
 
-use std::sync::atomic::Ordering::Relaxed;
-
-use tokio::time::sleep;
-
-use super::proxy::Proxy;
 use super::*;
-use crate::runtime::store::tests::support::*;
 
 /// Method: each round kills all connections, and the server is never told. Together they are more than the budget.
 async fn check_dead_connections_are_replaced(store: Watched, proxy: &Proxy, is_direct: bool) {

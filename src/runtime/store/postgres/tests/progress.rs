@@ -1,10 +1,6 @@
 //! A job's timeout counts only time without progress.
 
-use std::sync::atomic::Ordering::Relaxed;
-
-use super::proxy::Proxy;
 use super::*;
-use crate::runtime::store::tests::support::*;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::proto::store::{Grant, Renewal};
-use crate::runtime::store::tests::support::*;
 
 async fn open_scopes(store: &Watched, count: usize) -> Vec<(Scope, u64)> {
     let mut scopes = Vec::new();
@@ -14,20 +13,13 @@ async fn open_scopes(store: &Watched, count: usize) -> Vec<(Scope, u64)> {
     scopes
 }
 
-fn acquiring(session: u64, number: u64) -> Renewal {
-    Renewal { acquire: vec![(key("job"), dot(9, 1))], ..renewal(session, number) }
-}
-
 /// Method: a lock holds up the first renewals until all are submitted. A trigger writes the transaction into each row.
 async fn check_renewals_share_a_commit(store: Watched) {
     let scopes = open_scopes(&store, 64).await;
     store.sql(&format!("DELETE FROM @.sessions WHERE id = {}", scopes[63].1)).await;
     let function = "CREATE FUNCTION @.mark() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.instance := txid_current(); RETURN NEW; END $$";
-    store
-        .sql(&format!(
-            "{function}; CREATE TRIGGER mark BEFORE UPDATE ON @.sessions FOR EACH ROW EXECUTE FUNCTION @.mark()"
-        ))
-        .await;
+    let trigger = "CREATE TRIGGER mark BEFORE UPDATE ON @.sessions FOR EACH ROW EXECUTE FUNCTION @.mark()";
+    store.sql(&format!("{function}; {trigger}")).await;
     for (number, renewal) in [(1, renewal as fn(u64, u64) -> Renewal), (2, acquiring)] {
         let blocker = store.hold("LOCK @.sessions").await;
         let renew =

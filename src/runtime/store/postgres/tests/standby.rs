@@ -1,12 +1,6 @@
 //! Commits that wait for a synchronous standby which is away.
 
-use std::sync::atomic::Ordering::Relaxed;
-
-use tokio::time::sleep;
-
-use super::proxy::Proxy;
 use super::*;
-use crate::runtime::store::tests::support::*;
 
 const WAITING: &str = "wait_event = 'SyncRep'";
 

@@ -1,8 +1,5 @@
 //! A store that is opened while its database is down, and the warnings when it connects.
 
-use std::sync::atomic::Ordering::Relaxed;
-
-use super::proxy::Proxy;
 use super::*;
 use crate::proto::store::ID_UNKNOWN;
 
@@ -63,6 +60,6 @@ async fn weaknesses_of_a_connection_are_logged_once() {
     admin().await.batch_execute(&format!("ALTER DATABASE {name} SET client_min_messages = error")).await.unwrap();
     let pooled = format!("dbname={name} port={}", port(PGBOUNCER));
     for parameters in ["", "sslrootcert=DIR/other.crt", &format!("dbname={name} schema=public"), &pooled] {
-        Scope::of(&Store::connect(with(parameters)).await.unwrap(), "shop", "bank").snapshot().await;
+        Scope::connect(with(parameters)).await.snapshot().await;
     }
 }
