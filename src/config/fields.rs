@@ -74,31 +74,26 @@ const NAMES: &[&str] = &{
 
 impl Value {
     fn profile(self) -> Result<Profile, String> {
-        match &self {
-            Value::Text(text) => match text.trim().to_lowercase().as_str() {
-                "local" => Ok(Profile::Local),
-                "lan" => Ok(Profile::Lan),
-                "wan" => Ok(Profile::Wan),
-                _ => Err(format!("{self}: write \"local\", \"lan\" or \"wan\"")),
-            },
-            other => Err(format!("{other}: write \"local\", \"lan\" or \"wan\"")),
+        let name = if let Value::Text(text) = &self { text.trim().to_lowercase() } else { String::new() };
+        match name.as_str() {
+            "local" => Ok(Profile::Local),
+            "lan" => Ok(Profile::Lan),
+            "wan" => Ok(Profile::Wan),
+            _ => Err(format!("{self}: write \"local\", \"lan\" or \"wan\"")),
         }
     }
 }
 
 /// Returns the message for a field of `table` (empty for the top level) that is not one of `names`.
 pub(super) fn unknown(table: &str, name: &str, names: impl IntoIterator<Item = &'static str> + Clone) -> String {
-    let belongs_to = if NODE.iter().any(|field| field.name == name) {
-        Some("")
+    let what = if NODE.iter().any(|field| field.name == name) {
+        format!("move it above [{table}], because all fields after a table header belong to that table")
     } else if LIMITS.iter().any(|field| field.name == name) {
-        Some("limits")
+        "move it below [limits]".into()
+    } else if security::NAMES.contains(&name) {
+        "move it below [security]".into()
     } else {
-        security::NAMES.contains(&name).then_some("security")
-    };
-    let what = match belongs_to {
-        Some("") => format!("move it above [{table}], because all fields after a table header belong to that table"),
-        Some(other) => format!("move it below [{other}]"),
-        None => hint(name, names),
+        hint(name, names)
     };
     let quoted = if is_secret(name) { quoted(name) } else { format!("`{name}`") };
     let of = if table.is_empty() { String::new() } else { format!(" in [{table}]") };
@@ -197,18 +192,11 @@ impl<'de> Deserialize<'de> for Config {
                 let (mut config, mut hidden, mut seen) = (Config::default(), Vec::new(), Vec::new());
                 while let Some(Name(name)) = map.next_key()? {
                     reject_duplicate(&mut seen, &name)?;
+                    let (target, hidden) = (&mut config, &mut hidden);
                     match name.as_str() {
-                        "security" => config.security = map.next_value()?,
-                        "limits" => {
-                            map.next_value_seed(LimitsTable { limits: &mut config.limits, hidden: &mut hidden })?
-                        }
-                        name => map.next_value_seed(FieldSeed {
-                            table: "",
-                            fields: NODE,
-                            name,
-                            target: &mut config,
-                            hidden: &mut hidden,
-                        })?,
+                        "security" => target.security = map.next_value()?,
+                        "limits" => map.next_value_seed(LimitsTable { limits: &mut target.limits, hidden })?,
+                        name => map.next_value_seed(FieldSeed { table: "", fields: NODE, name, target, hidden })?,
                     }
                 }
                 if !hidden.is_empty() {
@@ -278,9 +266,7 @@ impl<'de> Deserialize<'de> for Limits {
 
 impl<'de> Deserialize<'de> for Profile {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer
-            .deserialize_identifier(AnyValue)?
-            .profile()
-            .map_err(|reason| D::Error::custom(format!("profile {reason}")))
+        let value = deserializer.deserialize_identifier(AnyValue)?;
+        value.profile().map_err(|reason| D::Error::custom(format!("profile {reason}")))
     }
 }

@@ -1,9 +1,9 @@
 //! Validates a configuration and reports all problems at once.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use humantime::format_duration as text;
 use thiserror::Error;
 
 use super::{Config, Security};
@@ -16,15 +16,10 @@ const REPLACE_KEY: &str = "replace the key if others may have read it";
 
 /// The error returned for an invalid [`Config`]. It lists every problem, so that all can be fixed at once.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[error("invalid configuration: {}", .reasons.join("; "))]
 pub struct ConfigError {
     /// One message per problem, with the field and the correction.
     pub reasons: Vec<String>,
-}
-
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "invalid configuration: {}", self.reasons.join("; "))
-    }
 }
 
 impl Config {
@@ -166,8 +161,4 @@ impl Config {
             );
         }
     }
-}
-
-fn text(duration: Duration) -> String {
-    humantime::format_duration(duration).to_string()
 }

@@ -172,10 +172,8 @@ impl Undelivered {
             NotRunning(_) | NotReached | NoInbox | InboxFull | NotTaken | NoNode(_) => true,
             NotStarted { is_temporary, .. } => *is_temporary,
             Unavailable(why) => matches!(why, self::Unavailable::Busy | self::Unavailable::Store),
-            NotFound | UnknownRequest | Unreadable(_) | Refused(_) | Unwritable(_) | TooLarge { .. } | Name { .. } => {
-                false
-            }
-            NodeTooOld { .. } | Unsupported(_) | Spec(_) => false,
+            NotFound | UnknownRequest | Unreadable(_) | Refused(_) | Unwritable(_) => false,
+            TooLarge { .. } | Name { .. } | NodeTooOld { .. } | Unsupported(_) | Spec(_) => false,
         }
     }
 }

@@ -56,15 +56,10 @@ impl StreamError {
     /// Whether subscribing again can help. It cannot if the child was terminated, if it ended the stream with an error, or if an item could
     /// not be encoded or decoded.
     pub fn is_temporary(&self) -> bool {
+        use StreamError::*;
         match self {
-            StreamError::Moved
-            | StreamError::Stopped(_)
-            | StreamError::Crashed
-            | StreamError::Lost
-            | StreamError::Dropped => true,
-            StreamError::Terminated | StreamError::Failed(_) | StreamError::Unsent(_) | StreamError::Unreadable(_) => {
-                false
-            }
+            Moved | Stopped(_) | Crashed | Lost | Dropped => true,
+            Terminated | Failed(_) | Unsent(_) | Unreadable(_) => false,
         }
     }
 }

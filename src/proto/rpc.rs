@@ -119,12 +119,6 @@ pub enum CallOutput<C, W> {
 
 type Outputs<C, W> = VecDeque<CallOutput<C, W>>;
 
-/// The effect of a question on the host's side.
-enum Effect<W> {
-    Wake(W),
-    Outrun { to: Target, epoch: Epoch },
-}
-
 /// The state of all calls on one node. `C` identifies the caller of a call. `W` wakes a waiting task: a run that waits for requests, or a
 /// connection's writer that waits for frames.
 pub struct Calls<C, W> {
@@ -244,14 +238,14 @@ impl<C, W> Calls<C, W> {
 
     /// Registers a connection that this node has dialled.
     pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, capabilities: Capabilities) {
-        self.open(conn, host, capabilities);
+        self.conns.open.insert(conn, Connection::new(host, capabilities));
         self.calling().opened(now, host, conn);
         self.settle(now, &unsure);
     }
 
     /// Registers a connection from another node.
     pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, capabilities: Capabilities) {
-        self.open(conn, caller, capabilities);
+        self.conns.open.insert(conn, Connection::new(caller, capabilities));
         if self.is_draining {
             self.conns.answer(conn, Answer::Bye);
         }
@@ -267,10 +261,6 @@ impl<C, W> Calls<C, W> {
     pub fn answer(&mut self, now: Time, conn: ConnId, answer: Answer) {
         self.conns.answer(conn, answer);
         self.settle(now, &unsure);
-    }
-
-    fn open(&mut self, conn: ConnId, peer: InstanceId, capabilities: Capabilities) {
-        self.conns.open.insert(conn, Connection::new(peer, capabilities));
     }
 
     /// Reports that dialling a node has failed.
@@ -322,10 +312,8 @@ impl<C, W> Calls<C, W> {
             Question::Credit { call, bytes } => return self.add_credit(conn, call, bytes),
             _ => {}
         }
-        match self.inboxes.handle(now, conn, question, check_mark, &mut self.conns) {
-            Some(Effect::Wake(waker)) => self.outputs.push_back(CallOutput::Wake(waker)),
-            Some(Effect::Outrun { to, epoch }) => self.outputs.push_back(CallOutput::Outrun { to, epoch }),
-            None => {}
+        if let Some(output) = self.inboxes.handle(now, conn, question, check_mark, &mut self.conns) {
+            self.outputs.push_back(output);
         }
     }
 

@@ -275,11 +275,8 @@ impl Client {
     }
 
     pub(super) fn admin(&self) -> Admin {
-        Admin {
-            access: self.access(),
-            home: None,
-            by: Some(self.operator.clone().unwrap_or_else(|| "a client".into())),
-        }
+        let by = self.operator.clone().unwrap_or_else(|| "a client".into());
+        Admin { access: self.access(), home: None, by: Some(by) }
     }
 }
 

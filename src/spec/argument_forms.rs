@@ -267,13 +267,12 @@ mod tests {
     #[test]
     fn specs_are_the_same_if_either_form_of_their_arguments_is() {
         let one = spec(both(b"plain", b"named"));
-        let other = |args: Vec<u8>| spec(args);
-        let same = [other(b"plain".to_vec()), other(both(b"order", b"named")), other(both(b"plain", b"more"))];
+        let same = [spec(b"plain".to_vec()), spec(both(b"order", b"named")), spec(both(b"plain", b"more"))];
         for same in &same {
             assert!(one.is_same(same) && same.is_same(&one));
             assert!(!one.is_same(&Spec { restart: Restart::Transient, ..same.clone() }));
         }
-        for another in [other(b"named".to_vec()), other(both(b"order", b"more")), other(both(b"", b"more"))] {
+        for another in [spec(b"named".to_vec()), spec(both(b"order", b"more")), spec(both(b"", b"more"))] {
             assert!(!one.is_same(&another) && !another.is_same(&one));
         }
         assert!(!spec(both(b"", b"a")).is_same(&spec(both(b"", b"b"))));

@@ -11,20 +11,16 @@ pub(crate) struct InstanceSet(SmallVec<[InstanceId; 2]>);
 impl InstanceSet {
     /// Adds an instance. Returns whether it was new.
     pub(crate) fn insert(&mut self, instance: InstanceId) -> bool {
-        let place = self.0.binary_search(&instance);
-        if let Err(place) = place {
-            self.0.insert(place, instance);
-        }
-        place.is_err()
+        let Err(place) = self.0.binary_search(&instance) else { return false };
+        self.0.insert(place, instance);
+        true
     }
 
     /// Removes an instance. Returns whether it was present.
     pub(crate) fn remove(&mut self, instance: InstanceId) -> bool {
-        let place = self.0.binary_search(&instance);
-        if let Ok(place) = place {
-            self.0.remove(place);
-        }
-        place.is_ok()
+        let Ok(place) = self.0.binary_search(&instance) else { return false };
+        self.0.remove(place);
+        true
     }
 
     pub(crate) fn contains(&self, instance: InstanceId) -> bool {

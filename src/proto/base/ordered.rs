@@ -377,14 +377,6 @@ impl<K, V> Default for OrdMap<K, V> {
     }
 }
 
-impl<K: PartialEq, V: PartialEq> PartialEq for OrdMap<K, V> {
-    fn eq(&self, other: &Self) -> bool {
-        self.len == other.len && self.iter().eq(other)
-    }
-}
-
-impl<K: Eq, V: Eq> Eq for OrdMap<K, V> {}
-
 impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for OrdMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self).finish()

@@ -67,7 +67,6 @@ impl<T> Timers<T> {
 
     /// Removes the next timer that is due.
     pub(crate) fn pop(&mut self, now: Time) -> Option<T> {
-        let (&(at, ..), _) = self.queue.first_key_value()?;
-        if at > now { None } else { self.queue.pop_first().map(|(_, what)| what) }
+        Some(self.queue.first_entry().filter(|first| first.key().0 <= now)?.remove())
     }
 }

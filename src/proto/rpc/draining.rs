@@ -23,10 +23,7 @@ impl<C, W> Calls<C, W> {
     /// Whether an accepted connection has answered every request and sent everything. If it is draining, it can then be closed without
     /// waiting for a stalled peer.
     pub fn is_idle(&self, conn: ConnId) -> bool {
-        self.conns
-            .open
-            .get(&conn)
-            .is_none_or(|connection| connection.unanswered == 0 && connection.outgoing.waiting_bytes() == 0)
+        self.conns.open.get(&conn).is_none_or(|open| open.unanswered == 0 && open.outgoing.waiting_bytes() == 0)
     }
 
     /// Counts a client request that the node answers itself, with [`answer`](Self::answer). Returns `false` if the connection is draining.

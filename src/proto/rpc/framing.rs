@@ -142,16 +142,15 @@ impl Outgoing {
         self.small_sent += u64::from(!frame.is_empty());
         let is_due = self.large.front().is_some_and(|large| large.after <= self.small_sent);
         if is_due && let Some(mut large) = self.large.pop_front() {
-            let first = large.sent == 0;
             let end = large.bytes.len().min(large.sent + CHUNK_BYTES);
             let chunk = &large.bytes[large.sent..end];
-            if first {
+            if large.sent == 0 {
                 put_head(&mut frame, LENGTH_BYTES + chunk.len(), large.number);
                 frame.put_u32(large.bytes.len() as u32);
-                frame.extend_from_slice(chunk);
             } else {
-                put_chunk(&mut frame, large.number, chunk);
+                put_head(&mut frame, chunk.len(), large.number);
             }
+            frame.extend_from_slice(chunk);
             self.waiting_bytes = self.waiting_bytes.saturating_sub(chunk.len());
             large.sent = end;
             if large.sent < large.bytes.len() {
@@ -217,11 +216,6 @@ fn put_head(frame: &mut Vec<u8>, length: usize, number: u32) {
     frame.put_u32(number);
 }
 
-fn put_chunk(frame: &mut Vec<u8>, number: u32, bytes: &[u8]) {
-    put_head(frame, bytes.len(), number);
-    frame.extend_from_slice(bytes);
-}
-
 /// Reassembles the large messages of a connection.
 #[derive(Debug, Default)]
 pub struct Incoming {
@@ -275,12 +269,7 @@ impl Incoming {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::ScopeId;
-    use crate::spec::ChildId;
-
-    fn target(id: &str) -> Target {
-        Target::new(ScopeId::of("s"), ChildId::new(id).unwrap())
-    }
+    use crate::proto::rpc::tests::child;
 
     fn message(mark: u8, length: usize) -> Vec<u8> {
         vec![mark; length]
@@ -290,7 +279,7 @@ mod tests {
     /// by others to the same child and to another one.
     #[test]
     fn small_messages_pass_large_ones_but_not_to_the_same_child() {
-        let (a, b) = (target("a"), target("b"));
+        let (a, b) = (child("a"), child("b"));
         let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
         out.push(&message(1, 1_000_000), Some(Sequence::Child(&a)));
         out.push(&message(2, 10), Some(Sequence::Child(&a)));
@@ -312,7 +301,7 @@ mod tests {
     #[test]
     fn messages_of_any_sizes_keep_their_order() {
         const SIZES: [usize; 3] = [10, FRAME_BYTES - 20, CHUNK_BYTES + 1];
-        let (a, b) = (target("a"), target("b"));
+        let (a, b) = (child("a"), child("b"));
         for sizes in 0..3_usize.pow(7) {
             let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
             for mark in 0..7_u8 {
@@ -337,8 +326,8 @@ mod tests {
         };
         let chunk = |number, bytes: &[u8]| {
             let mut frame = Vec::new();
-            put_chunk(&mut frame, number, bytes);
-            frame
+            put_head(&mut frame, bytes.len(), number);
+            [&frame, bytes].concat()
         };
         assert_eq!(read(&[0, 0, 0]), Err(Malformed));
         assert_eq!(read(&chunk(0, b"abc")[..9]), Err(Malformed));

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::idle::{Candidates, Usage};
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
-use super::{CheckMark, Connections, Effect, REQUESTS_MAX, WAITING_BYTES_MAX};
+use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
@@ -200,14 +200,14 @@ impl<W> Inboxes<W> {
     }
 
     /// Handles a message from a caller.
-    pub(super) fn handle(
+    pub(super) fn handle<C>(
         &mut self,
         now: Time,
         conn: ConnId,
         question: Question,
         check_mark: CheckMark<'_>,
         conns: &mut Connections<W>,
-    ) -> Option<Effect<W>> {
+    ) -> Option<CallOutput<C, W>> {
         match question {
             Question::Ask { call, to, left_ms, seen, request } => {
                 let until = now + Duration::from_millis(left_ms.into());
@@ -239,7 +239,7 @@ impl<W> Inboxes<W> {
                     Some(inbox) if !inbox.has_room_again() => {
                         inbox.block(conn, conns);
                         // If the run is waiting while its inbox is full, all requests are held. Wake it, so that they make room.
-                        return inbox.waker.take().map(Effect::Wake);
+                        return inbox.waker.take().map(CallOutput::Wake);
                     }
                     _ => conns.answer(conn, Answer::Go { to }),
                 }
@@ -248,14 +248,14 @@ impl<W> Inboxes<W> {
         None
     }
 
-    fn enqueue(
+    fn enqueue<C>(
         &mut self,
         to: Target,
         waiting: Waiting,
         seen: Option<RunMark>,
         check_mark: CheckMark<'_>,
         conns: &mut Connections<W>,
-    ) -> Option<Effect<W>> {
+    ) -> Option<CallOutput<C, W>> {
         let (conn, call) = (waiting.conn, waiting.call);
         if self.returning.get(&conn).is_some_and(|returning| returning.contains(&to)) {
             conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
@@ -272,7 +272,7 @@ impl<W> Inboxes<W> {
             let is_older = is_same_version && inbox.run.epoch.run < seen.epoch.run;
             if is_older || !is_same_version && check_mark(&to, &seen) != MarkState::Over {
                 self.return_request(conn, call, &to, Returned::Behind, conns);
-                return is_older.then_some(Effect::Outrun { to, epoch: seen.epoch });
+                return is_older.then_some(CallOutput::Outrun { to, epoch: seen.epoch });
             }
         }
         if let Some(kind) = inbox.kind.as_ref().filter(|_| !self.rules.lacks(Rule::KindsDoNotMix))
@@ -289,7 +289,7 @@ impl<W> Inboxes<W> {
         }
         inbox.bytes += waiting.request.body.len();
         inbox.waiting.push_back(waiting);
-        inbox.waker.take().map(Effect::Wake)
+        inbox.waker.take().map(CallOutput::Wake)
     }
 
     /// Records that a run has dropped a request unread.

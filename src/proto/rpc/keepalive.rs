@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::{Answer, CallOutput, Calls, Question, Target, unsure};
+use super::{Answer, CallOutput, Calls, Connection, Question, Target, unsure};
 use crate::proto::crdt::Capability;
 use crate::proto::{ConnId, Time};
 
@@ -105,20 +105,14 @@ impl<C, W> Calls<C, W> {
 
     /// Answers [`CallOutput::Check`]: the peer's task for this connection is running, or no longer exists.
     pub fn peer_is_running(&mut self, conn: ConnId) {
-        if let Some(Keepalive { silent_ticks, is_confirmed, .. }) =
-            self.conns.open.get_mut(&conn).map(|connection| &mut connection.keepalive)
-        {
-            *is_confirmed = *silent_ticks >= CHECK_AFTER;
-        }
+        let Some(Connection { keepalive, .. }) = self.conns.open.get_mut(&conn) else { return };
+        keepalive.is_confirmed = keepalive.silent_ticks >= CHECK_AFTER;
     }
 
     /// Counts bytes read from an accepted connection, whether or not they complete a message.
     pub fn note_progress(&mut self, now: Time, conn: ConnId, read: usize) {
-        let Some((bytes, reported)) =
-            self.conns.open.get_mut(&conn).map(|connection| &mut connection.keepalive.progress)
-        else {
-            return;
-        };
+        let Some(connection) = self.conns.open.get_mut(&conn) else { return };
+        let (bytes, reported) = &mut connection.keepalive.progress;
         *bytes += read;
         if *bytes >= PROGRESS_BYTES && now.since(*reported) >= PROGRESS_INTERVAL {
             (*bytes, *reported) = (0, now);

@@ -257,12 +257,6 @@ impl<C> Lanes<C> {
         let call = self.calls.get(&call).filter(|call| call.sent == Some(conn))?;
         call.request.options.is_subscription.then_some(&call.to)
     }
-
-    /// Returns the lane of a pending call that was sent on this connection.
-    fn lane_of(&mut self, conn: ConnId, call: CallNo) -> Option<&mut Lane> {
-        let call = self.calls.get(&call).filter(|call| call.sent == Some(conn))?;
-        self.lanes.get_mut(&call.to)
-    }
 }
 
 /// The lanes, with the connections and outputs that they write to.
@@ -553,7 +547,8 @@ impl<C, W> Calling<'_, C, W> {
     }
 
     fn handle_returned(&mut self, conn: ConnId, no: CallNo, why: Returned) {
-        let Some(lane) = self.state.lane_of(conn, no) else { return };
+        let Some(call) = self.state.calls.get(&no).filter(|call| call.sent == Some(conn)) else { return };
+        let Some(lane) = self.state.lanes.get_mut(&call.to) else { return };
         let (next, reason) = match (why, lane.route) {
             (Returned::Full, Route::To(host)) => (Next::Same(host), Undelivered::InboxFull),
             (Returned::Closed(epoch), _) => (Next::Seek(Some(epoch)), Undelivered::NotReached),
@@ -562,18 +557,14 @@ impl<C, W> Calling<'_, C, W> {
                 (Next::Seek(None), Undelivered::NotReached)
             }
         };
-        let is_first = matches!(lane.route, Route::To(_));
-        if is_first {
+        if matches!(lane.route, Route::To(_)) {
             lane.route = Route::Halted(conn, next);
             lane.tries += u32::from(matches!(why, Returned::NoInbox | Returned::Behind));
             lane.why = Some(reason);
+            self.conns.ask(conn, Question::Again { to: call.to.clone() });
         }
-        let reason = lane.why.clone().unwrap_or(Undelivered::NotReached);
-        if is_first {
-            let to = self.state.calls.get(&no).map(|call| call.to.clone());
-            to.into_iter().for_each(|to| self.conns.ask(conn, Question::Again { to }));
-        }
-        if self.state.calls.get(&no).is_some_and(|call| call.is_withdrawn) {
+        if call.is_withdrawn {
+            let reason = lane.why.clone().unwrap_or(Undelivered::NotReached);
             self.end(no, Err(reason.into()));
         } else {
             self.wait_again(no);

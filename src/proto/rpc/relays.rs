@@ -264,10 +264,8 @@ impl<C, W> Calls<C, W> {
                 // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
                 let higher = relay.waived.filter(|seen| seen.is_same_version(&run) && seen.epoch.run > run.epoch.run);
                 let (run, is_stream) = (higher.unwrap_or(run), self.subscriptions.contains(no));
-                self.conns.answer(
-                    conn,
-                    if is_stream { Answer::Opened { call, run } } else { Answer::Replied { call, run, body } },
-                );
+                let answer = if is_stream { Answer::Opened { call, run } } else { Answer::Replied { call, run, body } };
+                self.conns.answer(conn, answer);
             }
             Err(CallError::Undelivered(Undelivered::Unavailable(_))) => {
                 client.returning.insert(relay.to.clone());

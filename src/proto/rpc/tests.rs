@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::error::InDoubt;
+use crate::proto::testing::at;
 use crate::proto::wire::values::EXTENDED;
 use crate::proto::{Dot, ScopeId};
 use crate::spec::ChildId;
@@ -14,15 +15,11 @@ mod streams;
 
 const CONN: ConnId = ConnId(1);
 
-fn me(n: usize) -> InstanceId {
+pub(super) fn me(n: usize) -> InstanceId {
     InstanceId::new(n as u64 + 1)
 }
 
-fn at(millis: u64) -> Time {
-    Time::ZERO + Duration::from_millis(millis)
-}
-
-fn child(id: &str) -> Target {
+pub(super) fn child(id: &str) -> Target {
     Target::new(ScopeId::of("s"), ChildId::new(id).unwrap())
 }
 
@@ -30,16 +27,21 @@ fn run(version: u64, run: u32) -> RunMark {
     RunMark { version: Dot { writer: me(8), n: version }, epoch: Epoch { birth: 0, run } }
 }
 
-fn request(text: &str) -> Request {
-    Request {
-        name: RequestName::new("say").unwrap(),
-        body: text.to_owned().into(),
-        wants_reply: true,
-        options: Default::default(),
-    }
+pub(super) fn request(text: &str) -> Request {
+    let name = RequestName::new("say").unwrap();
+    Request { name, body: text.to_owned().into(), wants_reply: true, options: Default::default() }
 }
 
 type Part = Calls<u32, &'static str>;
+
+/// Takes all messages that wait to be sent on a connection.
+fn sent<M: serde::de::DeserializeOwned>(node: &mut Part, conn: ConnId) -> Vec<M> {
+    let (mut incoming, mut messages) = (Incoming::default(), Vec::new());
+    while let Some(frame) = node.next_frame(at(0), conn, || "sender") {
+        incoming.read(&frame, |message| messages.push(message)).unwrap();
+    }
+    messages
+}
 
 /// Both nodes, the results of the first one's calls, and the outputs of both.
 struct Pair {
@@ -48,27 +50,28 @@ struct Pair {
     sought: Vec<(Option<Epoch>, Duration)>,
     dialled: Vec<InstanceId>,
     outrun: Vec<Epoch>,
-    now: Time,
 }
 
 impl Pair {
     /// Creates the nodes with an open connection between them.
     fn new() -> Self {
-        Pair::with(Rules::default())
-    }
-
-    fn with(rules: Rules) -> Self {
-        let nodes = [0, 1].map(|n| Calls::new(me(n), rules));
+        let nodes = [0, 1].map(|n| Calls::new(me(n), Rules::default()));
         let (ended, sought, dialled, outrun) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
-        let mut pair = Pair { nodes, ended, sought, dialled, outrun, now: at(0) };
+        let mut pair = Pair { nodes, ended, sought, dialled, outrun };
         pair.nodes[0].opened(at(0), me(1), CONN, Capabilities::ALL);
         pair.nodes[1].accepted(CONN, me(0), Capabilities::ALL);
         pair
     }
 
+    /// Creates a pair in which the child's first run has opened its inbox on node 1.
+    fn with_inbox() -> Self {
+        let mut pair = Pair::new();
+        pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+        pair
+    }
+
     fn call(&mut self, caller: u32, text: &str) -> CallNo {
-        let until = self.now + Duration::from_secs(5);
-        let no = self.nodes[0].call((self.now, until), &child("c"), request(text), caller, &unsure);
+        let no = self.nodes[0].call((at(0), at(5_000)), &child("c"), request(text), caller, &unsure);
         self.follow(0);
         no
     }
@@ -90,29 +93,23 @@ impl Pair {
     }
 
     fn found(&mut self, host: usize) {
-        self.nodes[0].found(self.now, &child("c"), Ok(me(host)), &unsure);
+        self.nodes[0].found(at(0), &child("c"), Ok(me(host)), &unsure);
         self.follow(0);
     }
 
     /// Delivers all frames in both directions.
     fn deliver(&mut self) {
         let mut incoming = Incoming::default();
+        let check_mark = |_: &_, run: &RunMark| if run.version.n == 1 { MarkState::Over } else { MarkState::Unknown };
         loop {
             let mut idle = true;
-            while let Some(frame) = self.nodes[0].next_frame(self.now, CONN, || "sender") {
-                let mut questions = Vec::new();
-                incoming.read(&frame, |question| questions.push(question)).unwrap();
-                for question in questions {
-                    self.nodes[1].handle_question(self.now, CONN, question, &|_, version| {
-                        if version.version.n == 1 { MarkState::Over } else { MarkState::Unknown }
-                    });
-                }
+            while let Some(frame) = self.nodes[0].next_frame(at(0), CONN, || "sender") {
+                let ask = |question| self.nodes[1].handle_question(at(0), CONN, question, &check_mark);
+                incoming.read(&frame, ask).unwrap();
                 idle = false;
             }
-            while let Some(frame) = self.nodes[1].next_frame(self.now, CONN, || "sender") {
-                let mut answers = Vec::new();
-                incoming.read(&frame, |answer| answers.push(answer)).unwrap();
-                answers.into_iter().for_each(|answer| self.nodes[0].handle_answer(self.now, CONN, answer));
+            while let Some(frame) = self.nodes[1].next_frame(at(0), CONN, || "sender") {
+                incoming.read(&frame, |answer| self.nodes[0].handle_answer(at(0), CONN, answer)).unwrap();
                 idle = false;
             }
             self.follow(0);
@@ -125,14 +122,14 @@ impl Pair {
 
     /// Returns the run's next request, with its text.
     fn take(&mut self, run: RunMark) -> Option<(Taken, String)> {
-        let taken = self.nodes[1].take(self.now, &child("c"), run, || "run")?;
+        let taken = self.nodes[1].take(at(0), &child("c"), run, || "run")?;
         let text = String::from_utf8(taken.request.body.to_vec()).unwrap();
         Some((taken, text))
     }
 
     fn reply(&mut self, taken: Taken) {
         let body = taken.request.body.clone();
-        self.nodes[1].reply(self.now, taken.back, Ok(body));
+        self.nodes[1].reply(at(0), taken.back, Ok(body));
     }
 
     fn take_all(&mut self, run: RunMark) -> Vec<String> {
@@ -161,8 +158,7 @@ fn a_request_reaches_a_run_and_its_reply_the_caller() {
 /// taken, two waiting and one in transit, and the next run starts on the same node before the caller learns of that.
 #[test]
 fn what_a_run_has_not_taken_goes_to_the_next_one_in_order() {
-    let mut pair = Pair::new();
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let mut pair = Pair::with_inbox();
     for n in 1..=3 {
         pair.call(n, &n.to_string());
     }
@@ -185,8 +181,7 @@ fn what_a_run_has_not_taken_goes_to_the_next_one_in_order() {
 /// Goal: a full inbox makes callers wait, in order, until the run catches up. Method: two more requests than fit.
 #[test]
 fn a_full_inbox_makes_callers_wait_in_order() {
-    let mut pair = Pair::new();
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let mut pair = Pair::with_inbox();
     let count = REQUESTS_MAX as u32 + 2;
     for n in 1..=count {
         pair.call(n, &n.to_string());
@@ -206,8 +201,7 @@ fn a_full_inbox_makes_callers_wait_in_order() {
 /// room for it.
 #[test]
 fn a_large_request_is_sent_once() {
-    let mut pair = Pair::new();
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let mut pair = Pair::with_inbox();
     pair.call(1, &"x".repeat(WAITING_BYTES_MAX / 2 - 1));
     pair.call(2, &"x".repeat(BODY_BYTES_MAX));
     pair.found(1);
@@ -227,14 +221,11 @@ fn children_take_turns_on_a_busy_connection() {
         }
         pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
     }
-    let (mut incoming, mut asked) = (Incoming::default(), String::new());
-    while let Some(frame) = pair.nodes[0].next_frame(at(0), CONN, || "sender") {
-        let hear = |question| {
-            if let Question::Ask { to, .. } = question {
-                asked += &to.id().to_string();
-            }
-        };
-        incoming.read(&frame, hear).unwrap();
+    let mut asked = String::new();
+    for question in sent(&mut pair.nodes[0], CONN) {
+        if let Question::Ask { to, .. } = question {
+            asked += &to.id().to_string();
+        }
     }
     assert_eq!(asked, "aabbccaabbcc");
 }
@@ -243,8 +234,7 @@ fn children_take_turns_on_a_busy_connection() {
 /// both are withdrawn.
 #[test]
 fn a_request_that_is_withdrawn_is_not_handed_out() {
-    let mut pair = Pair::new();
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let mut pair = Pair::with_inbox();
     let calls = [1, 2].map(|n| pair.call(n, &n.to_string()));
     pair.found(1);
     pair.deliver();
@@ -265,9 +255,7 @@ fn a_withdrawn_request_that_is_returned_keeps_its_reason() {
     let mut pair = Pair::new();
     let call = pair.call(1, "1");
     pair.found(1);
-    let frame = pair.nodes[0].next_frame(at(0), CONN, || "sender").unwrap();
-    let mut questions = Vec::new();
-    Incoming::default().read(&frame, |question| questions.push(question)).unwrap();
+    let questions = sent(&mut pair.nodes[0], CONN);
     questions.into_iter().for_each(|it| pair.nodes[1].handle_question(at(0), CONN, it, &unsure));
     pair.nodes[0].withdraw(at(1), call);
     pair.deliver();
@@ -335,9 +323,8 @@ fn a_local_child_needs_no_connection() {
 /// anything.
 #[test]
 fn an_inbox_that_callers_have_emptied_has_room_again() {
-    let mut pair = Pair::new();
+    let mut pair = Pair::with_inbox();
     pair.nodes[0].hold(&child("c"));
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
     let calls: Vec<_> = (0..=REQUESTS_MAX as u32).map(|n| pair.call(n, "early")).collect();
     pair.found(1);
     pair.deliver();
@@ -370,12 +357,10 @@ fn calls_wait_only_for_their_own_child_while_a_connection_drains() {
 /// Goal: callers stop using a connection whose key the host has dropped, before it is closed. Method: the accepting end drains it.
 #[test]
 fn draining_an_accepted_connection_sends_bye() {
-    let (mut part, conn, mut said) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
+    let (mut part, conn) = (Part::new(me(0), Rules::default()), ConnId::accepted(1));
     part.accepted(conn, me(1), Capabilities::ALL);
     part.part(at(0), conn);
-    let frame = part.next_frame(at(0), conn, || "sender").unwrap();
-    Incoming::default().read(&frame, |answer: Answer| said.push(answer)).unwrap();
-    assert_eq!(said, [Answer::Bye]);
+    assert_eq!(sent::<Answer>(&mut part, conn), [Answer::Bye]);
 }
 
 /// Goal: a 0.1.1 node or client gets the encoding that it knows, and a current one the exact value. Method: a request and a reply with a

@@ -116,9 +116,7 @@ impl Answers<'_> {
             uptime: self.0.with(|_, now| now.since(Time::ZERO)),
             requests_taken: calls.requests_taken,
             kinds_declined: stats.kinds_declined,
-            has_store_problem: store
-                .as_ref()
-                .is_some_and(|it| !matches!(it, StoreStatus::Durable | StoreStatus::Starting)),
+            has_store_problem: !matches!(store, None | Some(StoreStatus::Durable | StoreStatus::Starting)),
             store: store.map(|status| status.to_string().into()),
         })
     }

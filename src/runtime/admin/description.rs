@@ -5,11 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
-use super::handle::{Admin, BRIEF_TIMEOUT, read_arguments};
+use super::handle::{Admin, BRIEF_TIMEOUT};
 use super::history::{folded, missing};
 use super::requests::{GetSavedBytes, GetSpec, GetStory, ShowArguments};
 use crate::admin::{Explanation, HistoryEntry};
 use crate::error::AdminError;
+use crate::runtime::codec::dynamic;
 use crate::spec::{ChildId, ChildSpec};
 
 /// Everything that the cluster knows about one child, also after it has ended.
@@ -38,7 +39,8 @@ impl ChildDescription {
     /// [`AdminError::NotFound`] if it has no spec. [`AdminError::Refused`] if no member has registered its kind with a type, or if the
     /// arguments are not a `T`.
     pub fn arguments<T: DeserializeOwned>(&self) -> Result<T, AdminError> {
-        read_arguments(self.arguments.as_ref().map_err(Clone::clone)?)
+        let bytes = self.arguments.as_ref().map_err(Clone::clone)?;
+        dynamic::read(bytes).map_err(|why| AdminError::Refused(format!("the arguments can't be shown: {why}").into()))
     }
 }
 
@@ -52,7 +54,7 @@ impl Admin {
         let spec = self.ask_home(GetSpec { scope, id: id.clone() }).await?;
         let asked =
             members.iter().filter(|it| it.can_answer).map(|it| (it.info.instance, GetStory { scope, id: id.clone() }));
-        let stories = self.ask_each(asked.collect::<Vec<_>>()).await;
+        let stories = self.ask_each(asked.collect()).await;
         let answering: Vec<_> =
             members.iter().filter(|it| !it.can_answer || stories.contains_key(&it.info.instance)).cloned().collect();
         let arguments = match &spec {

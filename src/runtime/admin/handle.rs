@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use super::requests::*;
@@ -85,10 +84,7 @@ impl Admin {
     }
 
     /// Asks nodes at once, and returns the answers that arrive within [`BRIEF_TIMEOUT`].
-    pub(super) async fn ask_each<R: Request>(
-        &self,
-        requests: impl IntoIterator<Item = (InstanceId, R)>,
-    ) -> OrdMap<InstanceId, R::Reply> {
+    pub(super) async fn ask_each<R: Request>(&self, requests: Vec<(InstanceId, R)>) -> OrdMap<InstanceId, R::Reply> {
         let mut calls = JoinSet::new();
         for (node, request) in requests {
             let admin = self.clone();
@@ -128,7 +124,7 @@ impl Admin {
     /// Returns the names of all scopes, each with the addresses of its members that have answered.
     pub(in crate::runtime) async fn scopes(&self) -> Result<OrdMap<Arc<str>, Vec<SocketAddr>>, AdminError> {
         let home = self.ask_home(ListScopes {}).await?;
-        let others = self.ask_each(home.others.iter().map(|node| (*node, ListScopes {}))).await;
+        let others = self.ask_each(home.others.iter().map(|node| (*node, ListScopes {})).collect()).await;
         let mut scopes = OrdMap::<_, Vec<_>>::new();
         for Scopes { names, addr, .. } in others.into_values().chain([home]) {
             names.into_iter().for_each(|name| scopes.entry(name).or_default().push(addr));
@@ -157,8 +153,7 @@ impl Admin {
         let scope = self.access.scope;
         let mut status = self.ask_home(Survey { scope }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);
-        let mut reports =
-            self.ask_each(asked.map(|it| (it.info.instance, GetReport { scope })).collect::<Vec<_>>()).await;
+        let mut reports = self.ask_each(asked.map(|it| (it.info.instance, GetReport { scope })).collect()).await;
         for member in &mut status.members {
             if let Some(report) = reports.remove(&member.info.instance) {
                 member.report = Report::Answered(report);
@@ -242,10 +237,6 @@ impl Admin {
 
 pub(super) fn write_arguments(arguments: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, AdminError> {
     dynamic::write(arguments).map_err(|why| AdminError::Refused(format!("the arguments can't be sent: {why}").into()))
-}
-
-pub(super) fn read_arguments<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, AdminError> {
-    dynamic::read(bytes).map_err(|why| AdminError::Refused(format!("the arguments can't be shown: {why}").into()))
 }
 
 fn named<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, AdminError> {

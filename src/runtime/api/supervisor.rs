@@ -559,10 +559,8 @@ impl Supervisor {
     #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
         let scope = self.inner.scope;
-        self.dispatcher()
-            .in_loop(move |access| access.read(|node| node.measured_scope(scope)))
-            .await?
-            .ok_or(Unavailable::NodeGone)
+        let stats = self.dispatcher().in_loop(move |access| access.read(|node| node.measured_scope(scope))).await?;
+        stats.ok_or(Unavailable::NodeGone)
     }
 
     /// Subscribes to the events of this scope: those of its children on this node, and those of its members.

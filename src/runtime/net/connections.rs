@@ -187,10 +187,8 @@ impl Connections {
         let link =
             Link { conn, inbox: self.inbox.clone(), queued, backlog_bytes: backlog_bytes.clone(), upgrade_requested };
         let task = self.tasks.spawn(erased(task(link)));
-        self.conns.insert(
-            conn,
-            Conn { queue, backlog_bytes, task, trusted, upgrade_signal: Some(upgrade_signal), has_sent: false },
-        );
+        let upgrade_signal = Some(upgrade_signal);
+        self.conns.insert(conn, Conn { queue, backlog_bytes, task, trusted, upgrade_signal, has_sent: false });
     }
 
     /// Releases a connection for use by calls, once its queue is sent. [`Inbound::Upgraded`] follows after all frames that were read, or

@@ -112,7 +112,7 @@ mod tests {
         Security::Keyring { keys: vec![key(1)], file: file.map(Path::to_owned), env: env.map(str::to_owned) }
     }
 
-    fn file(name: &str, text: &str) -> std::path::PathBuf {
+    fn file(name: &str, text: impl AsRef<[u8]>) -> std::path::PathBuf {
         let path = std::env::temp_dir().join(format!("haulout-keys-{}-{name}", std::process::id()));
         fs::write(&path, text).expect("a file can be written");
         path
@@ -163,8 +163,7 @@ mod tests {
             (b"# to do\n", "it holds no key"),
             (&hex, "line 1: a key must be base64, but this is hexadecimal"),
         ] {
-            let path = file("instead", "");
-            fs::write(&path, bytes).expect("a file can be written");
+            let path = file("instead", bytes);
             let mut security = Security::Keyring { keys: Vec::new(), file: Some(path.clone()), env: None };
             let error = load(&mut security).expect_err(expected).to_string();
             fs::remove_file(&path).expect("it is there");
@@ -176,8 +175,8 @@ mod tests {
     #[test]
     fn what_can_not_be_loaded_is_named_and_not_shown() {
         let almost = &key(4).to_base64()[1..];
-        let bad = file("bad", &format!("\n{almost}\n"));
-        let many = file("many", &format!("{}\n", key(5).to_base64()).repeat(KEYS_MAX));
+        let bad = file("bad", format!("\n{almost}\n"));
+        let many = file("many", format!("{}\n", key(5).to_base64()).repeat(KEYS_MAX));
         for (security, expected) in [
             (keyring(Some(Path::new("/nowhere/keys")), None), "correct security.file"),
             (keyring(Some(&bad), None), "line 2"),

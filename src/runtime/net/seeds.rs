@@ -62,14 +62,8 @@ impl Seeds {
             );
         }
         let is_chosen = config.advertise.is_none() && bound.ip().is_unspecified();
-        Seeds {
-            seeds,
-            bound,
-            resolving: OrdSet::new(),
-            found: OrdSet::new(),
-            warned: OrdMap::new(),
-            chosen: is_chosen.then_some(advertised.ip()),
-        }
+        let chosen = is_chosen.then_some(advertised.ip());
+        Seeds { seeds, bound, resolving: OrdSet::new(), found: OrdSet::new(), warned: OrdMap::new(), chosen }
     }
 
     /// Starts a lookup for each seed that has none in progress. [`Inbound::Seed`] follows for each as soon as it finishes.

@@ -77,6 +77,7 @@ mod tests {
     use crate::logging;
     use crate::runtime::observe::log_writer::NodeSpan;
     use crate::runtime::observe::workers::Workers;
+    use crate::status::Event::{Rejoined, Settled};
 
     const LONG: Duration = Duration::from_secs(30);
 
@@ -90,7 +91,7 @@ mod tests {
     fn events_wait_for_their_lines_and_not_for_a_blocked_log() {
         let workers = Workers::start(0).unwrap();
         let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
-        let (scope, mut event_queue) = (ScopeId::of("jobs"), EventQueue::default());
+        let (scope, mut queue) = (ScopeId::of("jobs"), EventQueue::default());
         let line = || {
             let (go_on, released) = mpsc::channel::<()>();
             logging::write(move || {
@@ -103,43 +104,31 @@ mod tests {
                 std::thread::yield_now();
             }
         };
-        assert_eq!(
-            event_queue.add(at(0), &writer, scope, Event::Settled),
-            Some(Event::Settled),
-            "nothing is to be written"
-        );
+        assert_eq!(queue.add(at(0), &writer, scope, Settled), Some(Settled), "nothing is to be written");
 
         let (first, second) = (line(), line());
-        assert_eq!(event_queue.add(at(0), &writer, scope, Event::Settled), None);
-        assert_eq!(event_queue.add(at(0), &writer, scope, Event::Rejoined), None, "it stays behind the other one");
-        assert_eq!(event_queue.next(at(999), &writer), None);
+        assert_eq!(queue.add(at(0), &writer, scope, Settled), None);
+        assert_eq!(queue.add(at(0), &writer, scope, Rejoined), None, "it stays behind the other one");
+        assert_eq!(queue.next(at(999), &writer), None);
         drop((first, second));
         wait_until_written(2);
-        assert_eq!(event_queue.next(at(999), &writer), Some((scope, Event::Settled)));
-        assert_eq!(event_queue.next(at(999), &writer), Some((scope, Event::Rejoined)));
+        assert_eq!(queue.next(at(999), &writer), Some((scope, Settled)));
+        assert_eq!(queue.next(at(999), &writer), Some((scope, Rejoined)));
 
         let blocked = line();
-        assert_eq!(event_queue.add(at(2_000), &writer, scope, Event::Settled), None);
-        assert_eq!(event_queue.poll_timeout(), Some(at(3_000)));
-        assert_eq!(event_queue.next(at(3_000), &writer), Some((scope, Event::Settled)));
-        assert_eq!(
-            event_queue.add(at(3_000), &writer, scope, Event::Rejoined),
-            Some(Event::Rejoined),
-            "it is known to be blocked"
-        );
+        assert_eq!(queue.add(at(2_000), &writer, scope, Settled), None);
+        assert_eq!(queue.poll_timeout(), Some(at(3_000)));
+        assert_eq!(queue.next(at(3_000), &writer), Some((scope, Settled)));
+        assert_eq!(queue.add(at(3_000), &writer, scope, Rejoined), Some(Rejoined), "it is known to be blocked");
         drop(blocked);
         wait_until_written(3);
         let last = line();
-        assert_eq!(
-            event_queue.add(at(4_000), &writer, scope, Event::Settled),
-            None,
-            "it has caught up, so they wait again"
-        );
+        assert_eq!(queue.add(at(4_000), &writer, scope, Settled), None, "it has caught up, so they wait again");
         for _ in 0..EVENTS_KEPT {
-            assert_eq!(event_queue.add(at(4_000), &writer, scope, Event::Rejoined), None);
+            assert_eq!(queue.add(at(4_000), &writer, scope, Rejoined), None);
         }
-        assert_eq!(event_queue.next(at(4_000), &writer), Some((scope, Event::Settled)), "no receiver keeps as many");
-        assert_eq!(event_queue.next(at(4_000), &writer), None);
+        assert_eq!(queue.next(at(4_000), &writer), Some((scope, Settled)), "no receiver keeps as many");
+        assert_eq!(queue.next(at(4_000), &writer), None);
         drop(last);
         drop(writer);
         workers.finish(LONG);

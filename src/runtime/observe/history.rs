@@ -51,21 +51,14 @@ impl View {
     }
 
     fn select(&self, is_wanted: impl Fn(u64, &HistoryEntry) -> bool) -> Vec<HistoryEntry> {
-        self.entries
-            .iter()
-            .flatten()
-            .filter(|(at, entry)| is_wanted(*at, entry))
-            .map(|(_, entry)| entry.clone())
-            .collect()
+        let wanted = self.entries.iter().flatten().filter(|(at, entry)| is_wanted(*at, entry));
+        wanted.map(|(_, entry)| entry.clone()).collect()
     }
 
     /// Adds the entries of another node, and keeps the latest.
     fn merge(&mut self, position: u64, others: Vec<HistoryEntry>) {
         let is_short = |it: &HistoryEntry| {
-            [Some(&it.node), it.member.as_ref(), it.detail.as_ref()]
-                .into_iter()
-                .flatten()
-                .all(|it| it.len() <= TEXT_BYTES_MAX)
+            [&it.node].into_iter().chain(&it.member).chain(&it.detail).all(|it| it.len() <= TEXT_BYTES_MAX)
         };
         let entries = &mut self.entries[0];
         entries.extend(others.into_iter().take(PASSED_ON_MAX).filter(is_short).map(|entry| (position, entry)));
@@ -88,10 +81,8 @@ impl ScopeHistory {
         use HistoryEvent::*;
         // The other events have lines of their own, with other levels.
         let is_logged = match entry.event {
-            Moved | TakenOver | Restarted | Completed | StartRequested | Terminated | Updated | RestartRequested => {
-                true
-            }
-            Applied | Drained | Undrained => true,
+            Moved | TakenOver | Restarted | Completed => true,
+            StartRequested | Terminated | Updated | RestartRequested | Applied | Drained | Undrained => true,
             Started | Stopped => !is_routine,
             _ => false,
         };

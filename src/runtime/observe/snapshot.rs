@@ -70,15 +70,11 @@ impl Display for Snapshot {
         }
         for ((name, help), durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
             writeln!(f, "# HELP {name} {help}\n# TYPE {name} histogram")?;
-            durations
-                .buckets()
-                .try_for_each(|(bound, count)| writeln!(f, "{name}_bucket{{{node},le=\"{bound}\"}} {count}"))?;
-            writeln!(
-                f,
-                "{name}_sum{{{node}}} {}\n{name}_count{{{node}}} {}",
-                durations.sum_seconds(),
-                durations.count()
-            )?;
+            for (bound, count) in durations.buckets() {
+                writeln!(f, "{name}_bucket{{{node},le=\"{bound}\"}} {count}")?;
+            }
+            writeln!(f, "{name}_sum{{{node}}} {}", durations.sum_seconds())?;
+            writeln!(f, "{name}_count{{{node}}} {}", durations.count())?;
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use super::client_server::ClientServer;
 use super::connections::Signals;
 use crate::logging::line;
 use crate::proto::crdt::Capabilities;
-use crate::proto::rpc::{Answer, Ciphers, Decryptor, Encryptor, Incoming, Malformed, Question};
+use crate::proto::rpc::{Answer, Ciphers, Decryptor, Encryptor, Incoming, Question};
 use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::net::frames::{self, Decoder};
 
@@ -213,12 +213,16 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
     /// Passes the messages of each read to `handle`, with the number of bytes read.
     async fn run<M: DeserializeOwned>(mut self, mut handle: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
         let (mut opened, mut messages, mut read) = (Vec::new(), Vec::new(), 0);
-        for frame in std::mem::take(&mut self.early) {
-            self.take(&frame, &mut opened, &mut messages)?;
+        let mut take = |frame: &[u8], messages: &mut Vec<M>| {
+            self.hearing.open(frame, &mut opened)?;
+            self.incoming.read(&opened, |message| messages.push(message))
+        };
+        for frame in self.early {
+            take(&frame, &mut messages).map_err(malformed)?;
         }
         loop {
-            while let Some(frame) = self.decoder.next().map_err(|_| malformed())? {
-                self.take(&frame, &mut opened, &mut messages)?;
+            while let Some(frame) = self.decoder.next().map_err(malformed)? {
+                take(&frame, &mut messages).map_err(malformed)?;
             }
             if !messages.is_empty() {
                 self.is_batching.store(messages.len() > 1, Ordering::Relaxed);
@@ -231,20 +235,9 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             self.has_received.store(true, Ordering::Relaxed);
         }
     }
-
-    fn take<M: DeserializeOwned>(
-        &mut self,
-        frame: &[u8],
-        opened: &mut Vec<u8>,
-        messages: &mut Vec<M>,
-    ) -> io::Result<()> {
-        let read = self.hearing.open(frame, opened);
-        read.and_then(|()| self.incoming.read(opened, |message| messages.push(message)))
-            .map_err(|Malformed| malformed())
-    }
 }
 
-fn malformed() -> io::Error {
+fn malformed<E>(_: E) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "malformed frame")
 }
 

@@ -7,7 +7,7 @@ use std::ops::RangeBounds;
 use super::{Iter, OrdMap, Parts};
 
 /// An ordered set. Its methods behave like those of `BTreeSet`.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) struct OrdSet<K>(OrdMap<K, ()>);
 
 impl<K> OrdSet<K> {
@@ -72,10 +72,7 @@ impl<K: Ord> OrdSet<K> {
         Some(self.0.remove_at(self.0.find(key).ok()?).0)
     }
 
-    pub(crate) fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(&self, range: R) -> Parts<Iter<'_, K, ()>, &K>
-    where
-        K: Borrow<Q>,
-    {
+    pub(crate) fn range(&self, range: impl RangeBounds<K>) -> Parts<Iter<'_, K, ()>, &K> {
         self.0.range(range).map(|(key, ())| key)
     }
 }
@@ -103,12 +100,6 @@ impl<K: Ord> Extend<K> for OrdSet<K> {
         for key in keys {
             self.insert(key);
         }
-    }
-}
-
-impl<'a, K: Ord + Copy> Extend<&'a K> for OrdSet<K> {
-    fn extend<I: IntoIterator<Item = &'a K>>(&mut self, keys: I) {
-        self.extend(keys.into_iter().copied());
     }
 }
 

@@ -42,10 +42,7 @@ impl<C, W> Calling<'_, C, W> {
         let by = lane.waiting.iter().find_map(|call| self.state.calls.get(call)?.request.options.by);
         lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)) };
         // It is normal that an on-demand child has ended since its last call.
-        let pause = match lane.tries.checked_sub(1 + u32::from(start.is_some())) {
-            Some(doubled) => PAUSE.nth(doubled),
-            None => Duration::ZERO,
-        };
+        let pause = lane.tries.checked_sub(1 + u32::from(start.is_some())).map_or(Duration::ZERO, |n| PAUSE.nth(n));
         if start.is_some() {
             lane.why = None;
         }
@@ -83,11 +80,8 @@ impl<C, W> Calling<'_, C, W> {
                     kind.zip(starts).is_none_or(|(its, tried)| its == tried)
                 };
                 for no in Vec::from_iter(lane.waiting.iter().copied().filter(is_affected)) {
-                    let why = if is_of_start && self.state.start_of(no).is_none() {
-                        Undelivered::NotFound
-                    } else {
-                        why.clone()
-                    };
+                    let is_missing = is_of_start && self.state.start_of(no).is_none();
+                    let why = if is_missing { Undelivered::NotFound } else { why.clone() };
                     self.end(no, Err(why.into()));
                 }
                 self.advance(now, to);

@@ -3,23 +3,19 @@
 use bytes::Bytes;
 
 use super::*;
+use crate::proto::Epoch;
 use crate::proto::base::hash::fmix64;
 use crate::proto::crdt::Capabilities;
+use crate::proto::rpc::tests::{self, me, request};
 use crate::proto::rpc::{Incoming, Request, RequestName, unsure};
-use crate::proto::{Epoch, InstanceId, ScopeId};
-use crate::spec::ChildId;
 
 const NOW: Time = Time::ZERO;
 const CLIENT: usize = 0;
 const RELAY: usize = 1;
 const HOST: usize = 2;
 
-fn instance(part: usize) -> InstanceId {
-    InstanceId::new(part as u64 + 1)
-}
-
 fn child(number: usize) -> Target {
-    Target::new(ScopeId::of("s"), ChildId::new(number.to_string()).unwrap())
+    tests::child(&number.to_string())
 }
 
 /// Three state machines, each of which treats the next one as the host of every child.
@@ -38,15 +34,9 @@ struct Chain {
 
 impl Chain {
     fn new(children: usize, rules: Rules) -> Self {
-        let parts = [CLIENT, RELAY, HOST].map(|part| Calls::new(instance(part), rules));
-        let mut chain = Chain {
-            parts,
-            streams: [1, 1],
-            children: vec![(RunMark::NONE, Vec::new()); children],
-            calls: Vec::new(),
-            knows_runs: true,
-            now: NOW,
-        };
+        let parts = [CLIENT, RELAY, HOST].map(|part| Calls::new(me(part), rules));
+        let runs = vec![(RunMark::NONE, Vec::new()); children];
+        let mut chain = Chain { parts, streams: [1, 1], children: runs, calls: Vec::new(), knows_runs: true, now: NOW };
         for number in 0..children {
             chain.parts[CLIENT].hold(&child(number));
             chain.restart(number);
@@ -62,12 +52,7 @@ impl Chain {
 
     fn call(&mut self, to: usize, count: usize) {
         for caller in self.calls.len()..self.calls.len() + count {
-            let request = Request {
-                name: RequestName::new("n").unwrap(),
-                body: caller.to_string().into(),
-                wants_reply: true,
-                options: Default::default(),
-            };
+            let request = Request { name: RequestName::new("n").unwrap(), ..request(&caller.to_string()) };
             let no = self.parts[CLIENT].call((NOW, NOW + Duration::from_secs(5)), &child(to), request, caller, &unsure);
             self.calls.push((no, None));
         }
@@ -85,13 +70,13 @@ impl Chain {
     fn follow(&mut self, part: usize) {
         while let Some(output) = self.parts[part].poll_output() {
             match output {
-                CallOutput::Seek { to, .. } => self.parts[part].found(NOW, &to, Ok(instance(part + 1)), &unsure),
+                CallOutput::Seek { to, .. } => self.parts[part].found(NOW, &to, Ok(me(part + 1)), &unsure),
                 CallOutput::Dial(host) => {
                     self.streams[part] += 1;
                     let (next, conn) = (&mut self.parts[part + 1], ConnId::accepted(self.streams[part]));
                     match part {
-                        CLIENT => next.accepted_client(NOW, conn, instance(part), Capabilities::ALL),
-                        _ => next.accepted(conn, instance(part), Capabilities::ALL),
+                        CLIENT => next.accepted_client(NOW, conn, me(part), Capabilities::ALL),
+                        _ => next.accepted(conn, me(part), Capabilities::ALL),
                     }
                     self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Capabilities::ALL);
                 }

@@ -5,42 +5,24 @@ use super::*;
 const OTHER: ConnId = ConnId(2);
 
 impl Pair {
-    /// Replies to the run's next request with this many bytes.
-    fn reply_with(&mut self, bytes: usize) {
-        let (taken, _) = self.take(run(1, 1)).unwrap();
-        self.nodes[1].reply(self.now, taken.back, Ok(vec![0; bytes].into()));
-    }
-
     /// Sends a question from a third node, and returns the answers.
     fn other_asks(&mut self, question: Question) -> Vec<Answer> {
-        self.nodes[1].handle_question(self.now, OTHER, question, &unsure);
-        self.answers_to_other()
-    }
-
-    fn answers_to_other(&mut self) -> Vec<Answer> {
-        let mut answers = Vec::new();
-        while let Some(frame) = self.nodes[1].next_frame(self.now, OTHER, || "sender") {
-            Incoming::default().read(&frame, |answer| answers.push(answer)).unwrap();
-        }
-        answers
+        self.nodes[1].handle_question(at(0), OTHER, question, &unsure);
+        sent(&mut self.nodes[1], OTHER)
     }
 }
 
 /// Returns a pair with this many requests sent, where the reply to the first has choked the connection.
 fn choked(requests: u32) -> Pair {
-    let mut pair = Pair::new();
+    let mut pair = Pair::with_inbox();
     pair.nodes[1].conns.choked_bytes = 1_000;
     pair.nodes[1].accepted(OTHER, me(2), Capabilities::ALL);
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
     (0..requests).for_each(|n| _ = pair.call(n, &n.to_string()));
     pair.found(1);
     pair.deliver();
-    pair.reply_with(100_000);
+    let (taken, _) = pair.take(run(1, 1)).unwrap();
+    pair.nodes[1].reply(at(0), taken.back, Ok(vec![0; 100_000].into()));
     pair
-}
-
-fn other_request() -> Question {
-    Question::Ask { call: 1, to: child("c"), left_ms: 5_000, seen: None, request: request("other") }
 }
 
 /// Goal: the requests of a slow reader are held until it has caught up, and block no other caller. Method: its first reply chokes the
@@ -48,7 +30,7 @@ fn other_request() -> Question {
 #[test]
 fn requests_of_a_choked_connection_are_held() {
     let mut pair = choked(3);
-    pair.other_asks(other_request());
+    pair.other_asks(Question::Ask { call: 1, to: child("c"), left_ms: 5_000, seen: None, request: request("other") });
     assert_eq!(pair.take_all(run(1, 1)), ["other"]);
     pair.follow(1);
     while pair.nodes[1].next_frame(at(0), CONN, || "sender").is_some() {}
@@ -64,7 +46,7 @@ fn held_requests_make_room_for_other_callers() {
     let mut pair = choked(count);
     assert_eq!(pair.other_asks(Question::Again { to: child("c") }), []);
     assert!(pair.take(run(1, 1)).is_none());
-    assert_eq!(pair.answers_to_other(), [Answer::Go { to: child("c") }]);
+    assert_eq!(sent::<Answer>(&mut pair.nodes[1], OTHER), [Answer::Go { to: child("c") }]);
     pair.deliver();
     assert_eq!(pair.take_all(run(1, 1)), (1..count).map(|n| n.to_string()).collect::<Vec<_>>());
 }

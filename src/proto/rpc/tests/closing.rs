@@ -4,9 +4,8 @@ use super::*;
 
 /// Returns a pair in which one call has reached the inbox.
 fn with_call() -> Pair {
-    let mut pair = Pair::new();
+    let mut pair = Pair::with_inbox();
     pair.nodes[0].hold(&child("c"));
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
     pair.call(1, "first");
     pair.found(1);
     pair.deliver();

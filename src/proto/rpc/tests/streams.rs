@@ -21,18 +21,9 @@ fn on_demand() -> RequestOptions {
     RequestOptions { start: Some(spec.into()), ..RequestOptions::default() }
 }
 
-fn connected(node: Part, capabilities: Capabilities) -> Part {
-    let mut node = node;
+fn connected(mut node: Part, capabilities: Capabilities) -> Part {
     node.opened(at(0), me(1), CONN, capabilities);
     node
-}
-
-fn sent(node: &mut Part) -> Vec<Question> {
-    let mut questions = Vec::new();
-    while let Some(frame) = node.next_frame(at(0), CONN, || "sender") {
-        Incoming::default().read(&frame, |question| questions.push(question)).unwrap();
-    }
-    questions
 }
 
 fn result(node: &mut Part) -> Option<Result<Bytes, CallError>> {
@@ -47,7 +38,7 @@ fn a_subscription_to_a_released_node_fails_at_once() {
     let mut node = connected(Calls::new(me(0), Rules::default()), Capabilities::V0_1_1);
     call_with(&mut node, subscription());
     assert!(matches!(result(&mut node), Some(Err(CallError::Undelivered(Undelivered::Unsupported(_))))));
-    assert_eq!(sent(&mut node), [Question::Anew]);
+    assert_eq!(sent::<Question>(&mut node, CONN), [Question::Anew]);
 }
 
 /// Goal: only a client sends a spec, and only to a node that reads it. A released node still relays calls to a child that exists.
@@ -61,7 +52,7 @@ fn a_spec_is_sent_only_by_a_client_to_a_current_node() {
     ] {
         let mut node = connected(node, capabilities);
         let call = call_with(&mut node, on_demand());
-        assert_eq!(matches!(sent(&mut node)[1], Question::AskWith { .. }), has_spec);
+        assert_eq!(matches!(sent::<Question>(&mut node, CONN)[1], Question::AskWith { .. }), has_spec);
         node.handle_answer(at(0), CONN, Answer::Failed { call, error: Undelivered::NotFound.into() });
         let is_too_old = matches!(result(&mut node), Some(Err(CallError::Undelivered(Undelivered::Unsupported(_)))));
         assert_eq!(is_too_old, capabilities == Capabilities::V0_1_1);
@@ -85,16 +76,10 @@ fn a_host_that_sends_without_credit_is_disconnected() {
 /// sent.
 #[test]
 fn busy_streams_do_not_choke_their_connection() {
-    let (mut pair, item) = (Pair::new(), Bytes::from(vec![0; 30_000]));
-    pair.nodes[1].open_inbox(at(0), child("c"), run(1, 1));
+    let (mut pair, item) = (Pair::with_inbox(), Bytes::from(vec![0; 30_000]));
     for caller in 0..200 {
-        pair.nodes[0].call(
-            (at(0), at(5_000)),
-            &child("c"),
-            Request { options: subscription(), ..request("") },
-            caller,
-            &unsure,
-        );
+        let request = Request { options: subscription(), ..request("") };
+        pair.nodes[0].call((at(0), at(5_000)), &child("c"), request, caller, &unsure);
     }
     pair.found(1);
     pair.deliver();

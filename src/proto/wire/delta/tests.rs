@@ -1,33 +1,26 @@
-use std::net::SocketAddr;
-
 use super::*;
 use crate::proto::base::hash::fmix64;
 use crate::proto::crdt::{Claim, ClaimState, Desired, Record};
+use crate::proto::testing::{dot, member};
 use crate::proto::transport::outbox::{Batch, Outbox};
 use crate::proto::wire::{Answer, Ask, Fate, Message, Verdict, encode};
-use crate::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
+use crate::proto::{Epoch, Identity, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
 
 /// Returns a message of the given kind about the `n`th child of a batch, with each field perturbed by `off`.
 fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
     let key = ChildKey::new(ChildId::new(format!("child/{n}")).unwrap());
-    let [version, own, over] = [(); 3].map(|()| Dot { writer: InstanceId::new(off()), n: n.wrapping_add(off()) });
+    let [version, own, over] = [(); 3].map(|()| dot(off(), n.wrapping_add(off())));
     let (birth, over) = (version.n.wrapping_add(off()), (off() == 0).then_some(over));
     let spec = ChildSpec::raw("id", off().to_string(), vec![7; off() as usize % (2 * INLINE_SPEC_BYTES_MAX)]);
     let spec = Arc::new(spec.unwrap().spec().clone());
     let (round, attempt, run) = (own.n as u32, off() as u32, off() as u32);
     match kind % 4 {
         0 => ScopeMessage::Put(key, Record { dot: version, birth, over, value: Desired { spec, run } }),
-        1 => ScopeMessage::Ask(Ask {
-            key,
-            version,
-            birth,
-            over,
-            spec: (off() == 0).then_some(spec),
-            round,
-            attempt,
-            run,
-        }),
+        1 => {
+            let spec = (off() == 0).then_some(spec);
+            ScopeMessage::Ask(Ask { key, version, birth, over, spec, round, attempt, run })
+        }
         2 => {
             let verdict = if off() == 0 { Verdict::Free } else { Verdict::Busy };
             let fate = if off() == 0 { Fate::Fine } else { Fate::Gone(birth) };
@@ -43,7 +36,7 @@ fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
 }
 
 fn batch(is_reader: bool, push: impl FnOnce(&mut Outbox, Identity)) -> Batch {
-    let to = Identity { addr: SocketAddr::from(([10, 0, 0, 1], 1)), bump: 0, instance: InstanceId::new(1) };
+    let to = member(1);
     let mut outbox = Outbox::default();
     outbox.readers.extend(is_reader.then_some(to.instance));
     push(&mut outbox, to);

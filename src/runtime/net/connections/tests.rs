@@ -40,6 +40,15 @@ async fn read_all(mut peer: TcpStream) -> Vec<u8> {
     bytes
 }
 
+async fn until(expected: &str, is_so: impl Fn() -> bool) {
+    let wait = async {
+        while !is_so() {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(SOON, wait).await.expect(expected);
+}
+
 #[tokio::test]
 async fn two_nodes_exchange_frames_in_order() {
     let mut left = Bench::new(Limits::default()).await;
@@ -120,13 +129,7 @@ async fn an_unused_connection_closes_immediately() {
     let (peer, conn) = bench.peer().await;
     bench.connections.close(conn.unwrap());
     assert!(read_all(peer).await.is_empty());
-    timeout(SOON, async {
-        while Arc::strong_count(&bench.connections.slots) > 1 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await
-    .expect("its place is free");
+    until("its place is free", || Arc::strong_count(&bench.connections.slots) <= 1).await;
 }
 
 #[tokio::test]
@@ -201,12 +204,7 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
         }
         peer
     });
-    let full = async {
-        while bench.inbox.len() < INBOX_MAX {
-            tokio::task::yield_now().await;
-        }
-    };
-    timeout(SOON, full).await.expect("a full inbox in time");
+    until("a full inbox in time", || bench.inbox.len() >= INBOX_MAX).await;
     assert!(!sending.is_finished());
     for number in 0..frames {
         assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == length(number)));

@@ -80,11 +80,10 @@ impl Note {
             Event::DuplicateResolved { id, lasted } => {
                 Note::new(RanTwice, Some(id), Some(format!("{lasted:.1?}").into()))
             }
-            Event::MemberUp(member) => Note::of_member(
-                MemberJoined,
-                member,
-                Some(&member.version).filter(|it| !it.is_empty()).map(|it| (**it).into()),
-            ),
+            Event::MemberUp(member) => {
+                let version = (!member.version.is_empty()).then(|| (*member.version).into());
+                Note::of_member(MemberJoined, member, version)
+            }
             Event::MemberCrashed(member) => Note::of_member(MemberCrashed, member, None),
             Event::MemberDown(member) => {
                 Note::of_member(if member.left { MemberLeft } else { MemberDown }, member, None)
