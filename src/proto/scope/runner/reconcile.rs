@@ -8,7 +8,7 @@ use super::fitness::Course;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
-use crate::proto::scope::table::{Child, Local, Phase};
+use crate::proto::scope::table::{Child, Local, Phase, Run};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::spec::Restart;
 use crate::status::reasons::StopReason;
@@ -64,8 +64,10 @@ impl Runner<'_> {
             (Some(record), _) => (record, None),
         };
         let (spec, is_owner) = (&record.value.spec, child.owner() == Some(self.table.me()));
+        // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
+        let may_save = |run: &Run| run.phase() == Phase::Stopping && spec.is_on_demand();
         match (run, child.local()) {
-            (Some(run), _) if !spec.is_same(run.spec()) && !cx.lacks(Rule::UpdateEndsRun) => {
+            (Some(run), _) if !spec.is_same(run.spec()) && !may_save(run) && !cx.lacks(Rule::UpdateEndsRun) => {
                 Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
             }
             (Some(run), _) if run.phase() == Phase::Stopping && self.is_save_outdated(key, run) => {
