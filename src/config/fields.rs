@@ -152,9 +152,9 @@ fn reject_non_table<E: Error>(name: &str, value: &Value, hidden: &mut Vec<String
     Ok(())
 }
 
-/// Rejects a duplicate field, which some formats allow.
+/// Rejects a duplicate field, which some formats allow. A name that may be a key is reported later, as unknown.
 fn reject_duplicate<E: Error>(seen: &mut Vec<String>, name: &str) -> Result<(), E> {
-    if seen.iter().any(|before| before == name) {
+    if seen.iter().any(|before| before == name) && !is_secret(name) {
         return Err(E::custom(format!("duplicate field `{name}`: remove one")));
     }
     seen.push(name.to_owned());

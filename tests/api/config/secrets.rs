@@ -100,3 +100,10 @@ fn no_field_shows_a_key() {
     }
     assert!(misplaced > 3_000, "most are refused by the check: {misplaced}");
 }
+
+#[test]
+fn a_duplicate_field_shows_no_key() {
+    let config: Config =
+        serde_json::from_str(&format!(r#"{{"{KEY}": 1, "{KEY}": 2}}"#)).expect("no error of the parser");
+    assert!(!config.check().expect_err("an unknown field").to_string().contains(KEY));
+}
