@@ -132,7 +132,7 @@ impl Journal {
             let held = record.as_ref().map(|record| record.dot);
             // The version that is sent is remembered too: a request that has timed out may arrive after it has lost to another.
             entry.versions.extend(record.iter().flat_map(|record| record.over).chain(held));
-            sort_by(&mut entry.versions, Dot::cmp);
+            entry.versions.sort_unstable();
             entry.versions.dedup();
             let removed =
                 entry.versions.iter().copied().filter(|it| Some(*it) != held && table.has_seen(*it)).collect();

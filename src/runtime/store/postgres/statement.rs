@@ -115,7 +115,7 @@ impl Caller<'_> {
 }
 
 /// Sends a statement again after a conflict with another transaction, which is frequent if the database's default isolation is above READ
-/// COMMITTED. Nothing was done then, and the job's timeout ends the loop.
+/// COMMITTED. Nothing was done then, and each conflict means that the other transaction could commit.
 pub(super) async fn until_serialized<T, F>(send: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = std::result::Result<T, tokio_postgres::Error>>,
