@@ -29,7 +29,7 @@ mod simulation;
 mod stats;
 pub mod store;
 #[cfg(test)]
-use node::testing;
+pub(crate) use node::testing;
 pub mod transport;
 pub mod wire;
 

@@ -87,28 +87,25 @@ impl ChildSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn spec() -> ChildSpec {
-        ChildSpec::raw("id", "kind", "").unwrap()
-    }
+    use crate::proto::testing::spec;
 
     /// Goal: a group and a node selector do not interfere. Method: set both, in either order, and set each twice.
     #[test]
     fn a_group_and_labels_are_independent() {
-        let one = spec().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
-        let other = spec().node_selector([("zone", "b")]).unwrap().in_group("b").unwrap().in_group("a").unwrap();
+        let one = spec("id").in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
+        let other = spec("id").node_selector([("zone", "b")]).unwrap().in_group("b").unwrap().in_group("a").unwrap();
         assert_eq!(one, other);
         assert_eq!(one.spec().group(), Some("a"));
         let labels = |zone: &str| vec![("zone".to_string(), zone.to_string())];
         assert!(one.spec().selects(&labels("b")) && !one.spec().selects(&labels("c")) && !one.spec().selects(&[]));
         assert_eq!(one.clone().node_selector([("zone", "c")]).unwrap().spec().group(), Some("a"));
-        assert_eq!(spec().spec().group(), None);
+        assert_eq!(spec("id").spec().group(), None);
     }
 
     /// Goal: a saved spec keeps its group and is validated like a new one. Method: a round trip, and an invalid name.
     #[test]
     fn a_saved_spec_keeps_its_group() {
-        let one = spec().in_group("a").unwrap();
+        let one = spec("id").in_group("a").unwrap();
         assert_eq!(ChildSpec::from_parts("id", one.spec().clone()), Ok(one));
         let forged = Spec { node_selector: Box::new([(GROUP.into(), "".into())]), ..spec().spec };
         assert_eq!(ChildSpec::from_parts("id", forged), Err(SpecError::GroupLength { len: 0 }));
@@ -131,10 +128,10 @@ mod tests {
     #[test]
     fn names_are_checked() {
         for len in [0, NAME_BYTES_MAX + 1] {
-            assert_eq!(spec().in_group("x".repeat(len)), Err(SpecError::GroupLength { len }));
+            assert_eq!(spec("id").in_group("x".repeat(len)), Err(SpecError::GroupLength { len }));
         }
-        assert!(spec().in_group("x".repeat(NAME_BYTES_MAX)).is_ok());
-        let labels = |count: usize| spec().node_selector((0..count).map(|n| (n.to_string(), "")));
+        assert!(spec("id").in_group("x".repeat(NAME_BYTES_MAX)).is_ok());
+        let labels = |count: usize| spec("id").node_selector((0..count).map(|n| (n.to_string(), "")));
         assert!(labels(7).unwrap().in_group("a").is_ok());
         assert!(matches!(labels(8).unwrap().in_group("a"), Err(SpecError::NodeSelector { labels: 9, .. })));
     }

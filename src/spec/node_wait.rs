@@ -81,25 +81,22 @@ impl ChildSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn spec() -> ChildSpec {
-        ChildSpec::raw("id", "kind", "").unwrap()
-    }
+    use crate::proto::testing::spec;
 
     /// Goal: valid times are preserved, and invalid ones are refused with the reason. Method: both ends of the range, and their neighbours.
     #[test]
     fn times_are_kept_or_refused() {
         let millis = Duration::from_millis;
         for wait in [millis(1), millis(59_999), NODE_WAIT_MAX] {
-            let child = spec().wait_for_node(millis(7)).unwrap().wait_for_node(wait).unwrap();
+            let child = spec("id").wait_for_node(millis(7)).unwrap().wait_for_node(wait).unwrap();
             assert_eq!(child.spec().waits_for_node(), Some(wait));
             assert_eq!(ChildSpec::from_parts("id", child.spec().clone()), Ok(child));
         }
         for (wait, text) in [(Duration::ZERO, "0"), (NODE_WAIT_MAX + millis(1), "3600001")] {
-            assert_eq!(spec().wait_for_node(wait), Err(SpecError::NodeWait { text: text.into() }));
+            assert_eq!(spec("id").wait_for_node(wait), Err(SpecError::NodeWait { text: text.into() }));
         }
-        assert!(spec().wait_for_node(Duration::MAX).is_err());
-        assert_eq!(spec().spec().waits_for_node(), None);
+        assert!(spec("id").wait_for_node(Duration::MAX).is_err());
+        assert_eq!(spec("id").spec().waits_for_node(), None);
     }
 
     /// Goal: a group and a wait exclude each other in either order, and invalid values from another version are harmless.
@@ -107,8 +104,8 @@ mod tests {
     fn a_child_of_a_group_does_not_wait() {
         let refused = SpecError::NodeWaitInGroup { group: "a".into() };
         let wait = Duration::from_secs(5);
-        assert_eq!(spec().in_group("a").unwrap().wait_for_node(wait), Err(refused.clone()));
-        let waiting = spec().wait_for_node(wait).unwrap();
+        assert_eq!(spec("id").in_group("a").unwrap().wait_for_node(wait), Err(refused.clone()));
+        let waiting = spec("id").wait_for_node(wait).unwrap();
         assert_eq!(waiting.clone().in_group("a"), Err(refused));
         assert_eq!(waiting.spec().node_wait(), Some(wait));
         assert_eq!(waiting.restart(Restart::Temporary).spec().node_wait(), None);

@@ -153,28 +153,25 @@ impl ChildSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn spec() -> ChildSpec {
-        ChildSpec::raw("id", "kind", "").unwrap()
-    }
+    use crate::proto::testing::spec;
 
     /// Goal: options and labels do not interfere. Method: set them in two orders, and round-trip the spec.
     #[test]
     fn options_and_labels_are_independent() {
-        let one = spec().staying().unwrap().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
-        let other = spec().node_selector([("zone", "b")]).unwrap().in_group("a").unwrap().staying().unwrap();
+        let one = spec("id").staying().unwrap().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
+        let other = spec("id").node_selector([("zone", "b")]).unwrap().in_group("a").unwrap().staying().unwrap();
         assert_eq!(one, other);
         assert!(one.spec().stays() && one.spec().has_options() && one.spec().group() == Some("a"));
         assert!(one.spec().selects(&[("zone".into(), "b".into())]) && !one.spec().selects(&[]));
         assert_eq!(ChildSpec::from_parts("id", one.spec().clone()), Ok(one));
-        let plain = spec().node_selector([("zone", "b")]).unwrap();
+        let plain = spec("id").node_selector([("zone", "b")]).unwrap();
         assert!(!plain.spec().stays() && !plain.spec().has_options());
     }
 
     /// Goal: an option is refused if the node selector is full. Method: the maximum number of labels.
     #[test]
     fn options_need_room() {
-        let labels = |count: usize| spec().node_selector((0..count).map(|n| (n.to_string(), ""))).unwrap();
+        let labels = |count: usize| spec("id").node_selector((0..count).map(|n| (n.to_string(), ""))).unwrap();
         assert!(labels(7).staying().is_ok());
         assert!(matches!(labels(8).staying(), Err(SpecError::NodeSelector { labels: 9, .. })));
     }

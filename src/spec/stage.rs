@@ -60,37 +60,34 @@ impl ChildSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn spec() -> ChildSpec {
-        ChildSpec::raw("id", "kind", "").unwrap()
-    }
+    use crate::proto::testing::spec;
 
     /// Goal: every stage is preserved, and 0 equals no stage. Method: set each stage over a previous one.
     #[test]
     fn stages_are_kept() {
         for stage in i8::MIN..=i8::MAX {
-            let child = spec().leave_stage(7).unwrap().leave_stage(stage).unwrap();
+            let child = spec("id").leave_stage(7).unwrap().leave_stage(stage).unwrap();
             assert_eq!(child.spec().leave_stage(), stage);
-            assert_eq!(child == spec(), stage == 0, "{stage}");
+            assert_eq!(child == spec("id"), stage == 0, "{stage}");
         }
     }
 
     /// Goal: a stage, a group and labels do not interfere. Method: set all three, in two orders.
     #[test]
     fn a_stage_is_independent_of_the_group_and_labels() {
-        let one = spec().leave_stage(-1).unwrap().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
-        let other = spec().node_selector([("zone", "b")]).unwrap().in_group("a").unwrap().leave_stage(-1).unwrap();
+        let one = spec("id").leave_stage(-1).unwrap().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap();
+        let other = spec("id").node_selector([("zone", "b")]).unwrap().in_group("a").unwrap().leave_stage(-1).unwrap();
         assert_eq!(one, other);
         assert_eq!((one.spec().leave_stage(), one.spec().group()), (-1, Some("a")));
         assert!(one.spec().selects(&[("zone".into(), "b".into())]) && !one.spec().selects(&[]));
-        assert!(one.spec().fits(spec().in_group("a").unwrap().node_selector([("zone", "b")]).unwrap().spec()));
-        assert!(!one.spec().fits(spec().in_group("a").unwrap().spec()));
+        assert!(one.spec().fits(spec("id").in_group("a").unwrap().node_selector([("zone", "b")]).unwrap().spec()));
+        assert!(!one.spec().fits(spec("id").in_group("a").unwrap().spec()));
     }
 
     /// Goal: a saved or hand-written stage is validated, and invalid values from another version are harmless.
     #[test]
     fn a_saved_stage_is_checked() {
-        let one = spec().leave_stage(-128).unwrap();
+        let one = spec("id").leave_stage(-128).unwrap();
         assert_eq!(ChildSpec::from_parts("id", one.spec().clone()), Ok(one));
         for text in ["", "0", "+1", "01", "128", "first"] {
             let forged = Spec { node_selector: Box::new([(LEAVE_STAGE.into(), text.into())]), ..spec().spec };

@@ -152,10 +152,7 @@ impl Threads {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn at(millis: u64) -> Time {
-        Time::from_nanos(millis * 1_000_000)
-    }
+    use crate::proto::testing::at;
 
     fn seconds(blocking: Vec<(RunId, Duration)>) -> Vec<(u64, f64)> {
         blocking.into_iter().map(|(run, lasted)| (run.0, lasted.as_secs_f64())).collect()

@@ -75,15 +75,12 @@ mod tests {
 
     use super::*;
     use crate::logging;
+    use crate::proto::testing::at;
     use crate::runtime::observe::log_writer::NodeSpan;
     use crate::runtime::observe::workers::Workers;
     use crate::status::Event::{Rejoined, Settled};
 
     const LONG: Duration = Duration::from_secs(30);
-
-    fn at(millis: u64) -> Time {
-        Time::from_nanos(millis * 1_000_000)
-    }
 
     /// Goal: events are sent in order, after their lines. A blocked log delays them by one second, and later ones not at all until it has
     /// caught up. Method: lines that the test releases at chosen times.

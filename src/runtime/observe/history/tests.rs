@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::proto::testing::at;
 use crate::status::Outcome;
 use crate::status::reasons::StopReason;
 
@@ -12,10 +13,6 @@ fn histories(instance: u64) -> Histories {
     let mut histories = Histories::new(("a".into(), InstanceId::new(instance)), SystemTime::UNIX_EPOCH);
     histories.add_scope("jobs".into());
     histories
-}
-
-fn at(millis: u64) -> Time {
-    Time::ZERO + Duration::from_millis(millis)
 }
 
 fn id(number: u64) -> ChildId {
