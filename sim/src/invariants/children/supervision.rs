@@ -108,7 +108,9 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let owned_elsewhere =
                 || facts.has_seen_members_change(run.instance, ended, run.began) || run.spec.group().is_some();
             // A node that left the child to another one, and got it back because that one did not run it, starts afresh.
-            let was_left = || facts.left(run.instance, &run.id, ended, run.began);
+            let ran_elsewhere = |it: &Run| it.instance != run.instance && (ended..run.began).contains(&it.began);
+            let was_left =
+                || facts.left(run.instance, &run.id, ended, run.began) || facts.journal.of(&run.id).any(ran_elsewhere);
             // A run whose start reason is a failure on this node has not been away.
             let is_restart = matches!(&run.reason, StartReason::Restarted { after } if *after != Outcome::Stopped);
             // A node without a lease does not own exclusive children.
