@@ -28,7 +28,7 @@ use super::table::{Phase, Table, has_run};
 use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
-use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
+use crate::proto::crdt::{Capability, ChildKey, ClaimState, Desired, Record};
 use crate::proto::transport::state_transfer::{Content, Missing};
 use crate::proto::{Epoch, InstanceId, Rule};
 use crate::spec::Restart;
@@ -280,6 +280,14 @@ impl Transfers<'_> {
     pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
         let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
         keys.iter().for_each(|key| self.drop_outdated_state(cx, key));
+        // After a partition, another member may keep a run with the same epoch, whose later state must not tie with this one. That is
+        // not checked at once, because both runs may be ending.
+        for key in keys.iter().filter(|key| self.table.is_idle(key)) {
+            let own = self.states.held.get(key).filter(|held| held.source.is_none()).map(|held| held.epoch);
+            if self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && Some(it.epoch) == own) {
+                self.states.drop_held(key);
+            }
+        }
         self.states.routes.drop_idle(cx.now());
         self.states.senders.drop_idle(cx.now());
     }

@@ -56,8 +56,13 @@ fn what_is_wrong(
     if let Some(inherited) = journal.inherited(place) {
         // If runs overlapped, as after a split, the state of either may count.
         let is_last = inherited == last_place || journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began);
-        let is_wrong =
-            cases.judges(is_touched(last.ended.map_or(last.began, |ended| ended.min(run.began)))) && !is_last;
+        let since = last.ended.map_or(last.began, |ended| ended.min(run.began));
+        // A start with the same epoch on the other side of a split keeps its state until the two sides have synchronised.
+        let is_tied = || {
+            let mut ties = facts.journal.of(&run.id).filter(|it| it.epoch == last.epoch);
+            ties.any(|it| facts.touched(it.node, since - facts.bounds.reach, run.began))
+        };
+        let is_wrong = cases.judges(is_touched(since) || is_tied()) && !is_last;
         return is_wrong.then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch));
     }
     let ended = last.ended.filter(|ended| journal.has_left(last_place) && *ended <= run.began)?;

@@ -332,3 +332,26 @@ fn states_from_before_a_pause_are_counted_as_lost() {
     assert!(ids.iter().all(|id| runs_on(&cluster, id, A)));
     assert_eq!([A, B, C].map(|node| cluster.stats(node).states_lost), [100, 0, 0]);
 }
+
+/// Goal: a state from a partition does not replace a later one. Method: both sides take a child over, so their runs have one epoch. One
+/// run survives, and moves to the other node much later.
+#[test]
+fn a_duplicate_with_the_same_epoch_leaves_no_state_behind() {
+    for owner in ["a", "b"] {
+        let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+        cluster.children().hand_over();
+        let id = id_owned(&["a", "b", "c"], &[(2, owner), (3, "c")]);
+        run_child(&mut cluster, A, spec(&id, "1"));
+        cluster.run_for(SOON);
+        cluster.cut(A, B);
+        cluster.crash(C);
+        cluster.expect(secs(30), "both sides run it", |cluster| runs(cluster, &id).len() == 3);
+        cluster.heal();
+        runs_once(&mut cluster, &id, "1").unwrap();
+        cluster.run_for(secs(20));
+        let last = runs(&cluster, &id).iter().position(|run| run.is_alive());
+        let _ = cluster.leave(if owner == "a" { A } else { B });
+        runs_once(&mut cluster, &id, "1").unwrap();
+        assert_eq!(inherited(&cluster).last(), Some(&last), "{owner}");
+    }
+}
