@@ -243,7 +243,7 @@ impl Admission {
 
     /// Restarts the timeouts after this process was paused.
     pub(crate) fn restart(&mut self, now: Time) {
-        self.last_progress = now;
+        (self.began, self.last_progress) = (now, now);
         for visit in self.visits.values_mut() {
             visit.unheard_since = visit.unheard_since.map(|_| now);
         }
