@@ -43,12 +43,12 @@ use crate::status::{Event, NotRunning, StoreStatus};
 
 /// Borrows the fields of a [`Writer`] from a scope or a larger view, for the views that have them.
 macro_rules! with_writer {
-    ($from:ident, $view:ident { $($field:ident: $value:expr),* }) => {
+    ($from:ident, $view:ident { $($field:ident: $value:expr),* } $(, $access:tt roster)?) => {
         $view {
             $($field: $value,)*
             declarations: &mut $from.declarations,
             table: &mut $from.table,
-            roster: &$from.roster,
+            roster: &$($access)? $from.roster,
             placement: &mut $from.placement,
             sync: &$from.sync,
             states: &mut $from.states,
@@ -166,21 +166,8 @@ impl Scope {
 
     pub(crate) fn durability(&mut self) -> Option<Durability<'_>> {
         let (state, store) = self.durability.as_deref_mut().zip(self.store.as_deref_mut())?;
-        let Scope { runner, api, declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
-        Some(Durability {
-            state,
-            store,
-            runner,
-            api,
-            declarations,
-            table,
-            roster,
-            placement,
-            sync,
-            states,
-            waiters,
-            delivery,
-        })
+        let (runner, api) = (&mut self.runner, &mut self.api);
+        Some(with_writer!(self, Durability { state: state, store: store, runner: runner, api: api }, mut roster))
     }
 
     pub(crate) fn store_status(&self) -> Option<&StoreStatus> {

@@ -120,8 +120,7 @@ impl Api<'_> {
     }
 
     fn writer(&mut self) -> Writer<'_> {
-        let Api { declarations, table, roster, placement, sync, states, waiters, delivery, .. } = self;
-        Writer { declarations, table, roster, placement, sync, states, waiters, delivery }
+        with_writer!(self, Writer {})
     }
 
     /// Carries out a command, or queues it until this node has settled.

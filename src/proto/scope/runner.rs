@@ -13,7 +13,6 @@ use super::store::StoreState;
 use super::sync::SyncState;
 use super::table::{Downtimes, Table};
 use super::waiters::Waiters;
-use crate::proto::base::start_budget::Attempt;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{RunId, RunTable, Time};
 use crate::spec::Kind;
@@ -75,11 +74,6 @@ impl RunnerState {
         RunnerState { limits: Limits::new(on_demand_max), ..RunnerState::default() }
     }
 
-    /// Returns how many on-demand children of a kind are to be stopped now to make room.
-    pub(crate) fn excess(&self, kind: &Kind) -> usize {
-        self.limits.excess(kind).min(self.paced_stops.evictions_max(kind))
-    }
-
     /// Returns the child of a run, if the run belongs to this scope.
     pub(crate) fn child_of(&self, run: RunId) -> Option<&ChildKey> {
         self.runs.get(run)
@@ -88,36 +82,6 @@ impl RunnerState {
     /// Since when the child with the longest ongoing downtime has not run.
     pub(super) fn longest_downtime_since(&self) -> Option<Time> {
         self.downtimes.longest_since()
-    }
-
-    /// The number of rounds that wait for their turn to ask, and of those that are asking.
-    pub(crate) fn rounds_len(&self) -> (usize, usize) {
-        self.ask_queue.len()
-    }
-
-    /// The number of children that wait for a start slot.
-    pub(crate) fn held_len(&self) -> usize {
-        self.slot_queues.len()
-    }
-
-    /// Since when the oldest of them has waited.
-    pub(super) fn held_since(&self) -> Option<Time> {
-        self.slot_queues.since()
-    }
-
-    /// Whether a child waits for a slot for this kind of attempt.
-    pub(crate) fn has_held(&self, attempt: Attempt) -> bool {
-        self.slot_queues.has(attempt)
-    }
-
-    /// The number of kinds that this node can't run although other members can.
-    pub(super) fn broken_kinds_len(&self) -> usize {
-        self.fitness.broken_len()
-    }
-
-    /// Whether this node may own children that it leaves on other members for now.
-    pub(super) fn has_deferred(&self, roster: &Roster) -> bool {
-        roster.has_staged_leave() || self.fitness.has_deferred()
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::Runner;
+use super::{Runner, RunnerState};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Slot;
@@ -42,11 +42,14 @@ pub(super) struct AskQueue {
     has_timer: bool,
 }
 
-impl AskQueue {
-    pub(super) fn len(&self) -> (usize, usize) {
-        (self.queue.len(), self.asking)
+impl RunnerState {
+    /// The number of rounds that wait for their turn to ask, and of those that are asking.
+    pub(crate) fn rounds_len(&self) -> (usize, usize) {
+        (self.ask_queue.queue.len(), self.ask_queue.asking)
     }
+}
 
+impl AskQueue {
     pub(super) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }

@@ -7,13 +7,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Runner;
 use super::supervision::start_error;
+use super::{Runner, RunnerState};
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
+use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::{Entry, Local};
 use crate::proto::{Dot, Rule, Time};
 use crate::spec::{Kind, Restart, Spec};
@@ -99,16 +100,19 @@ pub(super) enum Course {
     Decline(Arc<str>),
 }
 
+impl RunnerState {
+    /// Whether this node may own children that it leaves on other members for now.
+    pub(crate) fn has_deferred(&self, roster: &Roster) -> bool {
+        roster.has_staged_leave() || self.fitness.has_deferred || self.fitness.store.has_deferred
+    }
+
+    /// The number of kinds that this node can't run although other members can.
+    pub(crate) fn broken_kinds_len(&self) -> usize {
+        self.fitness.kinds.values().filter(|health| health.broken.is_some()).count()
+    }
+}
+
 impl Fitness {
-    /// Whether this node has deferred the takeover of any child.
-    pub(super) fn has_deferred(&self) -> bool {
-        self.has_deferred || self.store.has_deferred
-    }
-
-    pub(super) fn broken_len(&self) -> usize {
-        self.kinds.values().filter(|health| health.broken.is_some()).count()
-    }
-
     fn is_proven(&self, kind: &Kind) -> bool {
         self.kinds.get(kind).is_some_and(|health| health.is_proven)
     }
@@ -314,13 +318,9 @@ impl Runner<'_> {
 
     /// Whether another member runs a child of this kind.
     fn others_run(&mut self, now: Time, kind: &Kind) -> bool {
-        if let Some((_, runs)) =
-            self.state.fitness.of(kind).runs_elsewhere.filter(|(at, _)| now.since(*at) < CACHED_FOR)
-        {
-            return runs;
-        }
-        let runs = self.runs_any(kind, false);
-        self.state.fitness.of(kind).runs_elsewhere = Some((now, runs));
+        let cached = self.state.fitness.of(kind).runs_elsewhere.filter(|(at, _)| now.since(*at) < CACHED_FOR);
+        let (at, runs) = cached.unwrap_or_else(|| (now, self.runs_any(kind, false)));
+        self.state.fitness.of(kind).runs_elsewhere = Some((at, runs));
         runs
     }
 

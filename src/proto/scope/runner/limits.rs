@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::Runner;
+use super::{Runner, RunnerState};
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -82,16 +82,18 @@ impl Limits {
         Limits(maxima.into_iter().map(|(kind, max)| (kind, Limit { max: max.max(1), ..Limit::default() })).collect())
     }
 
-    /// Returns how many more children of a kind have to be stopped.
-    pub(super) fn excess(&self, kind: &Kind) -> usize {
-        self.0.get(kind).map_or(0, Limit::excess)
-    }
-
     /// Records that a run is being stopped as idle.
     pub(super) fn note_stopping(&mut self, run: &Run) {
         if let Some(limit) = self.0.get_mut(&run.spec().kind).filter(|_| run.room().is_some()) {
             (limit.stopping, limit.retry) = (limit.stopping + 1, Duration::ZERO);
         }
+    }
+}
+
+impl RunnerState {
+    /// Returns how many on-demand children of a kind are to be stopped now to make room.
+    pub(crate) fn excess(&self, kind: &Kind) -> usize {
+        self.limits.0.get(kind).map_or(0, Limit::excess).min(self.paced_stops.evictions_max(kind))
     }
 }
 

@@ -178,13 +178,11 @@ impl Runner<'_> {
 
     /// Returns the run that was prepared for this version of a child, which may now run.
     pub(super) fn take_prepared(&mut self, cx: &mut Context, key: &ChildKey, version: Dot) -> Option<RunId> {
-        match self.state.preparations.get(key)? {
-            (prepared, Stage::Ready(_)) if prepared == version => self.state.preparations.remove(key)?.run(),
-            _ => {
-                self.drop_prepared(cx, key);
-                None
-            }
+        if matches!(self.state.preparations.get(key)?, (prepared, Stage::Ready(_)) if prepared == version) {
+            return self.state.preparations.remove(key)?.run();
         }
+        self.drop_prepared(cx, key);
+        None
     }
 
     /// Aborts the preparation of a child.

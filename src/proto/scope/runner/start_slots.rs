@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::Runner;
 use super::ask_queue::shrink;
+use super::{Runner, RunnerState};
 use crate::proto::Time;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::Context;
@@ -14,17 +14,20 @@ use crate::proto::scope::table::{Phase, Slot, Wait};
 #[derive(Debug, Default)]
 pub(super) struct SlotQueues([VecDeque<(Time, ChildKey)>; 2]);
 
-impl SlotQueues {
-    pub(super) fn len(&self) -> usize {
-        self.0.iter().map(VecDeque::len).sum()
+impl RunnerState {
+    /// The number of children that wait for a start slot.
+    pub(crate) fn held_len(&self) -> usize {
+        self.slot_queues.0.iter().map(VecDeque::len).sum()
     }
 
-    pub(super) fn has(&self, attempt: Attempt) -> bool {
-        !self.0[attempt as usize].is_empty()
+    /// Since when the oldest of them has waited.
+    pub(crate) fn held_since(&self) -> Option<Time> {
+        self.slot_queues.0.iter().filter_map(VecDeque::front).map(|(since, _)| *since).min()
     }
 
-    pub(super) fn since(&self) -> Option<Time> {
-        self.0.iter().filter_map(VecDeque::front).map(|(since, _)| *since).min()
+    /// Whether a child waits for a slot for this kind of attempt.
+    pub(crate) fn has_held(&self, attempt: Attempt) -> bool {
+        !self.slot_queues.0[attempt as usize].is_empty()
     }
 }
 

@@ -14,9 +14,8 @@ impl Runner<'_> {
     pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: Wait) {
         self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
         let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
-        run.history().start_wait =
-            Some(Box::new(StartWait { reason: reason.clone(), previous: None, published: None, permission: None }));
-
+        let wait = StartWait { reason: reason.clone(), previous: None, published: None, permission: None };
+        run.history().start_wait = Some(Box::new(wait));
         if self.table.claim(key, self.table.me()).is_some() {
             self.write_claim(cx, key, ClaimState::Backoff);
         }
@@ -41,10 +40,8 @@ impl Runner<'_> {
     /// Lets the permissions of all waiting starts expire now.
     pub(super) fn expire_permissions(&mut self) {
         for key in self.table.unstable() {
-            if let Some(permission) = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut())
-            {
-                permission.until = Time::ZERO;
-            }
+            let permission = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut());
+            permission.into_iter().for_each(|permission| permission.until = Time::ZERO);
         }
     }
 
