@@ -107,7 +107,7 @@ mod tests {
     fn a_saved_spec_keeps_its_group() {
         let one = spec("id").in_group("a").unwrap();
         assert_eq!(ChildSpec::from_parts("id", one.spec().clone()), Ok(one));
-        let forged = Spec { node_selector: Box::new([(GROUP.into(), "".into())]), ..spec().spec };
+        let forged = Spec { node_selector: Box::new([(GROUP.into(), "".into())]), ..spec("id").spec };
         assert_eq!(ChildSpec::from_parts("id", forged), Err(SpecError::GroupLength { len: 0 }));
     }
 

@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(waiting.spec().node_wait(), Some(wait));
         assert_eq!(waiting.restart(Restart::Temporary).spec().node_wait(), None);
         for text in ["", "0", "+1", "01", "1s", "3600001", "99999999999999999999"] {
-            let forged = Spec { node_selector: Box::new([(NODE_WAIT.into(), text.into())]), ..spec().spec };
+            let forged = Spec { node_selector: Box::new([(NODE_WAIT.into(), text.into())]), ..spec("id").spec };
             assert_eq!(forged.waits_for_node(), None, "{text}");
             assert_eq!(ChildSpec::from_parts("id", forged), Err(SpecError::NodeWait { text: text.into() }));
         }

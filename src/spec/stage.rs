@@ -90,7 +90,7 @@ mod tests {
         let one = spec("id").leave_stage(-128).unwrap();
         assert_eq!(ChildSpec::from_parts("id", one.spec().clone()), Ok(one));
         for text in ["", "0", "+1", "01", "128", "first"] {
-            let forged = Spec { node_selector: Box::new([(LEAVE_STAGE.into(), text.into())]), ..spec().spec };
+            let forged = Spec { node_selector: Box::new([(LEAVE_STAGE.into(), text.into())]), ..spec("id").spec };
             assert_eq!(forged.leave_stage(), 0, "{text}");
             assert_eq!(ChildSpec::from_parts("id", forged), Err(SpecError::LeaveStage { text: text.into() }));
         }
