@@ -97,9 +97,14 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let gap = by_clock(run.began.since(ended), drift_ppm(run.node));
             let gap_min = intensity.gap_min(before, noticed(facts, before, ended), backoff, drift_ppm(run.node));
             let counted_since = intensity.at_once.front().map_or(before.began, |first| before.began.min(*first));
+            // A long gap alone proves no backoff: a restart also waits for the start budget, for its lock or for a slow node.
+            let mut reported = backoffs.get(&key).into_iter().flatten();
+            let has_backed_off = gap >= backoff.0 && reported.any(|at| (ended..=run.began).contains(at));
             // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
-            let may_have_moved =
-                || facts.disturbed(ended - facts.bounds.reach, run.began) || newcomers(facts, ended, run.began);
+            let may_have_moved = || {
+                (intensity.pauses > 0 || has_backed_off) && facts.disturbed(ended - facts.bounds.reach, run.began)
+                    || intensity.pauses > 0 && newcomers(facts, ended, run.began)
+            };
             let jumped = || {
                 let mut jumps = facts.history.faults_between(counted_since, run.began);
                 jumps.any(|fault| fault.kind == FaultKind::ClockJump(run.node))
@@ -108,16 +113,13 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let owned_elsewhere =
                 || facts.has_seen_members_change(run.instance, ended, run.began) || run.spec.group().is_some();
             // A node that left the child to another one, and got it back because that one did not run it, starts afresh.
-            let ran_elsewhere = |it: &Run| it.instance != run.instance && (ended..run.began).contains(&it.began);
-            let was_left =
-                || facts.left(run.instance, &run.id, ended, run.began) || facts.journal.of(&run.id).any(ran_elsewhere);
+            let was_left = || facts.left(run.instance, &run.id, ended, run.began);
             // A run whose start reason is a failure on this node has not been away.
             let is_restart = matches!(&run.reason, StartReason::Restarted { after } if *after != Outcome::Stopped);
             // A node without a lease does not own exclusive children.
             let lost_lease =
                 || run.spec.is_exclusive() && facts.has_store_failed(ended - facts.bounds.reach, run.began);
-            let was_away =
-                || was_left() || lost_lease() || owned_elsewhere() || intensity.pauses > 0 && may_have_moved();
+            let was_away = || was_left() || lost_lease() || owned_elsewhere() || may_have_moved();
             let is_fresh = !is_restart && was_away() || jumped();
             if !gap_min.is_zero() && cases.judges(is_fresh) && gap < gap_min {
                 let detail = format!(
@@ -133,9 +135,7 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             if is_fresh {
                 intensity = Intensity::default();
             } else {
-                // A long gap alone proves no backoff: a restart also waits for the start budget, for its lock or for a slow node.
-                let mut reported = backoffs.get(&key).into_iter().flatten();
-                intensity.note(ended, gap >= backoff.0 && reported.any(|at| (ended..=run.began).contains(at)));
+                intensity.note(ended, has_backed_off);
             }
         }
         last.insert(key, (run, intensity));
