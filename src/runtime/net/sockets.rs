@@ -126,8 +126,8 @@ mod tests {
 
     #[test]
     fn a_port_that_is_taken_for_udp_only_is_refused_and_tcp_is_given_back() {
-        let udp = UdpSocket::bind(ANY_PORT).unwrap();
-        let addr = udp.local_addr().unwrap();
+        // A port that is free for UDP alone may belong to a TCP connection.
+        let Sockets { datagrams: udp, addr, .. } = open(ANY_PORT).unwrap();
         assert!(matches!(open(addr), Err(StartNodeError::AddressInUse { .. })));
         drop(udp);
         assert_eq!(open(addr).unwrap().addr, addr);
