@@ -1,7 +1,7 @@
 //! Routes each message about a scope to its part.
 
-use super::Scope;
 use super::sync::Handled;
+use super::{Scope, Table};
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{MemberRecord, Owned, OwnedKey, Record};
@@ -15,7 +15,7 @@ impl Scope {
     /// In a large cluster, a change that arrives in a datagram and is new to this node is gossiped on. Otherwise most members would learn
     /// of it only by a pull.
     pub(crate) fn handle(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage, is_datagram: bool) {
-        let rumour = if is_datagram && !cx.is_small() { rumour_of(&message) } else { None };
+        let rumour = if is_datagram && !cx.is_small() { rumour_of(&message, &self.table) } else { None };
         let rumour = rumour.map(|rumour| (self.table.root(), rumour));
         self.delivery.silence().forget(from.instance);
         self.route(cx, from, message);
@@ -206,12 +206,12 @@ impl Scope {
     }
 }
 
-/// Returns the message with which a change is gossiped on.
-fn rumour_of(message: &ScopeMessage) -> Option<ScopeMessage> {
+/// Returns the message with which a change is gossiped on. Gossip would separate the removal of a start-up child from its placeholder.
+fn rumour_of(message: &ScopeMessage, table: &Table) -> Option<ScopeMessage> {
     match message {
         ScopeMessage::Put(..) | ScopeMessage::PutOwned(..) | ScopeMessage::DelOwned(..) => Some(message.clone()),
         ScopeMessage::PutDirect(key, record) => Some(ScopeMessage::Put(key.clone(), record.clone())),
-        ScopeMessage::Del { key, dot, birth, .. } => {
+        ScopeMessage::Del { key, dot, birth, .. } if table.record(key).is_none_or(|record| record.birth > 0) => {
             Some(ScopeMessage::Del { key: key.clone(), dot: *dot, birth: *birth, direct: false })
         }
         _ => None,

@@ -134,7 +134,7 @@ impl Delivery<'_> {
     /// Announces that this node has removed a version of a child, together with the concurrent versions that had lost against it.
     ///
     /// In a large cluster the members are informed in turns, so those in `affected` are sent the removal at once. Nobody waits for that
-    /// of an idle child.
+    /// of an idle child. That of a start-up child travels only with its placeholder, or members would start it again.
     pub(crate) fn announce_removal(
         &mut self,
         cx: &mut Context,
@@ -143,13 +143,12 @@ impl Delivery<'_> {
         affected: &InstanceSet,
         notices: Notices,
     ) {
-        if !cx.is_small() && !is_idle(&notices) {
+        if !cx.is_small() && !is_idle(&notices) && self.table.placeholder(key).is_none() {
             let (scope, birth) = (self.table.scope(), self.table.desired().top());
             let del = ScopeMessage::Del { key: key.clone(), dot, birth, direct: false };
             let to: Vec<_> = affected.iter().filter_map(|instance| cx.membership().identity_of(instance)).collect();
             cx.outbox().push_to_all(to.into_iter(), scope, del.clone());
             cx.spread(scope, del);
-            self.placeholder(key).into_iter().for_each(|put| cx.spread(scope, put));
         }
         while let Some(loser) = self.state.losers.first(key).map(|loser| loser.dot) {
             self.state.losers.forget(key, loser);
