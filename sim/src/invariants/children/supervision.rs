@@ -97,9 +97,8 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             let gap = by_clock(run.began.since(ended), drift_ppm(run.node));
             let gap_min = intensity.gap_min(before, noticed(facts, before, ended), backoff, drift_ppm(run.node));
             let counted_since = intensity.at_once.front().map_or(before.began, |first| before.began.min(*first));
-            // A long gap alone proves no backoff: a restart also waits for the start budget, for its lock or for a slow node.
             let mut reported = backoffs.get(&key).into_iter().flatten();
-            let has_backed_off = gap >= backoff.0 && reported.any(|at| (ended..=run.began).contains(at));
+            let has_backed_off = reported.any(|at| (ended..=run.began).contains(at));
             // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
             let may_have_moved = || {
                 (intensity.pauses > 0 || has_backed_off) && facts.disturbed(ended - facts.bounds.reach, run.began)
@@ -135,7 +134,8 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             if is_fresh {
                 intensity = Intensity::default();
             } else {
-                intensity.note(ended, has_backed_off);
+                // A long gap alone proves no backoff: a restart also waits for the start budget, for its lock or for a slow node.
+                intensity.note(ended, gap >= backoff.0 && has_backed_off);
             }
         }
         last.insert(key, (run, intensity));
