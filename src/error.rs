@@ -30,6 +30,10 @@ pub use client::{ClientError, ConnectError, WatchError};
 pub use store::{DurabilityError, LoadError, SaveError, StoreError};
 pub use streams::{SendItemError, StreamError};
 
+/// The error type of children. Listings and events show its message, truncated to 256 bytes.
+#[cfg(feature = "runtime")]
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The error returned when a node cannot be started. No socket or thread is left behind.
 #[derive(Debug, Error)]
 #[non_exhaustive]

@@ -225,12 +225,12 @@ mod runtime;
 
 // What every service needs. Any other name belongs in the module of its subject.
 pub use config::Config;
+#[cfg(feature = "runtime")]
+pub use error::BoxError;
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
 #[cfg(feature = "runtime")]
-pub use runtime::{
-    BoxError, Child, ChildContext, ChildRef, Inbox, Node, NodeBuilder, Request, ScopeBuilder, Supervisor,
-};
+pub use runtime::{Child, ChildContext, ChildRef, Inbox, Node, NodeBuilder, Request, ScopeBuilder, Supervisor};
 pub use spec::ChildSpec;
 
 // Released programs import these names from the root. A module for a new feature is not added to this list.

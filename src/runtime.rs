@@ -1,6 +1,7 @@
 //! The tokio side: handles, sockets, timers and child tasks. All protocol decisions are made in `proto`.
 
 pub(crate) mod admin;
+mod admin_methods;
 pub(crate) mod api;
 pub(crate) mod child;
 mod client;
@@ -20,10 +21,10 @@ pub use api::node::{Node, NodeBuilder};
 pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
 pub use api::scope_builder::ScopeBuilder;
 pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
-pub use child::context::{BoxError, Child, ChildContext};
+pub use child::context::{Child, ChildContext};
+pub use child::inbox::{Inbox, Received};
+pub use child::reply_to::ReplyTo;
+pub use child::stream_sender::StreamSender;
 pub use client::Client;
-pub use rpc::{
-    CallChild, CallEach, ChildRef, ChildWatch, Inbox, Received, Replies, ReplyTo, Request, SendToChild, StreamSender,
-    Subscribe, Subscription,
-};
+pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Replies, Request, SendToChild, Subscribe, Subscription};
 pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoreBuilder, StoredChild};

@@ -1,11 +1,16 @@
-//! Running children on tokio: the `Child` trait, its context, and the task of each run.
+//! Running children on tokio: the `Child` trait, its context and inbox, and the task of each run.
 
-pub(crate) mod blocking;
 pub(crate) mod context;
+mod idle_timer;
+pub(crate) mod inbox;
 pub(crate) mod kinds;
+pub(crate) mod reply_to;
 mod saved_state;
+mod specs;
 pub(crate) mod state_codec;
 pub(crate) mod state_use;
 pub(crate) mod stop_signal;
 pub(crate) mod store_use;
+pub(crate) mod stream_sender;
 pub(crate) mod tasks;
+mod wake_batches;

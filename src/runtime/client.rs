@@ -9,9 +9,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::admin::Admin;
-use super::api::node::unexpected;
 use super::api::supervisor::Started;
-use super::rpc::{Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, Gateway, List, Request};
+use super::rpc::{
+    Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, Gateway, List, Request, unexpected,
+};
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{AdminError, ClientError, ConnectError, SetKeyringError, SpecError};

@@ -1,5 +1,6 @@
 //! Logs, metrics, events and the history, and the worker threads that keep them off the protocol loop.
 
+pub(crate) mod blocking;
 pub(crate) mod event_log;
 pub(crate) mod event_queue;
 pub(crate) mod histogram;

@@ -1,4 +1,4 @@
-//! Calls to children: the caller's handle, the child's inbox, and the connections between their nodes.
+//! Calls to children: the caller's handle, the connections between nodes, and the way to the protocol loop.
 //!
 //! [`proto::rpc`](crate::proto::rpc) decides which requests may have been delivered. Only the lookup of a child's node and the handshake of
 //! a connection pass through the protocol loop. Everything else runs on the children's tokio runtime, so callers and children are woken on
@@ -14,13 +14,12 @@ mod dependencies;
 mod detached;
 mod dispatcher;
 mod gateway;
-mod idle_timer;
 mod in_flight;
-mod inbox;
+mod loop_requests;
+mod node_server;
 mod outcomes;
-mod reply_to;
-mod request;
-mod stream_sender;
+pub(super) mod request;
+mod shared_state;
 mod subscription;
 mod timers;
 mod watch;
@@ -30,12 +29,11 @@ pub(super) use child_ref::{Access, CALL_TIMEOUT};
 pub use child_ref::{CallChild, ChildRef, SendToChild};
 pub(super) use client_requests::{Change, ChangeBy, Changed, Delete, List};
 pub(super) use connection_task::Upgrade;
-pub(super) use dispatcher::Dispatcher;
+pub(super) use dispatcher::{Dispatcher, PendingReply};
 pub(super) use gateway::Gateway;
-pub(super) use inbox::InboxReader;
-pub use inbox::{Inbox, Received};
-pub use reply_to::ReplyTo;
+pub(super) use loop_requests::{LoopRequest, unexpected};
+pub(super) use node_server::{NodeHandler, NodeServer};
 pub use request::Request;
-pub use stream_sender::StreamSender;
+pub(super) use shared_state::{PEEKED_MAX, SharedState};
 pub use subscription::{Subscribe, Subscription};
 pub use watch::ChildWatch;

@@ -12,12 +12,11 @@ use crate::admin::{
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
-use crate::proto::{Command, Node, Page, Reply, ScopeId, Time};
-use crate::runtime::api::node::unexpected;
-use crate::runtime::api::supervisor::PEEKED_MAX;
+use crate::proto::{Command, Node, Page, Reply, ScopeId, Time, rpc};
 use crate::runtime::child::kinds::Conversions;
 use crate::runtime::driver::LoopAccess;
-use crate::runtime::rpc::Dispatcher;
+use crate::runtime::rpc::{Dispatcher, PEEKED_MAX, unexpected};
+use crate::runtime::sync::BoxCall;
 use crate::spec::{ARGS_BYTES_MAX, Kind, Spec};
 use crate::status::StoreStatus;
 
@@ -238,4 +237,12 @@ impl Answers<'_> {
     pub(super) async fn inherit(&self, Inherit { scope, legacy }: Inherit) -> Answer<()> {
         self.in_loop(move |access| access.histories().inherit(scope, legacy)).await
     }
+}
+
+/// Answers one request of an operator.
+pub(in crate::runtime) fn answer(
+    dispatcher: Arc<Dispatcher>,
+    request: rpc::Request,
+) -> BoxCall<Result<Vec<u8>, rpc::Ended>> {
+    Box::pin(async move { dispatch(Answers(&dispatcher), &request).await })
 }

@@ -45,7 +45,7 @@ impl ChildDescription {
 }
 
 impl Admin {
-    pub(super) async fn describe(&self, id: ChildId) -> Result<ChildDescription, AdminError> {
+    pub(in crate::runtime) async fn describe(&self, id: ChildId) -> Result<ChildDescription, AdminError> {
         let (scope, members) = (self.access.scope, self.roster().await?);
         let explanation = match self.explain(id.clone()).await {
             Err(AdminError::NotFound) => None,

@@ -149,7 +149,7 @@ impl Admin {
         named(&members, name).cloned()
     }
 
-    pub(super) async fn status(&self) -> Result<ScopeStatus, AdminError> {
+    pub(in crate::runtime) async fn status(&self) -> Result<ScopeStatus, AdminError> {
         let scope = self.access.scope;
         let mut status = self.ask_home(Survey { scope }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);
@@ -162,15 +162,19 @@ impl Admin {
         Ok(status)
     }
 
-    pub(super) async fn metrics(&self, node: &str) -> Result<String, AdminError> {
+    pub(in crate::runtime) async fn metrics(&self, node: &str) -> Result<String, AdminError> {
         self.ask(&self.member(node).await?, GetMetrics {}).await
     }
 
-    pub(super) async fn drain(&self, node: &str, is_drained: Option<bool>) -> Result<DrainProgress, AdminError> {
+    pub(in crate::runtime) async fn drain(
+        &self,
+        node: &str,
+        is_drained: Option<bool>,
+    ) -> Result<DrainProgress, AdminError> {
         self.ask(&self.member(node).await?, Drain { is_drained, by: self.by.clone() }).await
     }
 
-    pub(super) async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
+    pub(in crate::runtime) async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
         let (scope, members) = (self.access.scope, self.roster().await?);
         plan.without.iter().chain(&plan.like).try_for_each(|name| named(&members, name).map(drop))?;
         let (mut moves, _) = self.list(|end| ComputePlan { scope, plan: plan.clone(), end }).await?;
@@ -181,7 +185,7 @@ impl Admin {
 
 // Children.
 impl Admin {
-    pub(super) async fn find(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
+    pub(in crate::runtime) async fn find(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
         let scope = self.access.scope;
         let (mut children, left_out) = self.list(|end| Find { scope, filter: filter.clone(), end }).await?;
         sort_by_id(&mut children, |child| &child.info.id);
@@ -199,7 +203,7 @@ impl Admin {
         Ok(self.call(info.instance, request, BRIEF_TIMEOUT).await.ok().flatten().unwrap_or(explanation))
     }
 
-    pub(super) async fn restart(&self, id: ChildId) -> Result<(), AdminError> {
+    pub(in crate::runtime) async fn restart(&self, id: ChildId) -> Result<(), AdminError> {
         let Explanation { child, summary, .. } = self.explain(id.clone()).await?;
         let no_run = || AdminError::Refused(format!("the child has no run to restart: {summary}").into());
         let member = self.member(&child.info.node.ok_or_else(no_run)?).await?;
@@ -229,13 +233,18 @@ impl Admin {
         reply
     }
 
-    pub(super) async fn spec_from(&self, id: ChildId, kind: Kind, arguments: Vec<u8>) -> Result<ChildSpec, AdminError> {
+    pub(in crate::runtime) async fn spec_from(
+        &self,
+        id: ChildId,
+        kind: Kind,
+        arguments: Vec<u8>,
+    ) -> Result<ChildSpec, AdminError> {
         let request = ConvertArguments { scope: self.access.scope, kind: kind.clone(), arguments: arguments.into() };
         Ok(ChildSpec::of_desired(id, &self.ask_with_kind(&self.roster().await?, &kind, request).await?))
     }
 }
 
-pub(super) fn write_arguments(arguments: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, AdminError> {
+pub(in crate::runtime) fn write_arguments(arguments: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, AdminError> {
     dynamic::write(arguments).map_err(|why| AdminError::Refused(format!("the arguments can't be sent: {why}").into()))
 }
 

@@ -55,7 +55,7 @@ struct Known {
 }
 
 impl History {
-    pub(super) fn new(admin: Admin) -> Self {
+    pub(in crate::runtime) fn new(admin: Admin) -> Self {
         History { admin, positions: OrdMap::new(), known: OrdMap::new(), missing: Vec::new() }
     }
 

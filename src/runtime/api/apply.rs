@@ -2,10 +2,11 @@
 
 use std::future::IntoFuture;
 
-use super::node::unexpected;
-use super::supervisor::{BoxCall, Supervisor};
+use super::supervisor::Supervisor;
 use crate::error::ApplyError;
 use crate::proto::{Command, Reply};
+use crate::runtime::rpc::unexpected;
+use crate::runtime::sync::BoxCall;
 use crate::spec::{Applied, ChildSet, ChildSpec};
 
 impl Supervisor {

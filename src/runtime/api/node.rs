@@ -1,25 +1,22 @@
-//! The node handle: starting and leaving, and the requests with which all handles reach the protocol loop.
+//! The node handle: starting and leaving.
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::watch;
 
-use super::node_options::NodeOptions;
-use super::scope_builder::{ScopeBuilder, ScopeParts};
+use super::scope_builder::ScopeBuilder;
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
-use crate::proto::rpc::Target;
-use crate::proto::{Command, ConnId, Epoch, InstanceId, Reply, RequestId, Rules, RunId, ScopeSetup, Stats};
+use crate::proto::{Command, InstanceId, Reply, Rules, Stats};
 use crate::runtime::admin;
-use crate::runtime::driver::LoopAccess;
-use crate::runtime::driver::launch;
-use crate::runtime::driver::loop_lag::LoopLag;
+use crate::runtime::driver::launch::{self, NodeParts};
+use crate::runtime::driver::node_options::NodeOptions;
 use crate::runtime::observe::workers::Workers;
-use crate::runtime::rpc::Dispatcher;
+use crate::runtime::rpc::{Dispatcher, unexpected};
 use crate::status::Standing;
 
 /// A handle to a cluster node in this process. Cheap to clone.
@@ -45,50 +42,6 @@ use crate::status::Standing;
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<NodeParts>,
-}
-
-/// What the handles of a node share.
-pub(crate) struct NodeParts {
-    pub(crate) name: Arc<str>,
-    pub(crate) addr: SocketAddr,
-    pub(crate) instance: InstanceId,
-    pub(crate) leave_timeout: Duration,
-    pub(crate) lag: LoopLag,
-    pub(crate) standing: watch::Receiver<Standing>,
-    /// The only strong sender. The node leaves when it is dropped.
-    pub(crate) to_loop: mpsc::UnboundedSender<LoopRequest>,
-    pub(crate) workers: Workers,
-    pub(crate) dispatcher: Arc<Dispatcher>,
-}
-
-/// A request from a handle to the protocol loop.
-pub(crate) enum LoopRequest {
-    /// A command and the channel for its reply. A command that is still waiting at its timeout is cancelled.
-    Command {
-        request: RequestId,
-        command: Command,
-        timeout: Option<Duration>,
-        by: Option<Arc<str>>,
-        reply: oneshot::Sender<Reply>,
-    },
-    /// Joins a scope.
-    Join { request: RequestId, setup: ScopeSetup, parts: ScopeParts, reply: oneshot::Sender<Reply> },
-    /// Cancels a request whose caller has stopped waiting.
-    Cancel(RequestId),
-    /// Uses another part of the loop, or reads the state machine for a handle that found it locked.
-    Access(Box<dyn FnOnce(LoopAccess<'_>) + Send>),
-    /// Opens a connection for calls to this member.
-    Dial(InstanceId),
-    /// A connection for calls has closed.
-    ConnectionEnded(ConnId),
-    /// A local child must restart with an epoch higher than this one.
-    Outrun(Target, Epoch),
-    /// A connection to this member has been silent.
-    CheckCalls(InstanceId, ConnId),
-    /// The connections of this member are being served. Contains the token of its check.
-    ConfirmCalls(InstanceId, u64),
-    /// The `init` of a run is waiting for a child.
-    Dependency(RunId, Target),
 }
 
 /// A builder for a [`Node`], created by [`Node::builder`].
@@ -157,7 +110,7 @@ impl NodeBuilder {
     /// # Errors
     /// [`StartNodeError`], which says what to change. No socket or thread is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
-        Ok(Node { inner: Arc::new(launch::node(self.config, self.options).await?) })
+        Ok(Node { inner: Arc::new(launch::node(self.config, self.options, admin::answer).await?) })
     }
 }
 
@@ -334,13 +287,6 @@ impl Node {
     pub(crate) fn workers(&self) -> &Workers {
         &self.inner.workers
     }
-}
-
-/// Handles a reply of the wrong type. That is a bug, but it must not panic in the user's process.
-pub(crate) fn unexpected(reply: Reply) -> Unavailable {
-    debug_assert!(false, "unexpected reply {reply:?}");
-    tracing::error!(target: crate::logging::target::NODE, ?reply, "bug: a call got the reply of another call; report it");
-    Unavailable::NodeGone
 }
 
 impl fmt::Debug for Node {

@@ -2,9 +2,10 @@
 
 use std::future::IntoFuture;
 
-use super::supervisor::{BoxCall, StartChild, Started, remaining};
+use super::supervisor::{StartChild, Started, remaining};
 use crate::error::{StartError, UpdateError};
 use crate::runtime::clock::Clock;
+use crate::runtime::sync::BoxCall;
 
 /// The result of [`StartChild::or_update`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

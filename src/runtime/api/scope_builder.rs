@@ -8,17 +8,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
 
-use super::node::{LoopRequest, Node, unexpected};
-use super::supervisor::{EVENTS_KEPT, Supervisor};
-use crate::error::JoinScopeError;
+use super::node::Node;
+use super::supervisor::Supervisor;
+use crate::error::{BoxError, JoinScopeError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Reply, ScopeSetup};
-use crate::runtime::child::context::{BoxError, Child, ChildContext};
+use crate::runtime::child::context::{Child, ChildContext};
 use crate::runtime::child::kinds::{self, Runner};
-use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
+use crate::runtime::driver::ScopeParts;
+use crate::runtime::observe::event_queue::EVENTS_KEPT;
+use crate::runtime::rpc::unexpected;
 use crate::runtime::store::Store;
 use crate::spec::{ChildSpec, Kind};
-use crate::status::{Event, MemberInfo};
 
 /// A builder for this node's membership in a scope. Create it with [`Node::scope`] and finish it with [`join`](Self::join).
 #[must_use = "nothing happens until it is joined"]
@@ -30,18 +31,6 @@ pub struct ScopeBuilder {
     types: OrdMap<TypeId, Vec<Kind>>,
     store: Option<Store>,
     error: Option<JoinScopeError>,
-}
-
-/// What the protocol loop needs to serve a scope.
-pub(crate) struct ScopeParts {
-    pub(crate) name: Arc<str>,
-    /// Holds whatever the user's closures have captured.
-    pub(crate) runners: DeferredDrop<OrdMap<Kind, Runner>>,
-    /// The loop takes it when it registers the scope.
-    pub(crate) store: Option<Store>,
-    pub(crate) events: broadcast::Sender<Event>,
-    /// Delivers the member list to users' receivers, which may be holding a borrow of it.
-    pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
 }
 
 impl ScopeBuilder {
@@ -313,11 +302,10 @@ impl ScopeBuilder {
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };
-        let scope =
-            match node.dispatcher().ask(|request, reply| LoopRequest::Join { request, setup, parts, reply }).await? {
-                Reply::Joined(result) => result?,
-                other => return Err(unexpected(other).into()),
-            };
+        let scope = match node.dispatcher().join(setup, parts).await? {
+            Reply::Joined(result) => result?,
+            other => return Err(unexpected(other).into()),
+        };
         // The member list must contain this node when `join` returns, and the worker thread may not have delivered it yet.
         let infos = node.dispatcher().read(move |node| node.members(scope)).await?;
         first_members.send_if_modified(|known| {

@@ -1,32 +1,25 @@
 //! The supervisor handle: starts, updates, terminates and lists the children of a scope, and reports its members and events.
 
 use std::fmt;
-use std::future::{Future, IntoFuture};
-use std::pin::Pin;
+use std::future::IntoFuture;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{broadcast, watch};
 use tokio::task::coop::consume_budget;
 
-use super::node::{Node, unexpected};
+use super::node::Node;
 use super::or_update::StartOrUpdate;
 use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError};
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
 use crate::runtime::admin::Admin;
 use crate::runtime::clock::Clock;
-use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, Request};
-use crate::runtime::sync::lock;
+use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, PEEKED_MAX, Request, unexpected};
+use crate::runtime::sync::{BoxCall, lock};
 use crate::spec::{ChildId, ChildSpec, sort_by_id};
 use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreStatus, Which};
 
-/// The number of a scope's events that are buffered for a slow receiver.
-pub(crate) const EVENTS_KEPT: usize = 1_024;
-
-/// The number of children that a handle reads before it lets the protocol loop continue.
-pub(crate) const PEEKED_MAX: usize = 512;
-
-/// The number of children that the loop itself reads in one step. It is higher because each step costs a round trip to the loop.
+/// The number of children that the loop itself reads in one step. It exceeds [`PEEKED_MAX`], because each step costs a round trip to the loop.
 const READ_MAX: usize = 4_096;
 
 /// A handle to one scope of a node. Cheap to clone.
@@ -600,8 +593,6 @@ impl fmt::Debug for Supervisor {
         f.debug_struct("Supervisor").field("scope", &self.inner.name).field("node", &self.inner.node).finish()
     }
 }
-
-pub(crate) type BoxCall<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Returns the remainder of a timeout that began when `clock` was started.
 pub(crate) fn remaining(timeout: Duration, clock: &Clock) -> Duration {

@@ -13,22 +13,20 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tracing::{Span, error_span};
 
+use super::inbox::{Inbox, InboxReader};
 use super::state_codec::{self, StateType};
 use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
 use super::store_use::StoreUse;
 use super::tasks::shortened;
-use crate::error::{SpecError, StateError, StreamError};
+use crate::error::{BoxError, SpecError, StateError, StreamError};
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild, Time};
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
-use crate::runtime::rpc::{Access, ChildRef, Dispatcher, Inbox, InboxReader};
+use crate::runtime::rpc::{Access, ChildRef, Dispatcher};
 use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
-
-/// The error type of children. Listings and events show its message, truncated to 256 bytes.
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A long-running task that haulout keeps running on exactly one node of a scope.
 ///

@@ -1,6 +1,5 @@
 //! Runs typed children and closures behind one function type.
 
-use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -9,9 +8,11 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-use super::context::{BoxError, Child, ChildContext};
+use super::context::{Child, ChildContext};
 use super::tasks::{Report, supervise};
+use crate::error::BoxError;
 use crate::runtime::codec::{arguments, dynamic};
+use crate::runtime::sync::panic_text;
 use crate::spec::{ChildSpec, Encoding, Forms, Spec};
 
 /// Spawns the task of a child. The child type's own future, which is most of a child's memory, shares the task's allocation.
@@ -120,10 +121,4 @@ where
 /// Returns the arguments for a closure: raw bytes unchanged, and typed arguments in the encoding of 0.1.0.
 fn plain(args: &Bytes) -> Bytes {
     Forms::of(args).shortened().map_or_else(|| args.clone(), |plain| args.slice_ref(plain))
-}
-
-/// Returns the message of a panic, if it has one.
-pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&'static str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without a message")
 }

@@ -12,10 +12,10 @@ use smallvec::SmallVec;
 use tokio::task::AbortHandle;
 use tokio::task::coop::consume_budget;
 
+use super::inbox::InboxReader;
 use super::state_use::StateUse;
 use crate::proto::Time;
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
-use crate::runtime::rpc::InboxReader;
 use crate::runtime::sync::lock;
 use crate::status::reasons::StopReason;
 

@@ -18,10 +18,9 @@ use crate::error::{ConnectError, SetKeyringError, StartNodeError};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::Capability;
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
-use crate::runtime::api::node::LoopRequest;
 use crate::runtime::driver::launch;
 use crate::runtime::net::keyring;
-use crate::runtime::rpc::{Dispatcher, Gateway, Upgrade};
+use crate::runtime::rpc::{Dispatcher, Gateway, LoopRequest, Upgrade};
 use crate::runtime::sync::erased;
 
 /// How long a node may take to accept a client.

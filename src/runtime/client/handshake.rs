@@ -5,13 +5,13 @@ use std::net::{SocketAddr, TcpStream};
 use bytes::BytesMut;
 
 use crate::config::Security;
+use crate::error::BoxError;
 use crate::proto::crdt::Capabilities;
 use crate::proto::packet::refusal_hint::RefusalHint;
 use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
 use crate::proto::rpc::Ciphers;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
-use crate::runtime::BoxError;
 use crate::runtime::driver::launch::random;
 use crate::runtime::net::framed::FramedConnection;
 

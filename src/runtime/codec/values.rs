@@ -30,7 +30,7 @@ use self::reader::Report;
 use self::writer::{Decide, Place, Risk};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::wire::values::{EXTENDED, to_plain};
-use crate::runtime::child::kinds::panic_text;
+use crate::runtime::sync::panic_text;
 
 /// Encodes a value. The error names the field that can't be written, or could not be read.
 pub(crate) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {

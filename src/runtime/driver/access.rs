@@ -1,15 +1,55 @@
 //! What a handle or a request of an operator may touch on the protocol loop. None of it blocks or runs user code.
 
+use std::sync::Arc;
+
+use tokio::sync::broadcast;
+
 use super::Driver;
-use crate::proto::{Node, ScopeId, Stats};
-use crate::runtime::child::kinds::Conversions;
+use crate::error::Unavailable;
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::{Node, ScopeId, ScopeSetup, Stats};
+use crate::runtime::child::kinds::{Conversions, Runner};
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
-use crate::runtime::store::SavedStates;
+use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
+use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
+use crate::runtime::store::{SavedStates, Store};
 use crate::spec::Kind;
+use crate::status::{Event, MemberInfo};
+
+/// What the protocol loop needs to serve a scope.
+pub(crate) struct ScopeParts {
+    pub(crate) name: Arc<str>,
+    /// Holds whatever the user's closures have captured.
+    pub(crate) runners: DeferredDrop<OrdMap<Kind, Runner>>,
+    /// The loop takes it when it registers the scope.
+    pub(crate) store: Option<Store>,
+    pub(crate) events: broadcast::Sender<Event>,
+    /// Delivers the member list to users' receivers, which may be holding a borrow of it.
+    pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
+}
+
+impl Dispatcher {
+    /// Runs `act` on the protocol loop.
+    pub(in crate::runtime) async fn in_loop<T: Send + 'static>(
+        &self,
+        act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
+    ) -> Result<T, Unavailable> {
+        self.query(|reply| with_driver(|driver| drop(reply.send(Box::new(act(LoopAccess(driver))))))).await
+    }
+
+    /// Joins a scope.
+    pub(in crate::runtime) fn join(&self, setup: ScopeSetup, parts: ScopeParts) -> PendingReply<'_> {
+        self.ask(|request, reply| with_driver(move |driver| driver.on_join(request, setup, parts, reply)))
+    }
+}
+
+fn with_driver(act: impl FnOnce(&mut Driver) + Send + 'static) -> LoopRequest {
+    LoopRequest::Access(Box::new(|driver| act(driver.downcast_mut().expect("only the driver runs these requests"))))
+}
 
 /// See the module.
-pub(crate) struct LoopAccess<'a>(pub(super) &'a mut Driver);
+pub(crate) struct LoopAccess<'a>(&'a mut Driver);
 
 impl<'a> LoopAccess<'a> {
     pub(crate) fn read<T>(self, read: impl FnOnce(&Node) -> T) -> T {

@@ -5,14 +5,13 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 use super::pending::{Pending, PendingNote};
-use super::{Driver, LoopAccess};
+use super::{Driver, ScopeParts};
 use crate::logging::line;
 use crate::proto::{ChildEvent, Command, ConnId, Reply, RequestId, RunId, ScopeId, ScopeSetup, StreamEvent, Time};
-use crate::runtime::api::node::LoopRequest;
-use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::clock::DueTimer;
 use crate::runtime::net::connections::{Ending, Inbound};
 use crate::runtime::observe::history::Note;
+use crate::runtime::rpc::LoopRequest;
 use crate::runtime::store::{ScopeName, Store};
 
 /// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
@@ -110,7 +109,6 @@ impl Driver {
                 self.pending.insert(request, Pending { reply, deadline, joining: None, note });
                 self.node.write().command(now, request, command);
             }
-            LoopRequest::Join { request, setup, parts, reply } => self.on_join(now, request, setup, parts, reply),
             LoopRequest::Cancel(request) => {
                 // A change is still carried out.
                 if let Some(note) = self.pending.remove(request).and_then(|pending| pending.note) {
@@ -118,7 +116,8 @@ impl Driver {
                 }
                 self.node.write().cancel(request);
             }
-            LoopRequest::Access(act) => act(LoopAccess(self)),
+            LoopRequest::Read(read) => read(&self.node.read()),
+            LoopRequest::Access(act) => act(self),
             LoopRequest::Dial(host) => self.node.write().dial_for_calls(now, host),
             LoopRequest::ConnectionEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
             LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
@@ -129,9 +128,8 @@ impl Driver {
     }
 
     /// Registers the scope before the state machine learns of it, so that all its outputs find it.
-    fn on_join(
+    pub(super) fn on_join(
         &mut self,
-        now: Time,
         request: RequestId,
         setup: ScopeSetup,
         mut parts: ScopeParts,
@@ -154,7 +152,7 @@ impl Driver {
             Some(store) => Command::JoinScopeWithStore(setup, store),
             None => Command::JoinScope(setup),
         };
-        self.node.write().command(now, request, command);
+        self.node.write().command(self.clock.now(), request, command);
     }
 
     pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {

@@ -16,19 +16,15 @@ use super::Driver;
 use super::inputs::Inputs;
 use super::leaving::LeaveReplies;
 use super::loop_lag::LoopLag;
+use super::node_options::NodeOptions;
 use super::observers::Observers;
-use super::shared_state::SharedState;
 use super::stores::Stores;
 use crate::config::{Config, ConfigError};
 use crate::error::StartNodeError;
 use crate::logging::line;
 use crate::proto::rpc::Calls;
 use crate::proto::{Fanout, FaultSites, Identity, InstanceId, Node, NodeParams, Stats, Time};
-use crate::runtime::admin;
-use crate::runtime::api::node::NodeParts;
-use crate::runtime::api::node_options::NodeOptions;
 use crate::runtime::child::context::NodeServices;
-use crate::runtime::child::kinds::panic_text;
 use crate::runtime::child::tasks::Tasks;
 use crate::runtime::clock::{self, Clock, DueTimer};
 use crate::runtime::net::connections::{Connections, INBOX_MAX};
@@ -39,16 +35,32 @@ use crate::runtime::net::sockets::{self, Sockets};
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
 use crate::runtime::observe::workers::Workers;
-use crate::runtime::rpc::Dispatcher;
-use crate::runtime::sync::erased;
+use crate::runtime::rpc::{Dispatcher, LoopRequest, NodeHandler, NodeServer, SharedState};
+use crate::runtime::sync::{erased, panic_text};
+use crate::status::Standing;
 
 /// How long a node that has left waits for worker threads that are blocked, for example by a log that accepts no lines.
 const WORKERS_FINISH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the handles of a node share.
+pub(crate) struct NodeParts {
+    pub(crate) name: Arc<str>,
+    pub(crate) addr: SocketAddr,
+    pub(crate) instance: InstanceId,
+    pub(crate) leave_timeout: Duration,
+    pub(crate) lag: LoopLag,
+    pub(crate) standing: watch::Receiver<Standing>,
+    /// The only strong sender. The node leaves when it is dropped.
+    pub(crate) to_loop: mpsc::UnboundedSender<LoopRequest>,
+    pub(crate) workers: Workers,
+    pub(crate) dispatcher: Arc<Dispatcher>,
+}
 
 /// Everything that moves to the thread of the protocol loop.
 struct Launch {
     config: Config,
     options: NodeOptions,
+    handler: NodeHandler,
     sockets: Sockets,
     clock: Clock,
     birth: NodeParams,
@@ -61,11 +73,19 @@ type Started = Result<NodeParts, StartNodeError>;
 type Ready = oneshot::Sender<Started>;
 
 /// Opens the sockets and starts the protocol loop.
-pub(crate) async fn node(config: Config, options: NodeOptions) -> Result<NodeParts, StartNodeError> {
-    begin(config, options)?.await.map_err(|_| StartNodeError::Crashed)?
+pub(crate) async fn node(
+    config: Config,
+    options: NodeOptions,
+    handler: NodeHandler,
+) -> Result<NodeParts, StartNodeError> {
+    begin(config, options, handler)?.await.map_err(|_| StartNodeError::Crashed)?
 }
 
-fn begin(mut config: Config, options: NodeOptions) -> Result<oneshot::Receiver<Started>, StartNodeError> {
+fn begin(
+    mut config: Config,
+    options: NodeOptions,
+    handler: NodeHandler,
+) -> Result<oneshot::Receiver<Started>, StartNodeError> {
     config.check()?;
     options.check()?;
     keyring::load(&mut config.security)?;
@@ -84,7 +104,7 @@ fn begin(mut config: Config, options: NodeOptions) -> Result<oneshot::Receiver<S
     let (ready, started) = oneshot::channel();
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
     let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
-    let launch = Launch { config, options, sockets, clock, birth, user, workers: workers.clone() };
+    let launch = Launch { config, options, handler, sockets, clock, birth, user, workers: workers.clone() };
     if let Err(source) = spawn(launch, ready) {
         workers.finish(Duration::ZERO);
         return Err(no_thread(source));
@@ -169,6 +189,7 @@ fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWrit
 
 async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
     let (sentinel, user_runtime) = watch_runtime(&launch.user);
+    let handler = launch.handler;
     let (driver, parts) = match assemble(launch, span, log_writer, user_runtime) {
         Ok(assembled) => assembled,
         Err(error) => {
@@ -177,7 +198,7 @@ async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogW
             return None;
         }
     };
-    let _server = admin::Server::spawn(&parts.dispatcher, parts.instance);
+    let _server = NodeServer::spawn(&parts.dispatcher, parts.instance, handler);
     let name = parts.name.to_string();
     // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
     let _ = ready.send(Ok(parts));
@@ -194,7 +215,7 @@ fn assemble(
     log_writer: Rc<LogWriter>,
     user_runtime: oneshot::Receiver<()>,
 ) -> Result<(Driver, NodeParts), StartNodeError> {
-    let Launch { config, options, sockets, clock, birth, user, workers } = launch;
+    let Launch { config, options, sockets, clock, birth, user, workers, .. } = launch;
     let NodeParams { addr, instance, rules, .. } = birth;
     let unbound = |source| StartNodeError::Bind { addr: sockets.addr, source };
     let datagrams = Datagrams::new(UdpSocket::from_std(sockets.datagrams).map_err(unbound)?);

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use super::leaving::OWN_LEAVE;
 use super::pending::PendingNote;
-use super::{Driver, Scopes};
+use super::{Driver, ScopeParts, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
 use crate::proto::rpc::Target;
 use crate::proto::{ConnId, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
-use crate::runtime::api::scope_builder::ScopeParts;
 use crate::runtime::child::kinds::Runner;
 use crate::runtime::child::store_use::Completed;
 use crate::runtime::observe::history::Note;

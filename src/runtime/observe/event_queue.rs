@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use super::log_writer::LogWriter;
 use crate::proto::{ScopeId, Time};
-use crate::runtime::api::supervisor::EVENTS_KEPT;
 use crate::status::Event;
+
+/// The number of a scope's events that are buffered for a slow receiver.
+pub(crate) const EVENTS_KEPT: usize = 1_024;
 
 /// The longest that an event waits for the log: far more than a working log takes, but short enough for the users who wait.
 pub(crate) const LOG_WAIT_MAX: Duration = Duration::from_secs(1);

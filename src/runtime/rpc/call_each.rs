@@ -14,7 +14,7 @@ use tokio::task::coop::consume_budget;
 use super::child_ref::{Access, CALL_TIMEOUT};
 use super::request::{self, Request};
 use crate::error::{CallError, Unavailable};
-use crate::runtime::api::supervisor::BoxCall;
+use crate::runtime::sync::BoxCall;
 use crate::spec::ChildId;
 use crate::status::ChildInfo;
 

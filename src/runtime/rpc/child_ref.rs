@@ -17,8 +17,7 @@ use crate::error::{CallError, InDoubt, SpecError, Undelivered};
 use crate::proto::rpc::{self, RequestName, RequestOptions, Target};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{RunId, ScopeId};
-use crate::runtime::api::supervisor::BoxCall;
-use crate::runtime::sync::erased;
+use crate::runtime::sync::{BoxCall, erased};
 use crate::spec::{ChildId, ChildSpec, Spec};
 
 /// The default timeout of a call.

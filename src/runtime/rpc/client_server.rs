@@ -13,13 +13,11 @@ use tokio::task::{AbortHandle, JoinSet};
 use super::client_requests::{self, Change, ChangeBy, Changed, Delete, List, Listed, Watch};
 use super::dispatcher::Dispatcher;
 use super::request::Request;
+use super::{PEEKED_MAX, node_server, unexpected};
 use crate::error::{DurabilityError, NOT_DURABLE, StartError, TerminateError, Unavailable, UpdateError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
 use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
-use crate::runtime::admin;
-use crate::runtime::api::node::unexpected;
-use crate::runtime::api::supervisor::PEEKED_MAX;
 use crate::runtime::codec::values::{read_own, write_compact};
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::Which;
@@ -165,7 +163,7 @@ async fn run(
             };
             write_compact(&status)
         }
-        _ => return admin::answer(dispatcher.clone(), request).await.map_err(Failure::Ended),
+        _ => return node_server::answer(dispatcher, request).await.map_err(Failure::Ended),
     };
     written.map(Bytes::from).map_err(refused)
 }

@@ -7,11 +7,10 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::Dispatcher;
+use super::{Dispatcher, LoopRequest};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::LINGER;
 use crate::proto::{ConnId, InstanceId};
-use crate::runtime::api::node::LoopRequest;
 use crate::runtime::sync::{erased, lock};
 
 /// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.

@@ -3,10 +3,9 @@
 use std::cell::Cell;
 use std::future::Future;
 
-use super::Dispatcher;
+use super::{Dispatcher, LoopRequest};
 use crate::proto::rpc::Target;
 use crate::proto::{RunId, ScopeId, placement};
-use crate::runtime::api::node::LoopRequest;
 use crate::spec::ChildId;
 
 /// The `init` that a task runs.

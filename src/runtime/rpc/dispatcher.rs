@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::connections::CallConnections;
 use super::detached::Detached;
+use super::node_server::NodeHandler;
 use super::outcomes::Outcomes;
+use super::shared_state::StateView;
 use super::timers::Timers;
+use super::{LoopRequest, unexpected};
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Stats, Time};
-use crate::runtime::api::node::{LoopRequest, unexpected};
-use crate::runtime::child::blocking::Polls;
 use crate::runtime::clock::Clock;
-use crate::runtime::driver::LoopAccess;
-use crate::runtime::driver::shared_state::StateView;
+use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::histogram::Durations;
 use crate::runtime::sync::{erased, lock};
 use crate::spec::Spec;
@@ -50,16 +50,18 @@ pub(crate) struct Dispatcher {
     to_loop: mpsc::WeakUnboundedSender<LoopRequest>,
     pub(super) connections: CallConnections,
     requests: AtomicU64,
-    pub(super) timers: Timers,
+    pub(in crate::runtime) timers: Timers,
     pub(super) detached: Detached,
     pub(super) outcomes: Outcomes,
     /// Until when runs may take requests, in nanoseconds.
     allowed_until: AtomicU64,
     pub(super) dead_connections: AtomicU64,
     /// The size limit of the requests and replies that are sent from here.
-    pub(super) body_bytes_max: usize,
+    pub(in crate::runtime) body_bytes_max: usize,
     /// Knows which run of this node a thread is polling.
     pub(in crate::runtime) polls: Arc<Polls>,
+    /// In a node, what answers the requests of operators.
+    pub(super) handler: OnceLock<NodeHandler>,
     /// In a client, the destination of every request.
     gateway: Option<InstanceId>,
 }
@@ -97,6 +99,7 @@ impl Dispatcher {
             dead_connections: AtomicU64::new(0),
             body_bytes_max,
             polls: Arc::default(),
+            handler: OnceLock::new(),
             gateway: None,
         }
     }
@@ -142,7 +145,7 @@ impl Dispatcher {
     }
 
     /// Whether runs may take requests. Call it under the lock.
-    pub(super) fn allows_requests(&self, now: Time) -> bool {
+    pub(in crate::runtime) fn allows_requests(&self, now: Time) -> bool {
         now.as_nanos() < self.allowed_until.load(Ordering::SeqCst)
     }
 
@@ -312,23 +315,21 @@ impl Dispatcher {
     ) -> Result<T, Unavailable> {
         match self.view.peek(&read) {
             Some(seen) => Ok(seen),
-            None => self.in_loop(|access| access.read(read)).await,
+            None => {
+                self.query(|reply| LoopRequest::Read(Box::new(move |node| drop(reply.send(Box::new(read(node)))))))
+                    .await
+            }
         }
     }
 
-    /// Runs `act` on the protocol loop.
-    pub(in crate::runtime) async fn in_loop<T: Send + 'static>(
+    /// Sends the protocol loop a request that answers with a `T`.
+    pub(in crate::runtime) async fn query<T: 'static>(
         &self,
-        act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
+        make: impl FnOnce(oneshot::Sender<Untyped>) -> LoopRequest,
     ) -> Result<T, Unavailable> {
-        let answer = self.send_access(Box::new(|access| Box::new(act(access)))).await;
-        answer.ok().and_then(|it| it.downcast().ok()).map(|it| *it).ok_or(Unavailable::NodeGone)
-    }
-
-    fn send_access(&self, act: Box<dyn FnOnce(LoopAccess<'_>) -> Untyped + Send>) -> oneshot::Receiver<Untyped> {
         let (reply, answer) = oneshot::channel();
-        self.send_to_loop(LoopRequest::Access(Box::new(move |access| drop(reply.send(act(access))))));
-        answer
+        self.send_to_loop(make(reply));
+        answer.await.ok().and_then(|it| it.downcast().ok()).map(|it| *it).ok_or(Unavailable::NodeGone)
     }
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {

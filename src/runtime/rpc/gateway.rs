@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
+use super::LoopRequest;
 use super::child_ref::{Access, CALL_TIMEOUT};
 use super::client_requests::{self, Watch};
 use super::dispatcher::Dispatcher;
 use super::request::Request;
 use crate::error::ClientError;
 use crate::proto::ScopeId;
-use crate::runtime::api::node::LoopRequest;
 use crate::spec::ChildId;
 use crate::status::ChildStatus;
 

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::runtime::codec::values;
-pub(super) use crate::runtime::codec::values::read;
+pub(in crate::runtime) use crate::runtime::codec::values::read;
 
 /// A request that can be sent to a child with [`ChildRef::call`](crate::ChildRef::call).
 ///
@@ -46,6 +46,6 @@ pub trait Request: Serialize + DeserializeOwned + Send + 'static {
 }
 
 /// Encodes a request or a reply.
-pub(super) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
+pub(in crate::runtime) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
     values::write(value).map(Bytes::from)
 }

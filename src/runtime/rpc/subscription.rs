@@ -14,7 +14,7 @@ use super::child_ref::ChildRef;
 use super::in_flight::{InFlight, PreparedCall};
 use super::request::{self, Request};
 use crate::error::{CallError, StreamError};
-use crate::runtime::api::supervisor::BoxCall;
+use crate::runtime::sync::BoxCall;
 
 impl ChildRef {
     /// Sends the child a request that it answers with a stream of replies.

@@ -19,7 +19,7 @@ const EARLY_TIMER: Duration = Duration::from_millis(100);
 
 /// Creates timers that run in real time.
 #[derive(Debug)]
-pub(super) struct Timers {
+pub(in crate::runtime) struct Timers {
     /// The thread's runtime, and a sender that ends the thread when it is dropped.
     thread: OnceLock<Option<(Handle, oneshot::Sender<()>)>>,
     /// Used if the thread can't be spawned.
@@ -28,23 +28,23 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    pub(super) fn new(fallback: Handle) -> Self {
+    pub(in crate::runtime) fn new(fallback: Handle) -> Self {
         Timers { thread: OnceLock::new(), fallback, has_early_timer: Arc::default() }
     }
 
-    pub(super) fn sleep(&self, duration: Duration) -> Sleep {
+    pub(in crate::runtime) fn sleep(&self, duration: Duration) -> Sleep {
         let _entered = self.runtime().enter();
         tokio::time::sleep(duration)
     }
 
-    pub(super) fn timeout<F: Future>(&self, duration: Duration, future: F) -> Timeout<F> {
+    pub(in crate::runtime) fn timeout<F: Future>(&self, duration: Duration, future: F) -> Timeout<F> {
         let _entered = self.runtime().enter();
         tokio::time::timeout(duration, future)
     }
 
     /// Keeps a short timer pending while calls are made. tokio wakes the thread with a system call for each timer that is due before all
     /// others, which would otherwise be the timer of every sequential call.
-    pub(super) fn keep_early_timer(&self) {
+    pub(in crate::runtime) fn keep_early_timer(&self) {
         if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
             let has_early_timer = self.has_early_timer.clone();
             self.runtime().spawn(erased(async move {

@@ -6,7 +6,7 @@ use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildRef;
 use crate::error::WatchError;
-use crate::runtime::api::supervisor::BoxCall;
+use crate::runtime::sync::BoxCall;
 use crate::status::{ChildStatus, Outcome};
 
 impl ChildRef {

@@ -6,9 +6,8 @@ use tokio::runtime::Handle;
 
 use super::password::Password;
 use super::{Started, Store, invalid};
-use crate::error::StoreError;
+use crate::error::{BoxError, StoreError};
 use crate::proto::store::{LEASE_DEFAULT, StoreSetup};
-use crate::runtime::BoxError;
 
 /// Opens a [`Store`] with a password that changes, or without waiting for the database.
 ///

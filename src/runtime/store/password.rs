@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::runtime::Handle;
 
-use crate::runtime::BoxError;
+use crate::error::BoxError;
 
 type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<String, BoxError>>>> + Send + Sync;
 

@@ -9,8 +9,9 @@ use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::timeout;
 
 use super::*;
+use crate::error::BoxError;
 use crate::proto::{Epoch, ScopeId};
-use crate::runtime::child::context::{BoxError, Child};
+use crate::runtime::child::context::Child;
 use crate::runtime::child::kinds;
 use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;

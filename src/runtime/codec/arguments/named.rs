@@ -5,10 +5,9 @@ use std::any::type_name;
 
 use super::digest::{Digested, digest};
 use super::sorted::{Sorted, restored, sorted};
-use super::{Fidelity, guarded};
+use super::{Arguments, Fidelity, guarded};
 use crate::error::SpecError;
 use crate::proto::wire::values::EXTENDED;
-use crate::runtime::child::context::Child;
 use crate::runtime::codec::values;
 use crate::spec::Forms;
 
@@ -32,7 +31,7 @@ pub(super) struct Named {
 type Write<C> = fn(&C, Option<Digested>) -> Result<Written<C>, SpecError>;
 
 /// Encodes arguments as 0.1.1 does, or in the extended encoding if that preserves more of the value.
-pub(super) fn write<C: Child>(child: &C, digested: Option<Digested>) -> Result<Named, SpecError> {
+pub(super) fn write<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Named, SpecError> {
     let plain = write_plain(child, digested).map_err(|error| {
         // The other writer names the field.
         values::write_for(child, None).err().map_or(error, unwritable::<C>)
@@ -59,7 +58,7 @@ pub(super) fn write<C: Child>(child: &C, digested: Option<Digested>) -> Result<N
 }
 
 /// Returns the encoding of 0.1.1.
-fn plain_bytes<C: Child>(child: &C, digested: Option<Digested>) -> Result<Sorted, SpecError> {
+fn plain_bytes<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Sorted, SpecError> {
     let mut bytes = Vec::with_capacity(super::USUAL_BYTES);
     rmp_serde::encode::write_named(&mut bytes, child).map_err(|error| unwritable::<C>(error.to_string()))?;
     if digested.is_some_and(|digested| digested.has_map) {
@@ -69,7 +68,7 @@ fn plain_bytes<C: Child>(child: &C, digested: Option<Digested>) -> Result<Sorted
     Ok(Sorted { bytes, order: Vec::new() })
 }
 
-fn write_plain<C: Child>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
+fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
     let Sorted { bytes, mut order } = plain_bytes(child, digested)?;
     let back = read::<C>(&bytes, None);
     let read_digested = back.as_ref().ok().and_then(digest);
@@ -79,7 +78,7 @@ fn write_plain<C: Child>(child: &C, digested: Option<Digested>) -> Result<Writte
     Ok(Written { bytes, order, back, digested: read_digested })
 }
 
-fn write_extended<C: Child>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
+fn write_extended<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
     let exact = values::write_uncached(child).map_err(not_read_back::<C>)?;
     let value = exact.strip_prefix(&EXTENDED).unwrap_or(&exact);
     let Sorted { bytes, mut order } = sorted(value).ok_or_else(|| unwritable::<C>("it is nested too deeply".into()))?;
@@ -102,7 +101,7 @@ fn not_read_back<C>(reason: String) -> SpecError {
 }
 
 /// Decodes the named form, with its maps in the given order.
-pub(super) fn read<C: Child>(named: &[u8], order: Option<&[u8]>) -> Result<C, String> {
+pub(super) fn read<C: Arguments>(named: &[u8], order: Option<&[u8]>) -> Result<C, String> {
     guarded::<C, _>(|| {
         let Some(order) = order else { return values::read(named) };
         let (prefix, value) = named.split_at(if named.starts_with(&EXTENDED) { EXTENDED.len() } else { 0 });
@@ -111,6 +110,6 @@ pub(super) fn read<C: Child>(named: &[u8], order: Option<&[u8]>) -> Result<C, St
 }
 
 /// Whether `child` encodes to the named form in `forms`, apart from the order of maps.
-pub(super) fn is_of<C: Child>(forms: Forms<'_>, child: &C) -> bool {
+pub(super) fn is_of<C: Arguments>(forms: Forms<'_>, child: &C) -> bool {
     plain_bytes(child, digest(child)).is_ok_and(|written| Some(&written.bytes[..]) == forms.named)
 }

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::*;
-use crate::runtime::{BoxError, ChildContext};
 use crate::spec::Encoding;
+use crate::{BoxError, Child, ChildContext};
 
 /// A child with any arguments.
 #[derive(Serialize, Deserialize)]

@@ -13,8 +13,8 @@ use crate::proto::ScopeId;
 use crate::proto::crdt::EntryName;
 use crate::proto::wire::values::take_value;
 use crate::runtime::child::state_codec::{self, StateType};
-use crate::runtime::{BoxError, Child, ChildContext};
 use crate::spec::{ChildSet, ChildSpec, Encoding, Forms};
+use crate::{BoxError, Child, ChildContext};
 
 const SEEDS: u64 = 600;
 

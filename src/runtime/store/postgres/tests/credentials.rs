@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::runtime::BoxError;
+use crate::error::BoxError;
 
 #[derive(Clone, Copy)]
 enum Vault {

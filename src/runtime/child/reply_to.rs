@@ -8,11 +8,11 @@ use std::task::Poll;
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
-use super::request::{self, Request};
+use super::context::ChildContext;
 use super::stream_sender::StreamSender;
 use crate::error::UNAUTHORISED;
 use crate::proto::rpc::{Ended, ReplyAddress};
-use crate::runtime::child::context::ChildContext;
+use crate::runtime::rpc::request::{self, Request};
 
 /// The handle for replying to a request. If it is dropped, the caller learns that there will be no reply.
 #[must_use = "the caller is waiting for a reply"]

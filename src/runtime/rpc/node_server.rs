@@ -7,31 +7,32 @@ use std::task::Poll;
 use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::answers::Answers;
-use super::requests::dispatch;
+use super::Dispatcher;
 use crate::proto::InstanceId;
 use crate::proto::rpc::{self, Ended, RunMark, Taken, Target};
-use crate::runtime::api::supervisor::BoxCall;
-use crate::runtime::rpc::Dispatcher;
-use crate::runtime::sync::erased;
+use crate::runtime::sync::{BoxCall, erased};
 
 /// How many requests are answered at once. Further ones wait in the inbox.
 const CONCURRENT_MAX: usize = 32;
 /// The largest request. That is the history of a leaving node.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
 
-/// Ends the task when it is dropped.
-pub(in crate::runtime) struct Server(AbortHandle);
+/// Answers a request that is addressed to a node.
+pub(crate) type NodeHandler = fn(Arc<Dispatcher>, rpc::Request) -> BoxCall<Result<Vec<u8>, Ended>>;
 
-impl Server {
-    pub(in crate::runtime) fn spawn(dispatcher: &Arc<Dispatcher>, me: InstanceId) -> Self {
+/// Ends the task when it is dropped.
+pub(in crate::runtime) struct NodeServer(AbortHandle);
+
+impl NodeServer {
+    pub(in crate::runtime) fn spawn(dispatcher: &Arc<Dispatcher>, me: InstanceId, handler: NodeHandler) -> Self {
+        dispatcher.handler.get_or_init(|| handler);
         let to = Target::of_node(me);
         dispatcher.with(|calls, now| calls.open_inbox(now, to.clone(), RunMark::NONE));
-        Server(dispatcher.user.spawn(erased(serve(dispatcher.clone(), to))).abort_handle())
+        NodeServer(dispatcher.user.spawn(erased(serve(dispatcher.clone(), to))).abort_handle())
     }
 }
 
-impl Drop for Server {
+impl Drop for NodeServer {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -50,22 +51,18 @@ async fn serve(dispatcher: Arc<Dispatcher>, to: Target) {
         });
         let (Taken { back, request }, dispatcher) = (next.await, dispatcher.clone());
         tasks.spawn(erased(async move {
-            let reply = answer(dispatcher.clone(), request).await;
+            let reply = answer(&dispatcher, request).await;
             dispatcher.with(|calls, now| calls.reply(now, back, reply));
         }));
     }
 }
 
-/// Answers one request. The future is boxed, or its code would be compiled again for each caller.
-pub(in crate::runtime) fn answer(dispatcher: Arc<Dispatcher>, request: rpc::Request) -> BoxCall<Result<Bytes, Ended>> {
-    Box::pin(async move { checked_answer(&dispatcher, &request).await })
-}
-
-async fn checked_answer(dispatcher: &Arc<Dispatcher>, request: &rpc::Request) -> Result<Bytes, Ended> {
+/// Answers one request, within the limits on sizes.
+pub(super) async fn answer(dispatcher: &Arc<Dispatcher>, request: rpc::Request) -> Result<Bytes, Ended> {
     if request.body.len() > REQUEST_BYTES_MAX {
         return Err(Ended::Refused(format!("a request to a node is limited to {REQUEST_BYTES_MAX} bytes")));
     }
-    let reply = dispatch(Answers(dispatcher), request).await?;
+    let reply = dispatcher.handler.get().ok_or(Ended::Unknown)?(dispatcher.clone(), request).await?;
     if reply.len() > rpc::BODY_BYTES_MAX {
         return Err(Ended::Refused("the answer is too large to send".into()));
     }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Sleep;
 
+use super::context::ChildContext;
 use crate::proto::ChildEvent;
 use crate::proto::rpc::Target;
-use crate::runtime::child::context::ChildContext;
 
 /// The shortest interval between two checks of a run that is in use or has been reported.
 const CHECK_MIN: Duration = Duration::from_millis(10);

@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
-use super::handle::write_arguments;
-use super::{ChildDescription, History};
+use super::admin::{ChildDescription, History, write_arguments};
+use super::api::supervisor::Supervisor;
+use super::client::Client;
 use crate::admin::{ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, ScopeStatus};
 use crate::error::{AdminError, SpecError};
-use crate::runtime::{Client, Supervisor};
 use crate::spec::{ChildId, ChildSpec, Kind};
 
 macro_rules! admin_methods {

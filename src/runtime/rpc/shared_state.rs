@@ -12,6 +12,9 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Wea
 
 use crate::proto::Node;
 
+/// The number of children that a handle reads before it lets the protocol loop continue.
+pub(crate) const PEEKED_MAX: usize = 512;
+
 /// The loop's access. Once it is dropped, views read nothing.
 #[derive(Debug)]
 pub(crate) struct SharedState(Arc<RwLock<Node>>);

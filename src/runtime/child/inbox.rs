@@ -9,13 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
+use super::context::ChildContext;
 use super::idle_timer::IdleTimer;
 use super::reply_to::{Answering, ReplyTo};
-use super::request::{self, Request};
 use crate::proto::rpc::{Ended, RunMark, Taken, Target};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{Command, Time};
-use crate::runtime::child::context::ChildContext;
+use crate::runtime::rpc::request::{self, Request};
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
 /// hold their replies back for seconds.
@@ -43,14 +43,14 @@ enum Step {
 /// Identifies the [`Inbox`] from which a run reads.
 #[derive(Clone, Debug)]
 pub(crate) struct InboxReader {
-    pub(in crate::runtime) to: Target,
-    pub(in crate::runtime) run: RunMark,
+    pub(super) to: Target,
+    pub(super) run: RunMark,
     /// How many inboxes the run had before this one.
-    pub(in crate::runtime) generation: u32,
+    pub(super) generation: u32,
 }
 
 impl Inbox {
-    pub(in crate::runtime) fn new(ctx: ChildContext) -> Self {
+    pub(super) fn new(ctx: ChildContext) -> Self {
         Inbox { ctx, reader: None, busy_since: None, idle: None }
     }
 

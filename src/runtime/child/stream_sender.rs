@@ -12,9 +12,9 @@ use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
 use super::reply_to::Answering;
-use super::request::{self, Request};
 use crate::error::{SendItemError, StreamError};
 use crate::proto::rpc::ItemResult;
+use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::sync::erased;
 
 /// A run that fails drops its streams first. Their subscribers are told this much later, so that they learn of the failure instead.
