@@ -30,7 +30,7 @@ step_clippy() {
 
 step_docs() {
   local -x RUSTDOCFLAGS="-D warnings"
-  cargo doc --workspace --no-deps
+  cargo doc --workspace --no-deps --features haulout/testing
   cargo doc -p haulout --no-default-features --no-deps
 }
 
@@ -54,7 +54,7 @@ step_store() {
   cargo build --workspace --example billing
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
-  timeout 600 cargo test --workspace --test chat -- --ignored
+  timeout 600 cargo test --workspace --test chat -- --ignored --skip faults::
 }
 
 step_operator() {

@@ -12,7 +12,7 @@ step_slowest_tests() {
 # The default steps check all features together.
 step_features() {
   local feature
-  for feature in doctor metrics metrics-0-25 postgres sqlite; do
+  for feature in doctor metrics metrics-0-25 postgres sqlite testing; do
     cargo clippy -p haulout --features "$feature" --lib -- -D warnings
   done
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
@@ -51,7 +51,7 @@ step_toolchain() {
 # Nothing is linked or run. The features `postgres` and `sqlite` are left out, because they need a C compiler for the target.
 step_platforms() {
   local mac=aarch64-apple-darwin windows=x86_64-pc-windows-msvc version=1.94.0
-  local check=(cargo check --locked -p haulout --features 'doctor,metrics,metrics-0-25' --target-dir target/platforms)
+  local check=(cargo check --locked -p haulout --features 'doctor,metrics,metrics-0-25,testing' --target-dir target/platforms)
   local -x RUSTFLAGS="-D warnings"
   if ! { has_target "$mac" && has_target "$windows"; } &&
     ! from_conda_forge "rust-$version" "rust=$version" "rust-std-$mac=$version" "rust-std-$windows=$version"; then
@@ -155,6 +155,13 @@ step_fuzz() {
   export -f fuzz
   basename -s .rs fuzz/fuzz_targets/*.rs | xargs -P 2 -I TARGET bash -euo pipefail -c "fuzz TARGET '$grown'"
   rm -r "$grown"
+}
+
+step_kit() {
+  local bank=(cargo test --profile simulation -p haulout --features testing --test kit)
+  "${bank[@]}" --no-run
+  timeout 1800 "${bank[@]}" -- --ignored
+  timeout 1200 cargo test --workspace --test chat -- --ignored faults::
 }
 
 step_mutants() {

@@ -162,6 +162,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! - `docs/on-demand.md`, `docs/chat-tutorial.md`: children that are started by their first request and removed when idle.
 //! - `docs/clients.md`: how to call and manage children from outside the cluster.
 //! - `docs/store.md`, `docs/store-databases.md`: durable and exclusive children and saved state, in PostgreSQL or SQLite.
+//! - `docs/testing.md`: how to test children through crashes and deploys, in virtual time.
 //! - `docs/placement.md`: where children run, how to spread a few heavy ones evenly, and how to keep them from moving.
 //! - `docs/deployments.md`: how a new version of a service adds, updates and terminates children.
 //! - `docs/arguments.md`: how the arguments of children may change between versions of a service.
@@ -182,6 +183,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! | `metrics`, `metrics-0-25` | Publishing all of a node's metrics through version 0.24 or 0.25 of the `metrics` facade; see [`operations`]. |
 //! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
 //! | `postgres`, `sqlite` | A `Store` in that database. |
+//! | `testing` | The `testing` module, which runs your children through crashes and deploys in virtual time. |
 //! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
 
 // Compiles the examples of the README with the other documentation tests.
@@ -209,6 +211,10 @@ mod on_demand_page {}
 #[doc = include_str!("../docs/streams.md")]
 mod streams_page {}
 
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/testing.md")]
+mod testing_page {}
+
 pub mod admin;
 mod config;
 mod error;
@@ -229,6 +235,8 @@ pub use config::Config;
 pub use error::BoxError;
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
+#[cfg(feature = "testing")]
+pub use runtime::testing;
 #[cfg(feature = "runtime")]
 pub use runtime::{Child, ChildContext, ChildRef, Inbox, Node, NodeBuilder, Request, ScopeBuilder, Supervisor};
 pub use spec::ChildSpec;

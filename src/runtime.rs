@@ -1,11 +1,13 @@
 //! The tokio side: handles, sockets, timers and child tasks. All protocol decisions are made in `proto`.
+//!
+//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `observe`, `rpc`, `child`, `driver`, `admin`, `api`,
+//! `client`, `admin_methods`, `doctor`, `testing`.
 
 pub(crate) mod admin;
 mod admin_methods;
 pub(crate) mod api;
 pub(crate) mod child;
 mod client;
-mod clock;
 pub(crate) mod codec;
 #[cfg(feature = "doctor")]
 pub mod doctor;
@@ -15,6 +17,9 @@ pub(crate) mod observe;
 mod rpc;
 pub(crate) mod store;
 mod sync;
+mod system;
+#[cfg(feature = "testing")]
+pub mod testing;
 
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};

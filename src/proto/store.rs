@@ -3,7 +3,7 @@
 //! Each operation is one transaction on one scope. Any request or answer may be lost, repeated or arbitrarily late. [`transactions`]
 //! defines what the operations do, and the rule numbers refer to `docs/internals/store.md`.
 
-#[cfg(any(test, feature = "simulation"))]
+#[cfg(any(test, feature = "simulation", feature = "testing"))]
 pub mod memory;
 pub mod transactions;
 

@@ -2,7 +2,6 @@
 
 mod dialler;
 mod handshake;
-mod lookup;
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -26,7 +26,8 @@ use self::examination::{Examined, examine};
 use self::responder::respond;
 use crate::config::Config;
 use crate::error::StartNodeError;
-use crate::runtime::net::seeds::{local_among, reachable, resolve};
+use crate::runtime::net::seeds::{local_among, reachable};
+use crate::runtime::system::lookup::resolve;
 
 /// The most addresses that one check examines. Check a larger cluster from several nodes.
 const ADDRS_MAX: usize = 256;

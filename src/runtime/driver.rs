@@ -29,12 +29,12 @@ use self::observers::Observers;
 use self::pending::PendingRequests;
 use self::stores::{StoreResult, Stores};
 use super::child::tasks::Tasks;
-use super::clock::Clock;
 use super::net::connections::{Connections, Inbound};
 use super::net::seeds::Seeds;
 use super::observe::history::Histories;
 use super::observe::snapshot::Snapshot;
 use super::rpc::{Dispatcher, LoopRequest, SharedState, Upgrade};
+use super::system::clock::Clock;
 use crate::config::Config;
 use crate::error::WaitError;
 use crate::logging::line;
@@ -168,14 +168,16 @@ impl Driver {
         let inputs = &mut self.inputs;
         let is_due = due.is_some_and(|due| due <= self.clock.now());
         if !is_due {
-            inputs.timer.set(&self.clock, due);
+            inputs.timer.set(due);
         }
+        // No input starves, because every turn takes a batch of each kind.
         tokio::select! {
+            biased;
+            _ = &mut inputs.user_runtime, if !self.exit.runtime_gone => Wakeup::RuntimeGone,
             request = inputs.requests.recv(), if !self.exit.handles_gone => Wakeup::Request(request),
             Some((run, event)) = inputs.reports.recv() => Wakeup::Report(run, event),
             Some(inbound) = inputs.inbox.recv() => Wakeup::Inbound(inbound),
             Some(result) = self.stores.results.recv() => Wakeup::Store(result),
-            _ = &mut inputs.user_runtime, if !self.exit.runtime_gone => Wakeup::RuntimeGone,
             () = self.datagrams.ready() => Wakeup::Other,
             () = self.observers.log_progress() => Wakeup::Other,
             () = inputs.timer.rung(), if !is_due => Wakeup::Timer,

@@ -1,4 +1,4 @@
-//! Sockets, TCP connections, name lookups and keys.
+//! Datagrams, TCP connections, seeds and keys.
 
 pub(crate) mod connections;
 pub(crate) mod datagrams;
@@ -6,4 +6,3 @@ pub(crate) mod framed;
 pub(crate) mod frames;
 pub(crate) mod keyring;
 pub(crate) mod seeds;
-pub(crate) mod sockets;

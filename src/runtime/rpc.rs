@@ -30,7 +30,7 @@ pub use child_ref::{CallChild, ChildRef, SendToChild};
 pub(super) use client_requests::{Change, ChangeBy, Changed, Delete, List};
 pub(super) use connection_task::Upgrade;
 pub(super) use dispatcher::{Dispatcher, PendingReply};
-pub(super) use gateway::Gateway;
+pub(super) use gateway::{Gateway, Outage};
 pub(super) use loop_requests::{LoopRequest, unexpected};
 pub(super) use node_server::{NodeHandler, NodeServer};
 pub use request::Request;

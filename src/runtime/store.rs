@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Operation, StoreSetup};
+use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
 pub use builder::StoreBuilder;
 pub use export::{Imported, StoredChild};
@@ -64,7 +64,7 @@ pub(crate) struct Job {
 }
 
 /// A job, and when it was submitted.
-type Queued = (Job, Instant);
+pub(super) type Queued = (Job, Instant);
 
 /// A longer timeout is cut to this, so that adding it to the clock cannot overflow.
 const TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
@@ -181,6 +181,11 @@ impl Store {
     /// ```
     pub fn saved_states(&self, cluster: &str, scope: &str) -> SavedStates {
         SavedStates { store: self.clone(), scope: export::name(cluster, scope) }
+    }
+
+    /// Creates the handle of a back end.
+    pub(super) fn new((id, jobs): Started) -> Store {
+        Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs }
     }
 
     pub(crate) fn setup(&self) -> StoreSetup {

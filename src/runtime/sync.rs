@@ -1,8 +1,15 @@
 //! Helpers for locks, futures and panics.
+//!
+//! tokio's `select!` and `watch` choose at random what they poll or wake first, so a test of the kit would not repeat. A node uses
+//! `biased` selects, [`first_of`] and [`Watched`] instead.
 
 use std::any::Any;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+
+use tokio::sync::Notify;
 
 /// A boxed future.
 pub(crate) type BoxCall<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -21,4 +28,45 @@ pub(super) fn erased(task: impl Future<Output = ()> + Send + 'static) -> BoxCall
 pub(super) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&'static str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without a message")
+}
+
+/// Returns the result of the future that completes first. They take turns at being polled first, so none can starve the others.
+pub(super) async fn first_of<T, const N: usize>(mut futures: [Pin<&mut (dyn Future<Output = T> + Send)>; N]) -> T {
+    poll_fn(|cx| {
+        let ready = futures.iter_mut().map(|future| future.as_mut().poll(cx)).find(Poll::is_ready);
+        futures.rotate_left(1);
+        ready.unwrap_or(Poll::Pending)
+    })
+    .await
+}
+
+/// A value for whose changes tasks can wait.
+#[derive(Debug, Default)]
+pub(super) struct Watched<T> {
+    value: Mutex<T>,
+    changed: Notify,
+}
+
+impl<T> Watched<T> {
+    pub(super) fn read<R>(&self, read: impl FnOnce(&T) -> R) -> R {
+        read(&lock(&self.value))
+    }
+
+    /// Changes the value, and wakes all waiters.
+    pub(super) fn update<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+        let result = change(&mut lock(&self.value));
+        self.changed.notify_waiters();
+        result
+    }
+
+    pub(super) async fn wait_for(&self, holds: impl Fn(&T) -> bool) {
+        loop {
+            // Created first, so that it gets a change which follows the check.
+            let changed = self.changed.notified();
+            if self.read(&holds) {
+                return;
+            }
+            changed.await;
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! The modules of the state machine depend on each other one way, in the order that its documentation gives.
+//! The modules of the state machine and of the runtime depend on each other one way, in the orders that their documentation gives.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,11 +25,34 @@ fn names_from<'a>(code: &'a str, path: &'a str) -> impl Iterator<Item = &'a str>
     })
 }
 
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).expect("a source file")
+}
+
+fn source(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(path)
+}
+
 #[test]
 fn each_module_of_the_state_machine_uses_only_earlier_ones() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/proto");
-    let read = |path: &Path| fs::read_to_string(path).expect("a source file");
-    let (index, io) = (read(&root.with_extension("rs")), read(&root.join("io.rs")));
+    check_order("proto", &read(&source("proto/io.rs")));
+}
+
+#[test]
+fn each_module_of_the_runtime_uses_only_earlier_ones() {
+    check_order("runtime", "");
+}
+
+#[test]
+fn only_the_lowest_layer_of_the_runtime_knows_the_feature_of_the_test_kit() {
+    let knowing = files(&source("runtime")).into_iter().filter(|file| read(file).contains("feature = \"testing\""));
+    assert_eq!(Vec::from_iter(knowing), ["runtime/system/simulation.rs", "runtime.rs"].map(source));
+}
+
+/// `io` is the code of the module of that name, whose items are all exported.
+fn check_order(parent: &str, io: &str) {
+    let (root, path) = (source(parent), format!("crate::{parent}::"));
+    let index = read(&root.with_extension("rs"));
     let listed = index.split("only those before it:").nth(1).and_then(|rest| rest.split('.').next());
     let order: Vec<&str> = words(listed.expect("the order")).collect();
     let modules = index.lines().filter_map(|line| line.split("mod ").nth(1)?.strip_suffix(';'));
@@ -37,9 +60,8 @@ fn each_module_of_the_state_machine_uses_only_earlier_ones() {
     let rank = |name: &str| {
         let exports = index.lines().filter_map(|line| line.strip_prefix("pub use "));
         let exporter = exports.filter(|it| words(it).any(|word| word == name)).find_map(|it| words(it).next());
-        let is_of_io = ["struct", "enum", "const"]
-            .iter()
-            .any(|item| names_from(&io, &format!("pub {item} ")).any(|it| it == name));
+        let is_of_io =
+            ["struct", "enum", "const"].iter().any(|item| names_from(io, &format!("pub {item} ")).any(|it| it == name));
         let module = if order.contains(&name) { name } else { exporter.or(is_of_io.then_some("io"))? };
         order.iter().position(|it| *it == module)
     };
@@ -49,7 +71,7 @@ fn each_module_of_the_state_machine_uses_only_earlier_ones() {
             let lines = text.lines().take_while(|line| *line != "mod tests {");
             let code: String = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
             let up = "super::".repeat(file.strip_prefix(&root).expect("below it").components().count());
-            for name in names_from(&code, "crate::proto::").chain(names_from(&code, &up)) {
+            for name in names_from(&code, &path).chain(names_from(&code, &up)) {
                 assert!(rank(name).is_none_or(|used| used <= own), "{} uses {name}", file.display());
             }
         }

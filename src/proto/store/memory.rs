@@ -1,4 +1,4 @@
-//! A store in memory, for the simulator and as the reference in tests. A clone is a backup.
+//! A store in memory, for the simulator, the test kit, and as the reference in tests. A clone is a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,8 +4,8 @@ use std::future::IntoFuture;
 
 use super::supervisor::{StartChild, Started, remaining};
 use crate::error::{StartError, UpdateError};
-use crate::runtime::clock::Clock;
 use crate::runtime::sync::BoxCall;
+use crate::runtime::system::clock::Clock;
 
 /// The result of [`StartChild::or_update`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

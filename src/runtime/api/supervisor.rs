@@ -13,9 +13,9 @@ use super::or_update::StartOrUpdate;
 use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError};
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
 use crate::runtime::admin::Admin;
-use crate::runtime::clock::Clock;
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, PEEKED_MAX, Request, unexpected};
 use crate::runtime::sync::{BoxCall, lock};
+use crate::runtime::system::clock::Clock;
 use crate::spec::{ChildId, ChildSpec, sort_by_id};
 use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreStatus, Which};
 

@@ -22,9 +22,10 @@ use super::tasks::shortened;
 use crate::error::{BoxError, SpecError, StateError, StreamError};
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild, Time};
-use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::{Access, ChildRef, Dispatcher};
+use crate::runtime::system::clock::Clock;
+use crate::runtime::system::simulation::{Trace, trace};
 use crate::spec::{ChildId, ChildSpec, Kind};
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
@@ -181,7 +182,10 @@ impl ChildContext {
 
     /// Polls the child and records the poll for the detection of blocked threads.
     pub(crate) fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
-        self.dispatcher().polls.during(self.inner.run, poll)
+        trace(Trace::PollBegins(self.id()));
+        let result = self.dispatcher().polls.during(self.inner.run, poll);
+        trace(Trace::PollEnds);
+        result
     }
 
     /// Polls the child. An exclusive run whose lease has ended is aborted instead.

@@ -9,8 +9,8 @@ use tokio::sync::{Semaphore, oneshot};
 use super::state_codec::StateType;
 use crate::error::{LoadError, SaveError};
 use crate::proto::Time;
-use crate::runtime::clock::Clock;
 use crate::runtime::sync::lock;
+use crate::runtime::system::clock::Clock;
 
 /// The end of a node's lease in one scope. Runs compare it with the clock themselves, because after a pause of the process they resume
 /// before the protocol loop can stop them.

@@ -11,17 +11,17 @@ use tokio::time::{sleep, timeout};
 use twox_hash::XxHash3_64;
 
 use super::handshake::{Caller, Opened, TOO_OLD};
-use super::lookup;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::Capability;
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
-use crate::runtime::driver::launch;
 use crate::runtime::net::keyring;
-use crate::runtime::rpc::{Dispatcher, Gateway, LoopRequest, Upgrade};
-use crate::runtime::sync::erased;
+use crate::runtime::rpc::{Dispatcher, Gateway, LoopRequest, Outage, Upgrade};
+use crate::runtime::sync::{Watched, erased};
+use crate::runtime::system::lookup;
+use crate::runtime::system::random::random;
 
 /// How long a node may take to accept a client.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(3);
@@ -38,7 +38,7 @@ struct Dialler {
     /// For an operator, the addresses to try after the seeds. Its node must be able to answer it.
     members: Option<watch::Receiver<Vec<SocketAddr>>>,
     dispatcher: Arc<Dispatcher>,
-    outage: watch::Sender<Option<Arc<str>>>,
+    outage: Arc<Watched<Outage>>,
     dialled: u64,
 }
 
@@ -50,17 +50,18 @@ pub(super) async fn connect(
 ) -> Result<Arc<Gateway>, ConnectError> {
     let Config { cluster, seeds, security, .. } = usable(config)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
-    let instance = InstanceId::new(u64::from_be_bytes(launch::random()?));
-    let ((to_loop, requests), (outage, outage_receiver)) = (mpsc::unbounded_channel(), watch::channel(None));
+    let instance = InstanceId::new(u64::from_be_bytes(random()?));
+    let ((to_loop, requests), outage) = (mpsc::unbounded_channel(), Arc::<Watched<Outage>>::default());
     let dispatcher = Dispatcher::of_client(user.clone(), to_loop.downgrade());
     let caller = Caller { cluster, scope, security, instance };
     let (is_operator, (learn, members)) = (members.is_some(), watch::channel(members.unwrap_or_default()));
     let members = is_operator.then_some(members);
-    let mut dialler = Dialler { caller, seeds, members, dispatcher: dispatcher.clone(), outage, dialled: 0 };
+    let mut dialler =
+        Dialler { caller, seeds, members, dispatcher: dispatcher.clone(), outage: outage.clone(), dialled: 0 };
     dispatcher.with(|calls, _| calls.dialling(Dispatcher::GATEWAY));
     dialler.dial().await.map_err(ConnectError::NoNode)?;
     user.spawn(erased(dialler.run(requests)));
-    Ok(Gateway::new(dispatcher, outage_receiver, learn, to_loop))
+    Ok(Gateway::new(dispatcher, outage, learn, to_loop))
 }
 
 /// Validates the settings that a client uses, and loads its keys.
@@ -87,7 +88,9 @@ impl Dialler {
             match request {
                 LoopRequest::Dial(host) => {
                     let outage = self.dial().await.err();
-                    self.outage.send_if_modified(|known| std::mem::replace(known, outage.clone()) != outage);
+                    if self.outage.read(|known| known.why != outage) {
+                        self.outage.update(|known| known.why = outage.clone());
+                    }
                     if outage.is_some() {
                         sleep(PAUSE).await;
                         self.dispatcher.unreachable(host);
@@ -150,8 +153,14 @@ impl Dialler {
     }
 }
 
+impl Drop for Dialler {
+    fn drop(&mut self) {
+        self.outage.update(|outage| outage.is_final = true);
+    }
+}
+
 async fn resolve(seed: String) -> Result<Step, String> {
-    lookup::resolve(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
+    lookup::resolve_in_time(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
 }
 
 async fn open(caller: Caller, addr: SocketAddr, is_operator: bool) -> Result<Step, String> {

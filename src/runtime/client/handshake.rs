@@ -1,6 +1,6 @@
 //! The client's side of the handshake: the same three frames with which a member opens a connection for calls.
 
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use bytes::BytesMut;
 
@@ -12,8 +12,9 @@ use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
 use crate::proto::rpc::Ciphers;
 use crate::proto::wire::{Hello, Message, Purpose, Refusal, encode, encode_sender};
 use crate::proto::{Identity, InstanceId, ScopeId, placement};
-use crate::runtime::driver::launch::random;
 use crate::runtime::net::framed::FramedConnection;
+use crate::runtime::system::random::random;
+use crate::runtime::system::tcp::DetachedStream;
 
 const BEYOND_LOOPBACK: &str = "it is not on loopback, and security is plaintext: give this client the keys of the cluster, or \
                                set allow_beyond_loopback";
@@ -32,7 +33,7 @@ pub(super) struct Caller {
 
 /// A connection on which a node has accepted the client.
 pub(super) struct Opened {
-    pub(super) stream: TcpStream,
+    pub(super) stream: DetachedStream,
     pub(super) rest: BytesMut,
     pub(super) ciphers: Ciphers,
     /// The capabilities of the node.

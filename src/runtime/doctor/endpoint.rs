@@ -19,10 +19,12 @@ use crate::error::StartNodeError;
 use crate::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
 use crate::proto::wire::{Message, append, encode_sender};
 use crate::proto::{Identity, InstanceId};
-use crate::runtime::clock::{self, Clock};
 use crate::runtime::driver::launch;
-use crate::runtime::net::{keyring, sockets};
+use crate::runtime::net::keyring;
 use crate::runtime::sync::lock;
+use crate::runtime::system::clock::{self, Clock};
+use crate::runtime::system::random::random;
+use crate::runtime::system::sockets;
 
 /// The round-trip timeout of a datagram: enough for the other side of the world and a slow host.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
@@ -71,11 +73,11 @@ impl Endpoint {
         };
         let bound = if has_port { opened.addr } else { config.bind };
         let addr = launch::advertised(config.advertise, bound)?;
-        let instance = InstanceId::new(u64::from_be_bytes(launch::random()?));
-        let sender = Sender { instance, salt: launch::random()? };
+        let instance = InstanceId::new(u64::from_be_bytes(random()?));
+        let sender = Sender { instance, salt: random()? };
         let codec = Codec::keyed(&config.cluster, config.security.keys().unwrap_or_default(), sender);
         let datagrams = UdpSocket::from_std(opened.datagrams);
-        let questions = Questions { next: u64::from_be_bytes(launch::random()?), open: BTreeMap::new() };
+        let questions = Questions { next: u64::from_be_bytes(random()?), open: BTreeMap::new() };
         let endpoint = Endpoint {
             name: config.name.unwrap_or_else(|| addr.to_string()),
             cluster: config.cluster,
@@ -135,7 +137,7 @@ impl Endpoint {
     /// Generates the nonce that binds frames to one connection.
     pub(super) fn stream_nonce(&self) -> StreamNonce {
         // `open` has shown that random numbers are available.
-        launch::random().unwrap_or_default()
+        random().unwrap_or_default()
     }
 
     /// Sends datagrams of the given size, one at a time, until one is answered by a datagram of the same size.

@@ -8,11 +8,11 @@ use super::pending::{Pending, PendingNote};
 use super::{Driver, ScopeParts};
 use crate::logging::line;
 use crate::proto::{ChildEvent, Command, ConnId, Reply, RequestId, RunId, ScopeId, ScopeSetup, StreamEvent, Time};
-use crate::runtime::clock::DueTimer;
 use crate::runtime::net::connections::{Ending, Inbound};
 use crate::runtime::observe::history::Note;
 use crate::runtime::rpc::LoopRequest;
 use crate::runtime::store::{ScopeName, Store};
+use crate::runtime::system::clock::DueTimer;
 
 /// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
 /// few enough that replies wait only a few milliseconds.

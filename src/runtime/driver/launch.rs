@@ -1,14 +1,10 @@
 //! Starts a node: its sockets, its identity and the thread of its protocol loop.
 
-use std::io;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::rc::Rc;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, UdpSocket};
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -26,17 +22,20 @@ use crate::proto::rpc::Calls;
 use crate::proto::{Fanout, FaultSites, Identity, InstanceId, Node, NodeParams, Stats, Time};
 use crate::runtime::child::context::NodeServices;
 use crate::runtime::child::tasks::Tasks;
-use crate::runtime::clock::{self, Clock, DueTimer};
 use crate::runtime::net::connections::{Connections, INBOX_MAX};
 use crate::runtime::net::datagrams::Datagrams;
 use crate::runtime::net::keyring;
 use crate::runtime::net::seeds::Seeds;
-use crate::runtime::net::sockets::{self, Sockets};
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::{Dispatcher, LoopRequest, NodeHandler, NodeServer, SharedState};
 use crate::runtime::sync::{erased, panic_text};
+use crate::runtime::system::clock::{self, Clock};
+use crate::runtime::system::random::random;
+use crate::runtime::system::simulation::{Trace, trace};
+use crate::runtime::system::sockets::{self, BoundPort};
+use crate::runtime::system::threads;
 use crate::status::Standing;
 
 /// How long a node that has left waits for worker threads that are blocked, for example by a log that accepts no lines.
@@ -61,11 +60,17 @@ struct Launch {
     config: Config,
     options: NodeOptions,
     handler: NodeHandler,
-    sockets: Sockets,
+    port: BoundPort,
     clock: Clock,
     birth: NodeParams,
     user: Handle,
     workers: Workers,
+}
+
+impl Launch {
+    fn span(&self) -> NodeSpan {
+        NodeSpan::new(self.config.name.clone().unwrap_or_else(|| self.birth.addr.to_string()).into())
+    }
 }
 
 type Started = Result<NodeParts, StartNodeError>;
@@ -90,10 +95,10 @@ fn begin(
     options.check()?;
     keyring::load(&mut config.security)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
-    let sockets = sockets::open(config.bind, config.limits.datagram_buffer_bytes)?;
+    let port = BoundPort::open(config.bind, config.limits.datagram_buffer_bytes)?;
     let clock = Clock::start();
     let birth = NodeParams {
-        addr: advertised(config.advertise, sockets.addr)?,
+        addr: advertised(config.advertise, port.addr())?,
         instance: InstanceId::new(u64::from_be_bytes(random()?)),
         seed: random()?,
         wall_ms_at_zero: clock::wall_ms(),
@@ -104,8 +109,11 @@ fn begin(
     let (ready, started) = oneshot::channel();
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
     let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
-    let launch = Launch { config, options, handler, sockets, clock, birth, user, workers: workers.clone() };
-    if let Err(source) = spawn(launch, ready) {
+    let launch = Launch { config, options, handler, port, clock, birth, user, workers: workers.clone() };
+    let thread = format!("haulout-{}", launch.birth.addr.port());
+    if !threads::are_available() {
+        tokio::spawn(erased(run_as_task(launch, ready)));
+    } else if let Err(source) = threads::spawn(thread, Box::new(|| run(launch, ready))) {
         workers.finish(Duration::ZERO);
         return Err(no_thread(source));
     }
@@ -133,26 +141,12 @@ pub(crate) fn advertised(advertise: Option<SocketAddr>, bound: SocketAddr) -> Re
     Ok(addr)
 }
 
-pub(crate) fn random<const N: usize>() -> Result<[u8; N], StartNodeError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| StartNodeError::System { what: "random numbers", source: io::Error::other(error) })?;
-    Ok(bytes)
-}
-
-#[allow(clippy::disallowed_methods, reason = "the protocol loop has a thread of its own; see the driver")]
-fn spawn(launch: Launch, ready: Ready) -> io::Result<()> {
-    let name = format!("haulout-{}", launch.birth.addr.port());
-    thread::Builder::new().name(name).spawn(move || run(launch, ready)).map(drop)
-}
-
 /// Runs the loop. If it panics, the sockets close and the children are aborted, which other nodes see as an ordinary crash.
 fn run(launch: Launch, ready: Ready) {
     let workers = launch.workers.clone();
     // Dropping the last handle of a runtime that was shut down drops user values, such as thread callbacks.
     let user = workers.defer_drop(launch.user.clone());
-    let name = launch.config.name.clone().unwrap_or_else(|| launch.birth.addr.to_string());
-    let span = NodeSpan::new(name.into());
+    let span = launch.span();
     let log_writer = LogWriter::begin(&workers, span.clone());
     let leave_replies = catch_unwind(AssertUnwindSafe(|| run_loop(launch, ready, span, log_writer.clone())))
         .unwrap_or_else(|panic| {
@@ -168,12 +162,26 @@ fn run(launch: Launch, ready: Ready) {
         });
     drop((log_writer, user));
     workers.finish(WORKERS_FINISH_TIMEOUT);
+    reply_to_leave(leave_replies);
+}
+
+/// Runs the loop of a simulated node, beside its children.
+async fn run_as_task(launch: Launch, ready: Ready) {
+    let span = launch.span();
+    let log_writer = LogWriter::new(&launch.workers, span.clone());
+    let task = tokio::spawn(erased(async { reply_to_leave(drive(launch, ready, span, log_writer).await) }));
+    if let Err(Ok(panic)) = task.await.map_err(|error| error.try_into_panic()) {
+        trace(Trace::Panic(panic_text(&*panic)));
+    }
+}
+
+fn reply_to_leave(leave_replies: Option<LeaveReplies>) {
     for (caller, reply) in leave_replies.unwrap_or_default() {
         let _ = caller.send(reply);
     }
 }
 
-fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
+fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> Option<LeaveReplies> {
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(source) => {
@@ -187,7 +195,7 @@ fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWrit
     leave_replies
 }
 
-async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogWriter>) -> Option<LeaveReplies> {
+async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> Option<LeaveReplies> {
     let (sentinel, user_runtime) = watch_runtime(&launch.user);
     let handler = launch.handler;
     let (driver, parts) = match assemble(launch, span, log_writer, user_runtime) {
@@ -212,17 +220,16 @@ async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Rc<LogW
 fn assemble(
     launch: Launch,
     span: NodeSpan,
-    log_writer: Rc<LogWriter>,
+    log_writer: Arc<LogWriter>,
     user_runtime: oneshot::Receiver<()>,
 ) -> Result<(Driver, NodeParts), StartNodeError> {
-    let Launch { config, options, sockets, clock, birth, user, workers, .. } = launch;
+    let Launch { config, options, port, clock, birth, user, workers, .. } = launch;
     let NodeParams { addr, instance, rules, .. } = birth;
-    let unbound = |source| StartNodeError::Bind { addr: sockets.addr, source };
-    let datagrams = Datagrams::new(UdpSocket::from_std(sockets.datagrams).map_err(unbound)?);
-    let listener = TcpListener::from_std(sockets.listener).map_err(unbound)?;
-    let timer = DueTimer::new().map_err(|source| StartNodeError::System { what: "a timer", source })?;
+    let buffer_bytes = port.datagram_buffer_bytes().unwrap_or(config.limits.datagram_buffer_bytes);
+    let (socket, listener) = port.attach()?;
+    let timer = clock.timer().map_err(|source| StartNodeError::System { what: "a timer", source })?;
     let node = Node::new(&config, birth, clock.now())?.with_state_timeout(options.state_timeout).serving_calls();
-    log_start(&node, sockets.datagram_buffer_bytes, config.limits.datagram_buffer_bytes);
+    log_start(&node, buffer_bytes, config.limits.datagram_buffer_bytes);
 
     let (to_loop, requests) = mpsc::unbounded_channel();
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
@@ -251,14 +258,14 @@ fn assemble(
         stores: Stores::new(clock.clone()),
         clock,
         config,
-        datagrams,
+        datagrams: Datagrams::new(socket),
         connections,
         dispatcher: dispatcher.clone(),
         upgrades: Default::default(),
         tasks: Tasks::new(dispatcher.user.clone(), services),
         scopes: Default::default(),
         pending: Default::default(),
-        counted: Stats { datagram_buffer_bytes: sockets.datagram_buffer_bytes as u64, ..Stats::default() },
+        counted: Stats { datagram_buffer_bytes: buffer_bytes as u64, ..Stats::default() },
         observers: Observers::new(&workers, log_writer, standing_sender),
         histories,
         inputs: Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime },

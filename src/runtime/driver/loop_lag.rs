@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::proto::Time;
-use crate::runtime::clock::Clock;
+use crate::runtime::system::clock::Clock;
 
 /// Shared by the loop, which writes it twice in each turn, and the handles.
 #[derive(Clone, Debug)]

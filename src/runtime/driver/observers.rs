@@ -1,6 +1,6 @@
 //! What the protocol loop shows to users: events, log lines, the join status and metrics.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -19,14 +19,14 @@ use crate::status::{Event, Standing};
 pub(super) struct Observers {
     pub(super) log: EventLog,
     events: EventQueue,
-    pub(super) log_writer: Rc<LogWriter>,
+    pub(super) log_writer: Arc<LogWriter>,
     pub(super) standing: DeliveryQueue<Standing>,
     #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     pub(super) metrics: Metrics,
 }
 
 impl Observers {
-    pub(super) fn new(workers: &Workers, log_writer: Rc<LogWriter>, standing: watch::Sender<Standing>) -> Self {
+    pub(super) fn new(workers: &Workers, log_writer: Arc<LogWriter>, standing: watch::Sender<Standing>) -> Self {
         Observers {
             log: EventLog::default(),
             events: EventQueue::default(),

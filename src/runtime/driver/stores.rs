@@ -9,9 +9,9 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedLease;
-use crate::runtime::clock::Clock;
 use crate::runtime::observe::histogram::{Durations, Histogram};
 use crate::runtime::store::{Job, SavedStates, ScopeName, Store};
+use crate::runtime::system::clock::Clock;
 
 /// The result of the request with this ticket, or `None` to say that it is making progress.
 pub(super) struct StoreResult(ScopeId, u64, Option<Result<Answer, StoreError>>);

@@ -11,9 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -25,6 +23,7 @@ use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ConnId, HALF_OPEN_MAX, MAX_FRAME_BYTES};
 use crate::runtime::sync::erased;
+use crate::runtime::system::tcp::{DetachedStream, TcpListener, TcpStream};
 
 /// The capacity of the channel to the protocol loop: 136 MiB with the largest frames, usually far less.
 pub(crate) const INBOX_MAX: usize = 128;
@@ -46,10 +45,6 @@ const SHORTAGE_OVER: Duration = Duration::from_secs(1);
 /// The pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long a connection is idle before the kernel sends a keepalive. Some firewalls forget idle connections after 350 seconds, and two
-/// keepalives fit into that time.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(150);
-
 /// Small frames are coalesced into writes of at least this size, if enough are queued.
 const WRITE_BYTES: usize = 128 * 1024;
 
@@ -65,7 +60,7 @@ pub(crate) enum Inbound {
     /// A connection ended, other than by [`Connections::close`].
     Closed(ConnId, Ending),
     /// A connection was [upgraded](Connections::upgrade). The buffer holds the bytes that were read but not delivered as frames.
-    Upgraded(ConnId, std::net::TcpStream, BytesMut),
+    Upgraded(ConnId, DetachedStream, BytesMut),
     /// The lookup of a seed has finished.
     Seed(Resolved),
 }
@@ -332,8 +327,9 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
     let mut shortage = Shortage::default();
     loop {
         let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+            biased;
             () = inbox.closed() => return,
+            accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok((stream, from)) => {
@@ -367,15 +363,8 @@ pub(crate) async fn dial(to: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Sets the socket options. The connection works without them, so errors are ignored.
-pub(crate) fn prepare(stream: &TcpStream) {
-    // Frames are already coalesced here, so the kernel need not wait for more.
-    let _ = stream.set_nodelay(true);
-    let _ = SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE));
-}
-
 async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receiver<()>>) {
-    prepare(&stream);
+    stream.prepare();
     let Link { conn, inbox, queued, backlog_bytes, upgrade_requested } = link;
     let ending = {
         let (reader, writer) = stream.split();
@@ -393,7 +382,7 @@ async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receive
     // These sends fail only if the loop is gone.
     match ending {
         Some(Ending::Upgraded(rest)) => {
-            let upgrade_signal = stream.into_std().map(|stream| Inbound::Upgraded(conn, stream, rest));
+            let upgrade_signal = stream.detach().map(|stream| Inbound::Upgraded(conn, stream, rest));
             drop(inbox.send(upgrade_signal.unwrap_or_else(|error| Inbound::Closed(conn, Ending::Lost(error)))).await);
         }
         Some(ending) => drop(inbox.send(Inbound::Closed(conn, ending)).await),

@@ -9,11 +9,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::net::UdpSocket;
-
 use crate::logging::line;
 use crate::proto::Time;
 use crate::proto::packet::DATAGRAM_BYTES_MAX;
+use crate::runtime::system::udp::UdpSocket;
 
 /// The largest datagram that overtakes. An encrypted suspicion between IPv6 addresses has about 130 bytes.
 const SMALL_BYTES_MAX: usize = 192;
@@ -110,12 +109,13 @@ mod tests {
 
     /// Sends numbered datagrams of these sizes, and returns the numbers in the order in which they are handled, if each takes `cost`.
     async fn handled_order(sizes: &[usize], cost: Duration) -> Vec<u8> {
-        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let (to, sender) = (socket.local_addr().unwrap(), std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
         for (number, size) in (0..).zip(sizes) {
             sender.send_to(&vec![number; *size], to).unwrap();
         }
-        let (mut datagrams, now, mut order) = (Datagrams::new(socket), Cell::new(Time::ZERO), Vec::new());
+        let (mut datagrams, now, mut order) =
+            (Datagrams::new(UdpSocket::Real(socket)), Cell::new(Time::ZERO), Vec::new());
         while order.len() < sizes.len() {
             datagrams.ready().await;
             let handle = |_, _, bytes: &[u8]| {

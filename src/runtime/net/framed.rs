@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use crate::runtime::net::connections;
 use crate::runtime::net::frames::{self, Decoder};
+use crate::runtime::system::tcp::{DetachedStream, TcpStream};
 
 /// Sends and receives one frame at a time.
 pub(crate) struct FramedConnection {
@@ -19,14 +19,14 @@ pub(crate) struct FramedConnection {
 impl FramedConnection {
     pub(crate) async fn dial(to: SocketAddr) -> io::Result<Self> {
         let stream = connections::dial(to).await?;
-        connections::prepare(&stream);
+        stream.prepare();
         Ok(FramedConnection { stream, decoder: Decoder::trusted() })
     }
 
     /// Wraps a connection from an untrusted peer.
     #[cfg(feature = "doctor")]
-    pub(crate) fn accepted(stream: TcpStream) -> Self {
-        FramedConnection { stream, decoder: Decoder::untrusted() }
+    pub(crate) fn accepted(stream: tokio::net::TcpStream) -> Self {
+        FramedConnection { stream: TcpStream::Real(stream), decoder: Decoder::untrusted() }
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -34,8 +34,8 @@ impl FramedConnection {
     }
 
     /// Returns the socket and the bytes that were read after the last frame.
-    pub(crate) fn into_parts(self) -> io::Result<(std::net::TcpStream, BytesMut)> {
-        Ok((self.stream.into_std()?, self.decoder.into_rest()))
+    pub(crate) fn into_parts(self) -> io::Result<(DetachedStream, BytesMut)> {
+        Ok((self.stream.detach()?, self.decoder.into_rest()))
     }
 
     pub(crate) async fn send(&mut self, frame: &[u8]) -> io::Result<()> {

@@ -1,22 +1,21 @@
 //! Resolves the seeds, separately and again for each attempt, and warns about those that do not resolve.
-//!
-//! There is no timeout here: the system's resolver has one for each name server, and then tries the next.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::connections::Inbound;
-use super::sockets::source_towards;
 use crate::config::Config;
-use crate::config::host_port::{HostPort, HostPortError};
+use crate::config::host_port::HostPort;
 use crate::logging::line;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Lookup, Time};
 use crate::runtime::sync::erased;
+use crate::runtime::system::lookup::resolve;
+use crate::runtime::system::sockets::source_towards;
+use crate::runtime::system::tcp::TcpStream;
 
 /// The minimum interval between warnings about one seed.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
@@ -165,13 +164,6 @@ pub(crate) fn reachable(bound: SocketAddr, mut addrs: Vec<SocketAddr>) -> Result
         true => Err(format!("it has no address of the same IP version as `bind`, which is {}", bound.ip())),
         false => Ok(addrs),
     }
-}
-
-/// Resolves a seed.
-pub(crate) async fn resolve(seed: &str) -> Result<Vec<SocketAddr>, String> {
-    let place: HostPort = seed.parse().map_err(|error: HostPortError| error.to_string())?;
-    let found = lookup_host((place.host(), place.port())).await.map_err(|error| error.to_string())?;
-    Ok(found.collect())
 }
 
 #[cfg(test)]

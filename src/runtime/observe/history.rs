@@ -17,6 +17,7 @@ use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
 use crate::proto::{InstanceId, ScopeId, Time};
+use crate::runtime::system::simulation::{Trace, trace};
 use crate::spec::ChildId;
 use crate::status::{Event, StoreStatus};
 
@@ -136,6 +137,7 @@ impl Histories {
         let (at, node, origin) =
             (self.wall_at_zero + at.since(Time::ZERO), self.node.0.clone(), (self.node.1, self.position));
         let entry = HistoryEntry { at, node, event, child, kind, count: 1, member, detail, origin, subject };
+        trace(Trace::History(&entry));
         if entry.child.is_none() {
             return history.publish(entry, is_routine);
         }

@@ -3,10 +3,8 @@
 //! The loop only counts lines. The queue is bounded: further lines are dropped and counted, and the count is logged once the log accepts
 //! lines again.
 
-use std::cell::Cell;
-use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -15,6 +13,7 @@ use tracing::{Span, error_span};
 use super::workers::{DeliveryQueue, Workers};
 use crate::logging::{self, Line, line, target};
 use crate::proto::Time;
+use crate::runtime::sync::lock;
 
 /// The capacity of the queue: minutes of normal logging, or one second of packet traces. About a megabyte.
 const WAITING_MAX: u64 = 4_096;
@@ -49,12 +48,12 @@ impl NodeSpan {
 /// The protocol loop's end of the log queue.
 pub(crate) struct LogWriter {
     queue: DeliveryQueue<Line>,
-    submitted: Cell<u64>,
+    submitted: AtomicU64,
     written: Arc<Written>,
-    left_out: Cell<u64>,
+    left_out: AtomicU64,
     /// Dropped lines that no warning has mentioned yet.
-    unreported: Cell<u64>,
-    last_report: Cell<Time>,
+    unreported: AtomicU64,
+    last_report: Mutex<Time>,
 }
 
 #[derive(Default)]
@@ -75,18 +74,22 @@ impl Drop for Counted<'_> {
 }
 
 impl LogWriter {
-    /// Redirects the lines of this thread to a worker thread.
-    pub(crate) fn begin(workers: &Workers, span: NodeSpan) -> Rc<Self> {
+    /// Creates a queue that gets no lines, for a loop that shares its thread.
+    pub(crate) fn new(workers: &Workers, span: NodeSpan) -> Arc<Self> {
         let written = Arc::<Written>::default();
         let counts = written.clone();
         let queue = workers.queue(move |line: Line| {
             let _counted = Counted(&counts);
             span.get().in_scope(line);
         });
-        let (submitted, left_out, unreported) = (Cell::new(0), Cell::new(0), Cell::new(0));
-        let writer =
-            Rc::new(LogWriter { queue, submitted, written, left_out, unreported, last_report: Cell::default() });
-        let takes = Rc::downgrade(&writer);
+        let (submitted, left_out, unreported, last_report) = Default::default();
+        Arc::new(LogWriter { queue, submitted, written, left_out, unreported, last_report })
+    }
+
+    /// Redirects the lines of this thread to a worker thread.
+    pub(crate) fn begin(workers: &Workers, span: NodeSpan) -> Arc<Self> {
+        let writer = LogWriter::new(workers, span);
+        let takes = Arc::downgrade(&writer);
         logging::redirect_to(move |line| {
             if let Some(writer) = takes.upgrade() {
                 writer.take(line);
@@ -97,17 +100,17 @@ impl LogWriter {
 
     fn take(&self, line: Line) {
         if self.submitted() - self.written() < WAITING_MAX {
-            self.submitted.set(self.submitted() + 1);
+            self.submitted.fetch_add(1, Ordering::Relaxed);
             self.queue.push(line);
         } else {
-            self.left_out.set(self.left_out() + 1);
-            self.unreported.set(self.unreported.get() + 1);
+            self.left_out.fetch_add(1, Ordering::Relaxed);
+            self.unreported.fetch_add(1, Ordering::Relaxed);
         }
     }
 
     /// Returns the number of lines queued so far, excluding dropped ones.
     pub(crate) fn submitted(&self) -> u64 {
-        self.submitted.get()
+        self.submitted.load(Ordering::Relaxed)
     }
 
     /// Returns how many of them have been written.
@@ -121,7 +124,7 @@ impl LogWriter {
 
     /// Returns the number of dropped lines.
     pub(crate) fn left_out(&self) -> u64 {
-        self.left_out.get()
+        self.left_out.load(Ordering::Relaxed)
     }
 
     /// Resolves when more lines have been written since the last call.
@@ -138,11 +141,11 @@ impl LogWriter {
 
     /// Logs the number of dropped lines, if the queue has room.
     pub(crate) fn report_dropped(&self, now: Time) {
-        let left_out = self.unreported.get();
+        let left_out = self.unreported.load(Ordering::Relaxed);
         let has_room = self.submitted() - self.written() < WAITING_MAX;
-        if left_out > 0 && has_room && now.since(self.last_report.get()) >= REPORT_INTERVAL {
-            self.unreported.set(0);
-            self.last_report.set(now);
+        if left_out > 0 && has_room && now.since(*lock(&self.last_report)) >= REPORT_INTERVAL {
+            self.unreported.store(0, Ordering::Relaxed);
+            *lock(&self.last_report) = now;
             line!(
                 NODE,
                 [left_out],
@@ -176,14 +179,14 @@ mod tests {
         assert_eq!((writer.submitted(), writer.left_out()), (WAITING_MAX, 7));
         let now = Time::ZERO + REPORT_INTERVAL;
         writer.report_dropped(now);
-        assert_eq!(writer.unreported.get(), 7, "there is no room to report it");
+        assert_eq!(writer.unreported.load(Ordering::Relaxed), 7, "there is no room to report it");
         drop((go_on, writes));
         assert!(written.iter().eq(1..WAITING_MAX), "the others are written, in their order");
         while !writer.is_done() {
             std::thread::yield_now();
         }
         writer.report_dropped(now);
-        assert_eq!((writer.unreported.get(), writer.left_out()), (0, 7));
+        assert_eq!((writer.unreported.load(Ordering::Relaxed), writer.left_out()), (0, 7));
         drop(writer);
         workers.finish(REPORT_INTERVAL);
     }

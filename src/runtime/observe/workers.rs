@@ -13,10 +13,10 @@ use std::io;
 use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
 
 use crate::runtime::sync::lock;
+use crate::runtime::system::threads;
 
 /// The workers of a node: one that may be blocked, and one for everything else.
 const WORKERS: usize = 2;
@@ -47,14 +47,13 @@ trait Deliver: Send + Sync {
 
 impl Workers {
     /// Starts the threads. The caller must end them with [`finish`](Self::finish).
-    #[allow(clippy::disallowed_methods, reason = "nothing else may wait for users; see the module")]
     pub(crate) fn start(port: u16) -> io::Result<Self> {
-        let work = Work { ready: VecDeque::new(), workers: WORKERS, is_closed: false };
+        let workers = if threads::are_available() { WORKERS } else { 0 };
+        let work = Work { ready: VecDeque::new(), workers, is_closed: false };
         let pool = Arc::new(Pool { work: Mutex::new(work), work_available: Condvar::new(), ended: Condvar::new() });
-        for number in 1..=WORKERS {
+        for number in 1..=workers {
             let theirs = pool.clone();
-            // Linux keeps only 15 bytes of a thread name.
-            let spawned = thread::Builder::new().name(format!("haulout-{port}-{number}")).spawn(move || theirs.serve());
+            let spawned = threads::spawn(format!("haulout-{port}-{number}"), Box::new(move || theirs.serve()));
             if let Err(error) = spawned {
                 let mut work = lock(&pool.work);
                 work.workers = number - 1;
@@ -103,7 +102,7 @@ impl Pool {
             return;
         }
         drop(work);
-        // The node is gone, so this is a user's thread.
+        // The node is gone or simulated, so this is a user's thread.
         while queue.deliver() {}
     }
 

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::client_requests::{self, Change, ChangeBy, Changed, Delete, List, Listed, Watch};
@@ -19,6 +18,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
 use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::codec::values::{read_own, write_compact};
+use crate::runtime::sync::Watched;
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::Which;
 
@@ -34,7 +34,7 @@ pub(super) struct ClientServer {
     scope: ScopeId,
     /// How the history names this client.
     name: Arc<str>,
-    drains: watch::Receiver<bool>,
+    drains: Arc<Watched<bool>>,
     tasks: JoinSet<CallNo>,
     /// The task of each request, and whether it has been answered. The client may give up just as its task answers.
     in_progress: OrdMap<CallNo, (AbortHandle, Arc<AtomicBool>)>,
@@ -62,7 +62,7 @@ impl ClientServer {
         dispatcher: Arc<Dispatcher>,
         conn: ConnId,
         (scope, addr): (ScopeId, SocketAddr),
-        drains: watch::Receiver<bool>,
+        drains: Arc<Watched<bool>>,
     ) -> Self {
         let name = format!("a client at {}", addr.ip()).into();
         ClientServer { dispatcher, conn, scope, name, drains, tasks: JoinSet::new(), in_progress: OrdMap::new() }
@@ -139,7 +139,7 @@ async fn run(
     dispatcher: &Arc<Dispatcher>,
     (scope, client): (ScopeId, Arc<str>),
     request: rpc::Request,
-    mut drains: watch::Receiver<bool>,
+    drains: Arc<Watched<bool>>,
 ) -> Result<Bytes, Failure> {
     let name = request.name.clone();
     let written = match std::str::from_utf8(name.as_bytes()) {
@@ -157,9 +157,10 @@ async fn run(
             let Watch { id, known } = read(request)?;
             let to = Target::new(scope, id);
             let status = tokio::select! {
+                biased;
                 status = dispatcher.watch(&to, known) => status?,
                 // A drain can't wait for a watch, which may never end.
-                _ = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
+                () = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
             };
             write_compact(&status)
         }

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -9,9 +10,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
 use super::Dispatcher;
@@ -22,14 +21,14 @@ use crate::proto::crdt::Capabilities;
 use crate::proto::rpc::{Answer, Ciphers, Decryptor, Encryptor, Incoming, Question};
 use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::net::frames::{self, Decoder};
+use crate::runtime::sync::first_of;
+use crate::runtime::system::tcp::DetachedStream;
 
 /// A client pings its node after this long without receiving anything.
 const PING_AFTER: Duration = Duration::from_millis(500);
 /// After this many unanswered pings the client drops the connection: slightly later than members declare a node down, and within the
 /// default timeout of a call.
 const PINGS_MAX: u32 = 5;
-/// The kernel probes an accepted connection after this long without a packet. A live caller pings more often.
-const PROBE_AFTER: Duration = Duration::from_secs(5);
 
 /// A connection that has completed its handshake and is being passed from the protocol loop to the dispatcher.
 pub(in crate::runtime) struct Upgrade {
@@ -58,7 +57,7 @@ impl Upgrade {
     pub(in crate::runtime) fn complete(
         self,
         conn: ConnId,
-        stream: std::net::TcpStream,
+        stream: DetachedStream,
         rest: BytesMut,
         dispatcher: &Arc<Dispatcher>,
     ) {
@@ -98,22 +97,23 @@ impl Drop for CloseGuard {
 
 async fn serve(
     upgrade: Upgrade,
-    stream: std::net::TcpStream,
+    stream: DetachedStream,
     rest: BytesMut,
     signals: Signals,
     guard: &CloseGuard,
 ) -> io::Result<()> {
     let CloseGuard { dispatcher, conn } = guard;
     if conn.is_accepted() {
-        expect_keepalives(&stream, upgrade.client_of.is_some());
+        stream.expect_keepalives(upgrade.client_of.is_some());
     }
-    let mut stream = TcpStream::from_std(stream)?;
+    let mut stream = stream.attach()?;
     let Upgrade { ciphers: Ciphers { sending, hearing }, client_of, early, .. } = upgrade;
     let peer = stream.peer_addr()?;
     let (reader, writer) = stream.split();
     let (is_batching, has_received) = (&AtomicBool::new(false), &AtomicBool::new(true));
     let (decoder, incoming) = (Decoder::resume(rest), Incoming::default());
     let reader = Reader { reader, decoder, hearing, incoming, early, is_batching, has_received };
+    let writing = pin!(write(writer, sending, dispatcher, *conn, is_batching));
     if conn.is_accepted() {
         let mut server =
             client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, (scope, peer), signals.drains));
@@ -125,11 +125,7 @@ async fn serve(
                 calls.note_progress(now, *conn, read);
             });
         };
-        tokio::select! {
-            ended = reader.run(handle) => ended,
-            ended = write(writer, sending, dispatcher, *conn, is_batching) => ended,
-            () = dispatcher.confirm_checks(signals.checks) => Ok(()),
-        }
+        first_of([pin!(reader.run(handle)), writing, pin!(dispatcher.confirm_checks(signals.checks))]).await
     } else {
         let handle = |answers: &mut Vec<Answer>, _| {
             if !answers.is_empty() {
@@ -137,28 +133,14 @@ async fn serve(
                     .with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
             }
         };
-        tokio::select! {
-            ended = reader.run(handle) => ended,
-            ended = write(writer, sending, dispatcher, *conn, is_batching) => ended,
-            () = gateway_timeout(dispatcher, *conn, has_received), if client_of.is_some() => Err(io::ErrorKind::TimedOut.into()),
-            () = member_timeout(dispatcher, *conn, has_received), if client_of.is_none() => Err(io::ErrorKind::TimedOut.into()),
-        }
-    }
-}
-
-/// Makes the kernel close an accepted connection whose peer has vanished. If the peer is only busy, its kernel answers the probes.
-///
-/// Keepalives cover an idle connection. With data in flight, a member replaces the connection itself; a client that has vanished can't, so
-/// it has 10 s to accept more of it.
-fn expect_keepalives(stream: &std::net::TcpStream, is_client: bool) {
-    let (socket, keepalive) = (SockRef::from(stream), TcpKeepalive::new().with_time(PROBE_AFTER));
-    #[cfg(any(target_os = "linux", target_os = "android", target_os = "macos", target_os = "freebsd"))]
-    let keepalive = keepalive.with_interval(Duration::from_secs(1)).with_retries(5);
-    // The connection works without either option, so errors are ignored.
-    let _ = socket.set_tcp_keepalive(&keepalive);
-    if is_client {
-        #[cfg(any(target_os = "linux", target_os = "android"))]
-        let _ = socket.set_tcp_user_timeout(Some(2 * PROBE_AFTER));
+        let timeout = async {
+            match client_of {
+                Some(_) => gateway_timeout(dispatcher, *conn, has_received).await,
+                None => member_timeout(dispatcher, *conn, has_received).await,
+            }
+            Err(io::ErrorKind::TimedOut.into())
+        };
+        first_of([pin!(reader.run(handle)), writing, pin!(timeout)]).await
     }
 }
 

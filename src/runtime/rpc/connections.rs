@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
@@ -11,7 +11,7 @@ use super::{Dispatcher, LoopRequest};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::LINGER;
 use crate::proto::{ConnId, InstanceId};
-use crate::runtime::sync::{erased, lock};
+use crate::runtime::sync::{Watched, erased, lock};
 
 /// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.
 const CONFIRM_AFTER: Duration = Duration::from_millis(50);
@@ -28,13 +28,13 @@ struct Connection {
     task: Option<AbortHandle>,
     peer: InstanceId,
     checks: mpsc::Sender<Arc<Check>>,
-    drains: watch::Sender<bool>,
+    drains: Arc<Watched<bool>>,
 }
 
 /// The task's end of a [`Connection`].
 pub(super) struct Signals {
     pub(super) checks: mpsc::Receiver<Arc<Check>>,
-    pub(super) drains: watch::Receiver<bool>,
+    pub(super) drains: Arc<Watched<bool>>,
 }
 
 /// A member's liveness check of its connections. Each of their tasks holds a reference, and the last one to run confirms it.
@@ -51,9 +51,9 @@ impl Dispatcher {
         peer: InstanceId,
         serve: impl FnOnce(Signals) -> F,
     ) {
-        let ((checks, checked), (drains, drained)) = (mpsc::channel(1), watch::channel(false));
-        lock(&self.connections.open).insert(conn, Connection { task: None, peer, checks, drains });
-        let task = self.user.spawn(erased(serve(Signals { checks: checked, drains: drained }))).abort_handle();
+        let ((checks, checked), drains) = (mpsc::channel(1), Arc::<Watched<bool>>::default());
+        lock(&self.connections.open).insert(conn, Connection { task: None, peer, checks, drains: drains.clone() });
+        let task = self.user.spawn(erased(serve(Signals { checks: checked, drains }))).abort_handle();
         // If the task has already ended, its entry is gone.
         lock(&self.connections.open).entry(conn).and_modify(|kept| kept.task = Some(task));
         if !self.with(|calls, _| calls.is_open(conn)) {
@@ -90,7 +90,7 @@ impl Dispatcher {
     pub(in crate::runtime) fn drain(self: &Arc<Self>, conn: ConnId) {
         let Some(drains) = lock(&self.connections.open).get(&conn).map(|open| open.drains.clone()) else { return };
         self.with(|calls, now| calls.part(now, conn));
-        if drains.send_replace(true) || !conn.is_accepted() {
+        if drains.update(|drains| std::mem::replace(drains, true)) || !conn.is_accepted() {
             return;
         }
         let dispatcher = self.clone();
@@ -153,7 +153,7 @@ impl Dispatcher {
     }
 
     /// Confirms each check, as a part of the task that serves a connection. Never ends.
-    pub(super) async fn confirm_checks(&self, mut checks: mpsc::Receiver<Arc<Check>>) {
+    pub(super) async fn confirm_checks<T>(&self, mut checks: mpsc::Receiver<Arc<Check>>) -> T {
         while let Some(check) = checks.recv().await {
             sleep(CONFIRM_AFTER).await;
             self.confirm(check);

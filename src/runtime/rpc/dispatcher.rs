@@ -22,10 +22,10 @@ use super::{LoopRequest, unexpected};
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Stats, Time};
-use crate::runtime::clock::Clock;
 use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::histogram::Durations;
 use crate::runtime::sync::{erased, lock};
+use crate::runtime::system::clock::Clock;
 use crate::spec::Spec;
 use crate::status::{ChildStatus, NotRunning};
 

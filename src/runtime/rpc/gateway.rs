@@ -14,15 +14,24 @@ use super::dispatcher::Dispatcher;
 use super::request::Request;
 use crate::error::ClientError;
 use crate::proto::ScopeId;
+use crate::runtime::sync::Watched;
 use crate::spec::ChildId;
 use crate::status::ChildStatus;
+
+/// What keeps a client from connecting.
+#[derive(Debug, Default)]
+pub(in crate::runtime) struct Outage {
+    /// Why the last attempt failed, if it did.
+    pub(in crate::runtime) why: Option<Arc<str>>,
+    /// Whether the dialler is gone.
+    pub(in crate::runtime) is_final: bool,
+}
 
 /// Sends a client's requests to its current node.
 #[derive(Debug)]
 pub(in crate::runtime) struct Gateway {
     dispatcher: Arc<Dispatcher>,
-    /// Why the last attempt to connect failed, if it did.
-    outage: watch::Receiver<Option<Arc<str>>>,
+    outage: Arc<Watched<Outage>>,
     next_request: AtomicU64,
     /// The addresses that the dialler of an operator tries after the seeds.
     members: watch::Sender<Vec<SocketAddr>>,
@@ -33,7 +42,7 @@ pub(in crate::runtime) struct Gateway {
 impl Gateway {
     pub(in crate::runtime) fn new(
         dispatcher: Arc<Dispatcher>,
-        outage: watch::Receiver<Option<Arc<str>>>,
+        outage: Arc<Watched<Outage>>,
         members: watch::Sender<Vec<SocketAddr>>,
         to_loop: mpsc::UnboundedSender<LoopRequest>,
     ) -> Arc<Self> {
@@ -50,7 +59,7 @@ impl Gateway {
     }
 
     pub(super) fn outage(&self) -> Option<Arc<str>> {
-        self.outage.borrow().clone()
+        self.outage.read(|outage| outage.why.clone())
     }
 
     /// Sends the node a client request. Each is addressed to a different child id, so that none waits behind another.
@@ -71,6 +80,7 @@ impl Gateway {
     ) -> Result<ChildStatus, ClientError> {
         loop {
             let result = tokio::select! {
+                biased;
                 result = self.ask(Watch { id: id.clone(), known: known.clone() }, Duration::MAX) => result,
                 why = self.long_outage() => Err(ClientError::NoNode(why)),
             };
@@ -81,9 +91,10 @@ impl Gateway {
     }
 
     async fn long_outage(&self) -> Arc<str> {
-        let mut outage = self.outage.clone();
-        while outage.wait_for(Option::is_some).await.is_ok() && outage.has_changed().is_ok() {
-            let lasts = self.dispatcher.timers.timeout(CALL_TIMEOUT, outage.wait_for(Option::is_none)).await.is_err();
+        while !self.outage.read(|outage| outage.is_final) {
+            self.outage.wait_for(|outage| outage.is_final || outage.why.is_some()).await;
+            let ended = self.outage.wait_for(|outage| outage.is_final || outage.why.is_none());
+            let lasts = self.dispatcher.timers.timeout(CALL_TIMEOUT, ended).await.is_err();
             if let Some(why) = self.outage().filter(|_| lasts) {
                 return why;
             }

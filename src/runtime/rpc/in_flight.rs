@@ -11,8 +11,9 @@ use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildHandle;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
-use crate::proto::Time;
 use crate::proto::rpc::{self, CallNo};
+use crate::proto::{ScopeId, Time};
+use crate::runtime::system::simulation::{Trace, trace};
 
 /// This long before a call times out (at most a tenth of the timeout), the request is withdrawn from the child's node, so that the error
 /// can say whether the child has taken it.
@@ -103,6 +104,14 @@ impl InFlight {
         if self.handle.to.node().is_none() {
             dispatcher.outcomes.record(dispatcher.clock.now().since(began), result.as_ref().err());
         }
+        result.as_ref().err().inspect(|error| self.trace("failed", error));
+    }
+
+    fn trace(&self, what: &str, error: &CallError) {
+        let to = &self.handle.to;
+        if to.scope() != ScopeId::none() && to.node().is_none() {
+            trace(Trace::Call(to.id(), format_args!("{what}: {error}")));
+        }
     }
 
     async fn wait(&mut self) -> Result<Bytes, CallError> {
@@ -144,6 +153,7 @@ impl InFlight {
             if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE_MIN {
                 return Err(doubt.into());
             }
+            self.trace("is sent again", &error);
             dispatcher.timers.sleep(pause).await;
             dispatcher.outcomes.retried.fetch_add(1, Ordering::Relaxed);
             pause = (pause * 2).min(RETRY_PAUSE_MAX);

@@ -1,18 +1,18 @@
 //! The timers of calls. They run on their own thread, which starts with the first call and ends with the node or client.
 //!
 //! The caller's runtime can't run them: there may be none, it may have no time driver, or a test may have paused its clock while the other
-//! nodes and the protocol loop run in real time.
+//! nodes and the protocol loop run in real time. Only a simulated process uses the caller's runtime, because all its runtimes share a clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
-use std::thread;
 use std::time::Duration;
 
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, EnterGuard, Handle};
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, Timeout};
 
 use crate::runtime::sync::erased;
+use crate::runtime::system::threads;
 
 /// Shorter than the timeout of most calls, and long enough to cost nothing.
 const EARLY_TIMER: Duration = Duration::from_millis(100);
@@ -33,19 +33,22 @@ impl Timers {
     }
 
     pub(in crate::runtime) fn sleep(&self, duration: Duration) -> Sleep {
-        let _entered = self.runtime().enter();
+        let _entered = self.enter();
         tokio::time::sleep(duration)
     }
 
     pub(in crate::runtime) fn timeout<F: Future>(&self, duration: Duration, future: F) -> Timeout<F> {
-        let _entered = self.runtime().enter();
+        let _entered = self.enter();
         tokio::time::timeout(duration, future)
     }
 
     /// Keeps a short timer pending while calls are made. tokio wakes the thread with a system call for each timer that is due before all
     /// others, which would otherwise be the timer of every sequential call.
     pub(in crate::runtime) fn keep_early_timer(&self) {
-        if !self.has_early_timer.load(Ordering::Relaxed) && !self.has_early_timer.swap(true, Ordering::Relaxed) {
+        if threads::are_available()
+            && !self.has_early_timer.load(Ordering::Relaxed)
+            && !self.has_early_timer.swap(true, Ordering::Relaxed)
+        {
             let has_early_timer = self.has_early_timer.clone();
             self.runtime().spawn(erased(async move {
                 tokio::time::sleep(EARLY_TIMER).await;
@@ -54,12 +57,15 @@ impl Timers {
         }
     }
 
+    fn enter(&self) -> Option<EnterGuard<'_>> {
+        threads::are_available().then(|| self.runtime().enter())
+    }
+
     fn runtime(&self) -> &Handle {
         self.thread.get_or_init(start).as_ref().map_or(&self.fallback, |(runtime, _)| runtime)
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "no other thread is sure to keep real time; see the module")]
 fn start() -> Option<(Handle, oneshot::Sender<()>)> {
     let ((started, handle), (stop, stopped)) = (mpsc::channel(), oneshot::channel());
     // Built on the new thread, because a runtime must not be dropped in asynchronous code.
@@ -70,6 +76,6 @@ fn start() -> Option<(Handle, oneshot::Sender<()>)> {
             let _ = runtime.block_on(stopped);
         }
     };
-    thread::Builder::new().name("haulout-timers".into()).spawn(run).ok()?;
+    threads::spawn("haulout-timers".into(), Box::new(run)).ok()?;
     Some((handle.recv().ok()?, stop))
 }

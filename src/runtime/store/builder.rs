@@ -5,9 +5,9 @@ use std::fmt;
 use tokio::runtime::Handle;
 
 use super::password::Password;
-use super::{Started, Store, invalid};
+use super::{Store, invalid};
 use crate::error::{BoxError, StoreError};
-use crate::proto::store::{LEASE_DEFAULT, StoreSetup};
+use crate::runtime::system::threads;
 
 /// Opens a [`Store`] with a password that changes, or without waiting for the database.
 ///
@@ -73,7 +73,7 @@ impl StoreBuilder {
             Some(path) => sqlite::start(path).await,
             None => postgres::start(&url, password).await,
         };
-        started.map(store)
+        started.map(Store::new)
     }
 
     /// Returns a store at once, so that a service can start while its database is down.
@@ -98,10 +98,13 @@ impl StoreBuilder {
             Some(path) => sqlite::start_blocking(path),
             None => postgres::start_lazy(&url, password),
         };
-        started.map(store)
+        started.map(Store::new)
     }
 
     fn into_parts(mut self) -> Result<(String, Option<Password>), StoreError> {
+        if !threads::are_available() {
+            return Err(invalid("a real database can't run in the virtual time of haulout::testing: use host.store()"));
+        }
         if let Some(password) = &mut self.password {
             password.runtime = Handle::try_current().ok();
         }
@@ -114,10 +117,6 @@ impl fmt::Debug for StoreBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StoreBuilder").finish_non_exhaustive()
     }
-}
-
-fn store((id, jobs): Started) -> Store {
-    Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs }
 }
 
 /// Returns what follows `sqlite:`, or `None` if the text is a PostgreSQL URL or begins like a `key=value` string.
@@ -137,7 +136,8 @@ use super::sqlite;
 
 #[cfg(not(feature = "sqlite"))]
 mod sqlite {
-    use super::{Started, StoreError, invalid};
+    use super::super::Started;
+    use super::{StoreError, invalid};
 
     pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
         start_blocking(path)
@@ -153,7 +153,8 @@ use super::postgres;
 
 #[cfg(not(feature = "postgres"))]
 mod postgres {
-    use super::{Password, Started, StoreError, invalid};
+    use super::super::Started;
+    use super::{Password, StoreError, invalid};
 
     pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started, StoreError> {
         start_lazy(url, password)

@@ -11,6 +11,7 @@ use crate::error::StoreError;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::store::{Answer, Change, Operation, Snapshot};
 use crate::proto::{Dot, InstanceId};
+use crate::runtime::system::random::random;
 use crate::spec::{ChildId, ChildSpec};
 
 /// The first byte of [`StoredChild::to_bytes`]. Users keep exports, so every later version must read this one.
@@ -113,7 +114,8 @@ impl Store {
         scope: &str,
         children: Vec<StoredChild>,
     ) -> Result<Imported, StoreError> {
-        let random = getrandom::u64().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
+        let random =
+            random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         let (scope, mut dot) = (name(cluster, scope), Dot { writer: InstanceId::new(random), n: 0 });
         let mut children: BTreeMap<_, _> = children.into_iter().map(|it| (ChildKey::new(it.id.clone()), it)).collect();
         let mut imported = Imported::default();

@@ -14,6 +14,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved};
 use crate::proto::{InstanceId, RunId};
 use crate::runtime::codec::values;
+use crate::runtime::system::random::random;
 use crate::spec::ChildId;
 
 /// Enough for a page of 24 MiB over a slow link.
@@ -129,7 +130,8 @@ impl SavedStates {
     }
 
     async fn replace(&self, key: ChildKey, state: Option<Bytes>) -> Result<(), DeleteStateError> {
-        let random = getrandom::u64().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
+        let random =
+            random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         let instance = InstanceId::new(random);
         for run in (1..=DELETE_ATTEMPTS).map(RunId) {
             // Taking a token supersedes the child's run.

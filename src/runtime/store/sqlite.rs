@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use super::worker::{self, Jobs};
 use super::{Started, now, thread_ended};
 use crate::error::StoreError;
+use crate::runtime::system::random::random;
 use database::{Database, Location, is_read};
 use queue::Queue;
 
@@ -66,7 +67,7 @@ fn open(location: &Location) -> Result<Database, StoreError> {
         match Database::open(location) {
             // The random part keeps processes that started together from colliding again.
             Err(StoreError::Timeout) if now() < deadline => {
-                sleep(POLL_INTERVAL * (1 + getrandom::u32().unwrap_or(0) % 16))
+                sleep(POLL_INTERVAL * (1 + random().map_or(0, u32::from_be_bytes) % 16))
             }
             result => return result,
         }

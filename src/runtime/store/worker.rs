@@ -4,6 +4,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Queued, Started, thread_ended};
 use crate::error::StoreError;
+use crate::runtime::system::threads;
 
 /// Where a back end reports the id of the store, or why it could not be opened.
 pub(super) type Opened = oneshot::Sender<Result<u64, StoreError>>;
@@ -18,13 +19,12 @@ pub(super) async fn spawn(serve: impl FnOnce(Opened, Jobs) + Send + 'static) -> 
     Ok((id.await.map_err(|_| thread_ended())??, sender))
 }
 
-/// Runs `serve` on a new thread, and returns its queue.
-#[allow(clippy::disallowed_methods, reason = "a store must keep working while the user's runtime is blocked")]
+/// Runs `serve` on a new thread, which keeps working while the user's runtime is blocked, and returns its queue.
 pub(super) fn spawn_lazy(
     serve: impl FnOnce(Jobs) + Send + 'static,
 ) -> Result<mpsc::UnboundedSender<Queued>, StoreError> {
     let (sender, jobs) = mpsc::unbounded_channel();
-    let thread = std::thread::Builder::new().name("haulout-store".into()).spawn(|| serve(jobs));
+    let thread = threads::spawn("haulout-store".into(), Box::new(|| serve(jobs)));
     thread.map_err(|error| StoreError::Unreachable(format!("cannot start a thread: {error}").into()))?;
     Ok(sender)
 }

@@ -1,6 +1,12 @@
 //! The chat as three processes under load, through a deploy, a crash, a pause and a full stop.
 
+mod faults;
 mod http;
+#[path = "../next/room.rs"]
+#[allow(dead_code, reason = "its specs are made by the old version")]
+mod next_room;
+#[path = "../../src/room.rs"]
+mod room;
 mod tutorial;
 mod users;
 

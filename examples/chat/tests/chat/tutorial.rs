@@ -1,4 +1,4 @@
-//! The tutorial shows the code of the example.
+//! The tutorial and the guide to testing show the code of the example.
 
 const TUTORIAL: &str = include_str!("../../../../docs/chat-tutorial.md");
 const SOURCES: [&str; 3] =
@@ -8,12 +8,16 @@ fn unindented(code: &str) -> String {
     code.lines().map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
-#[test]
-fn every_excerpt_is_in_the_example() {
-    let excerpts: Vec<_> =
-        TUTORIAL.split("```rust,ignore\n").skip(1).flat_map(|rest| rest.split("```").next()).collect();
+fn check_excerpts(page: &str, sources: &[&str]) {
+    let excerpts: Vec<_> = page.split("```rust,ignore\n").skip(1).flat_map(|rest| rest.split("```").next()).collect();
     assert!(!excerpts.is_empty());
     for excerpt in excerpts {
-        assert!(SOURCES.iter().any(|code| unindented(code).contains(&unindented(excerpt))), "outdated:\n{excerpt}");
+        assert!(sources.iter().any(|code| unindented(code).contains(&unindented(excerpt))), "outdated:\n{excerpt}");
     }
+}
+
+#[test]
+fn every_excerpt_is_in_the_example() {
+    check_excerpts(TUTORIAL, &SOURCES);
+    check_excerpts(include_str!("../../../../docs/testing.md"), &[include_str!("faults.rs")]);
 }

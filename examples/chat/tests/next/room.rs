@@ -19,8 +19,8 @@ pub(crate) struct Room {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Post {
     /// Chosen by the sender, so that a repeated post is recognised.
-    key: String,
-    text: String,
+    pub(crate) key: String,
+    pub(crate) text: String,
     #[serde(default)]
     author: Option<String>,
 }
@@ -45,15 +45,15 @@ impl Request for Follow {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Message {
     pub(crate) number: u64,
-    key: String,
-    text: String,
+    pub(crate) key: String,
+    pub(crate) text: String,
     #[serde(default)]
     author: Option<String>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct History {
-    messages: VecDeque<Message>,
+pub(crate) struct History {
+    pub(crate) messages: VecDeque<Message>,
     #[serde(default)]
     is_moderated: bool,
 }

@@ -13,9 +13,9 @@ use crate::error::BoxError;
 use crate::proto::{Epoch, ScopeId};
 use crate::runtime::child::context::Child;
 use crate::runtime::child::kinds;
-use crate::runtime::clock::Clock;
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::Dispatcher;
+use crate::runtime::system::clock::Clock;
 use crate::spec::{ChildId, ChildSpec};
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,5 +1,7 @@
 //! Connections over real loopback sockets, without a protocol.
 
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::Receiver;
 
 use super::*;
@@ -18,7 +20,7 @@ impl Bench {
         let mut connections = Connections::new(&limits, sender);
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let addr = listener.local_addr().unwrap();
-        connections.listen(listener);
+        connections.listen(super::TcpListener::Real(listener));
         Bench { connections, inbox, addr }
     }
 
@@ -218,8 +220,9 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
 async fn the_kernel_keeps_idle_connections_alive() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let stream = dial(listener.local_addr().unwrap()).await.unwrap();
-    prepare(&stream);
-    let socket = SockRef::from(&stream);
+    stream.prepare();
+    let super::TcpStream::Real(stream) = &stream else { panic!("it is simulated") };
+    let socket = SockRef::from(stream);
     assert!(socket.keepalive().unwrap());
     assert!(socket.tcp_keepalive_time().unwrap() * 2 < Duration::from_secs(350));
 }

@@ -10,9 +10,9 @@ use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::store::transactions::{Header, Result, Slot, Tables};
 use crate::proto::store::{ANSWER_BYTES_TARGET, LISTED_MAX, Row, Session};
 use crate::proto::{Dot, RunId};
-use crate::runtime::clock::wall_ms;
 use crate::runtime::store::ScopeName;
 use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, SessionColumns, ordered};
+use crate::runtime::system::clock::wall_ms;
 use crate::spec::Kind;
 
 /// The beginning of 2020 in milliseconds since 1970. The counter of tokens is never behind the microseconds since then.

@@ -113,7 +113,7 @@ async fn concurrent_runs_lose_no_acknowledged_save(place: Place) {
 }
 
 async fn tokens_start_at_the_clock_and_rise_across_scopes(place: Place) {
-    let since_2020 = || (crate::runtime::clock::wall_ms() - 1_577_836_800_000) * 1_000;
+    let since_2020 = || (crate::runtime::system::clock::wall_ms() - 1_577_836_800_000) * 1_000;
     let (before, scope) = (since_2020(), place.connect().await);
     let first = scope.open().await;
     assert!((before..since_2020() + 2_000).contains(&first));

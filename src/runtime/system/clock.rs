@@ -8,16 +8,82 @@
 
 #[cfg(all(any(target_os = "linux", target_os = "android"), not(haulout_not_linux)))]
 #[path = "clock/linux.rs"]
-mod system;
+mod real;
 #[cfg(not(all(any(target_os = "linux", target_os = "android"), not(haulout_not_linux))))]
 #[path = "clock/other.rs"]
-mod system;
+mod real;
 
-pub(crate) use system::{Clock, DueTimer};
+use std::future::poll_fn;
+use std::io;
+
+use super::simulation::{self, Simulated, System, Timer};
+use crate::proto::Time;
+
+/// The wall-clock time at which every simulation begins: 2030-01-01.
+const SIMULATED_WALL_MS: u64 = 1_893_456_000_000;
+
+/// Measures the time since it was started.
+#[derive(Clone, Debug)]
+pub(crate) enum Clock {
+    Real(real::Clock),
+    Simulated(Simulated<dyn System>, Time),
+}
+
+impl Clock {
+    pub(crate) fn start() -> Self {
+        match simulation::current() {
+            Some(system) => Clock::Simulated(system.clone(), system.now()),
+            None => Clock::Real(real::Clock::start()),
+        }
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        match self {
+            Clock::Real(clock) => clock.now(),
+            Clock::Simulated(system, origin) => Time::from_nanos(system.now().as_nanos() - origin.as_nanos()),
+        }
+    }
+
+    /// Creates a disarmed timer on this clock.
+    pub(crate) fn timer(&self) -> io::Result<DueTimer> {
+        Ok(match self {
+            Clock::Real(clock) => DueTimer::Real(real::DueTimer::new()?, clock.clone()),
+            Clock::Simulated(system, origin) => DueTimer::Simulated(system.timer(), *origin),
+        })
+    }
+}
+
+/// The timer of the protocol loop.
+#[derive(Debug)]
+pub(crate) enum DueTimer {
+    Real(real::DueTimer, real::Clock),
+    Simulated(Simulated<dyn Timer>, Time),
+}
+
+impl DueTimer {
+    /// Arms the timer for this time or slightly later. `None` disarms it.
+    pub(crate) fn set(&mut self, due: Option<Time>) {
+        match self {
+            DueTimer::Real(timer, clock) => timer.set(clock, due),
+            DueTimer::Simulated(timer, origin) => timer.set(due.map(|due| due + origin.since(Time::ZERO))),
+        }
+    }
+
+    /// Waits until the timer fires. It may return early after an expiry that nobody waited for.
+    pub(crate) async fn rung(&mut self) {
+        match self {
+            DueTimer::Real(timer, _) => timer.rung().await,
+            DueTimer::Simulated(timer, _) => poll_fn(|cx| timer.poll_due(cx)).await,
+        }
+    }
+}
 
 /// Returns the wall-clock time in milliseconds since the Unix epoch. It is used for display only.
 #[allow(clippy::disallowed_methods, reason = "shown to people; no decision rests on it")]
 pub(crate) fn wall_ms() -> u64 {
+    if let Some(system) = simulation::current() {
+        return SIMULATED_WALL_MS + system.now().as_nanos() / 1_000_000;
+    }
     let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }
@@ -29,7 +95,6 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::proto::Time;
 
     #[test]
     fn the_clock_advances_and_never_runs_backwards() {
@@ -46,9 +111,9 @@ mod tests {
 
     /// Lets the timer fire while nobody waits for it.
     async fn ring_unheard(timer: &mut DueTimer, clock: &Clock) {
-        timer.set(clock, Some(clock.now() + Duration::from_millis(1)));
-        let mut other = DueTimer::new().expect("a timer");
-        other.set(clock, Some(clock.now() + Duration::from_millis(3)));
+        timer.set(Some(clock.now() + Duration::from_millis(1)));
+        let mut other = clock.timer().expect("a timer");
+        other.set(Some(clock.now() + Duration::from_millis(3)));
         other.rung().await;
     }
 
@@ -62,27 +127,27 @@ mod tests {
     #[tokio::test]
     async fn the_timer_fires_at_its_deadline_and_not_before() {
         let clock = Clock::start();
-        let mut timer = DueTimer::new().expect("a timer");
+        let mut timer = clock.timer().expect("a timer");
         for pause in [3, 1, 70, 0].map(Duration::from_millis) {
             let due = clock.now() + pause;
-            timer.set(&clock, Some(due));
+            timer.set(Some(due));
             timer.rung().await;
             assert!(clock.now() >= due, "{pause:?}");
         }
-        timer.set(&clock, Some(Time::ZERO));
+        timer.set(Some(Time::ZERO));
         timer.rung().await;
         ring_unheard(&mut timer, &clock).await;
         let due = clock.now() + Duration::from_millis(20);
         while clock.now() < due {
-            timer.set(&clock, Some(due));
+            timer.set(Some(due));
             tokio::time::timeout(Duration::from_secs(10), timer.rung()).await.expect("it is set again");
         }
-        timer.set(&clock, Some(Time::from_nanos(u64::MAX)));
+        timer.set(Some(Time::from_nanos(u64::MAX)));
         assert!(!has_rung(&mut timer));
-        timer.set(&clock, Some(clock.now() + Duration::from_millis(1)));
-        timer.set(&clock, None);
-        let mut later = DueTimer::new().expect("a timer");
-        later.set(&clock, Some(clock.now() + Duration::from_millis(5)));
+        timer.set(Some(clock.now() + Duration::from_millis(1)));
+        timer.set(None);
+        let mut later = clock.timer().expect("a timer");
+        later.set(Some(clock.now() + Duration::from_millis(5)));
         tokio::select! {
             () = timer.rung() => panic!("it was switched off"),
             () = later.rung() => {}

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::simulation::{self, Port, Simulated};
+use super::{tcp, udp};
 use crate::error::StartNodeError;
 
 /// The most connections that wait to be accepted.
@@ -13,7 +15,49 @@ const LISTEN_BACKLOG: i32 = 1_024;
 /// The number of attempts to find a port that is free for both TCP and UDP.
 const PORT_ATTEMPTS: usize = 32;
 
-/// The open sockets of a node.
+/// The port of a node, before a tokio runtime polls its sockets.
+pub(crate) enum BoundPort {
+    Real(Sockets),
+    Simulated(Simulated<dyn Port>),
+}
+
+impl BoundPort {
+    /// Like [`open`]. A simulated host has one address, which stands for any in `bind`.
+    pub(crate) fn open(bind: SocketAddr, buffer_bytes: usize) -> Result<Self, StartNodeError> {
+        match simulation::current() {
+            Some(system) => system.bind(bind.port()).map(Self::Simulated).map_err(|error| bind_error(bind, error)),
+            None => open(bind, buffer_bytes).map(Self::Real),
+        }
+    }
+
+    pub(crate) fn addr(&self) -> SocketAddr {
+        match self {
+            Self::Real(sockets) => sockets.addr,
+            Self::Simulated(port) => port.addr(),
+        }
+    }
+
+    /// Returns the size of the receive buffer, if a kernel has granted one.
+    pub(crate) fn datagram_buffer_bytes(&self) -> Option<usize> {
+        if let Self::Real(sockets) = self { Some(sockets.datagram_buffer_bytes) } else { None }
+    }
+
+    /// Registers both sockets with the current tokio runtime.
+    pub(crate) fn attach(self) -> Result<(udp::UdpSocket, tcp::TcpListener), StartNodeError> {
+        match self {
+            Self::Real(Sockets { datagrams, listener, addr, .. }) => {
+                let datagrams = tokio::net::UdpSocket::from_std(datagrams).map_err(|error| bind_error(addr, error))?;
+                let listener = tokio::net::TcpListener::from_std(listener).map_err(|error| bind_error(addr, error))?;
+                Ok((udp::UdpSocket::Real(datagrams), tcp::TcpListener::Real(listener)))
+            }
+            Self::Simulated(ref port) => {
+                Ok((udp::UdpSocket::Simulated(port.clone()), tcp::TcpListener::Simulated(port.clone())))
+            }
+        }
+    }
+}
+
+/// The real sockets of a node or a doctor.
 #[derive(Debug)]
 pub(crate) struct Sockets {
     pub(crate) datagrams: UdpSocket,
@@ -34,10 +78,14 @@ pub(crate) fn open(bind: SocketAddr, buffer_bytes: usize) -> Result<Sockets, Sta
             _ => break,
         }
     }
-    result.map_err(|source| match source.kind() {
-        io::ErrorKind::AddrInUse => StartNodeError::AddressInUse { addr: bind },
-        _ => StartNodeError::Bind { addr: bind, source },
-    })
+    result.map_err(|error| bind_error(bind, error))
+}
+
+fn bind_error(addr: SocketAddr, source: io::Error) -> StartNodeError {
+    match source.kind() {
+        io::ErrorKind::AddrInUse => StartNodeError::AddressInUse { addr },
+        _ => StartNodeError::Bind { addr, source },
+    }
 }
 
 fn open_once(bind: SocketAddr, buffer_bytes: usize) -> io::Result<Sockets> {
@@ -62,6 +110,9 @@ pub(crate) fn route_source(version: SocketAddr) -> io::Result<IpAddr> {
 
 /// Returns the source address of the route to `to`. Nothing is sent: the kernel only consults its routing table.
 pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
+    if simulation::current().is_some() {
+        return Err(io::Error::other("a simulated host has no routing table"));
+    }
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0))?;
     socket.connect(to)?;

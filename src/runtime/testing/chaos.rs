@@ -1,0 +1,160 @@
+//! Random faults. Those of nodes, saves, the network and the store follow schedules of their own, so they overlap.
+
+use std::time::Duration;
+
+use super::cluster::Cluster;
+use super::node::TestNode;
+use super::world::database::SaveFault;
+use super::world::rng::Rng;
+use super::world::schedule::millis;
+
+/// The upper bounds of a fault's length in milliseconds: unnoticed, around failure detection, and beyond the default lease.
+const LENGTHS: [u64; 3] = [500, 5_000, 16_000];
+
+/// The upper bounds of the pause between two faults of one group. Each seed picks one.
+const PAUSES: [u64; 3] = [3_000, 10_000, 25_000];
+
+/// How often the nodes are restarted at the end, a second apart, before one counts as broken.
+const RESTARTS_MAX: u32 = 60;
+
+/// How long the nodes get at the end to find each other, take over locks and stop duplicates.
+const RECOVERY: Duration = Duration::from_secs(15);
+
+#[derive(Clone, Copy)]
+enum Fault {
+    Crash,
+    PowerOff,
+    Pause,
+    Leave,
+    Deploy,
+    CrashAll,
+    LeaveAll,
+    Save(SaveFault),
+    Partition,
+    StoreDown,
+    StoreSlow,
+    StoreCutOff,
+}
+
+impl Cluster {
+    /// Injects faults that the seed decides for `duration`. Then it repairs all faults, restarts all stopped nodes, and gives them 15 s
+    /// to recover.
+    ///
+    /// It draws crashes, power loss, pauses, leaves, restarts, partitions, and deploys that replace each node by a new one with the same
+    /// service. If a node uses the store, it also draws full stops and all faults of [`TestStore`](super::TestStore). A fault lasts up to
+    /// 16 s, and faults overlap, so expect calls to fail meanwhile. Each seed leaves some kinds out, so that there are calm runs too.
+    ///
+    /// # Panics
+    /// If the cluster has no nodes, or if a node still can't start a minute after the faults have ended.
+    ///
+    /// # Example
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn make_deposits() -> u64 { 0 }
+    /// # async fn example(cluster: haulout::testing::Cluster) {
+    /// let ((), acknowledged) = tokio::join!(cluster.chaos(Duration::from_secs(60)), make_deposits());
+    /// # }
+    /// ```
+    pub async fn chaos(&self, duration: Duration) {
+        use Fault::*;
+        assert!(!self.nodes().is_empty(), "chaos needs nodes: call start first");
+        let (seed, until) = (self.random(0..u64::MAX), self.world().schedule.now() + millis(duration));
+        let group = |name| Group { cluster: self, rng: Rng::new(seed, name), until };
+        let with_store = |faults: &'static [Fault]| if self.store().database.is_used() { faults } else { &[] };
+        let of_nodes = [&[Crash, PowerOff, Pause, Leave, Deploy], with_store(&[CrashAll, LeaveAll])].concat();
+        let of_saves = &[Save(SaveFault::CrashBefore), Save(SaveFault::CrashAfter), Save(SaveFault::LoseAnswer)];
+        // A node may be waiting for the end of a fault that the test has injected.
+        let repair = async {
+            self.advance(duration).await;
+            self.heal();
+            self.store().up();
+            self.nodes().iter().for_each(TestNode::resume);
+        };
+        tokio::join!(
+            group("nodes").run(&of_nodes),
+            group("saves").run(with_store(of_saves)),
+            group("network").run(&[Partition]),
+            group("store").run(with_store(&[StoreDown, StoreSlow, StoreCutOff])),
+            repair,
+        );
+        for attempt in 1.. {
+            let Err(error) = self.restart_stopped().await else { break };
+            assert!(attempt < RESTARTS_MAX, "after chaos, {error}");
+            self.advance(Duration::from_secs(1)).await;
+        }
+        self.advance(RECOVERY).await;
+        self.note("chaos has ended");
+    }
+}
+
+/// Injects faults one after the other.
+struct Group<'a> {
+    cluster: &'a Cluster,
+    rng: Rng,
+    until: u64,
+}
+
+impl Group<'_> {
+    async fn run(self, all: &[Fault]) {
+        let faults: Vec<_> = all.iter().copied().filter(|_| self.rng.within(0..2) == 0).collect();
+        // A short chaos has faults too.
+        let pause_max = self.time_left().min(*self.rng.pick(&PAUSES));
+        while !faults.is_empty() && self.wait(pause_max).await {
+            self.inject(*self.rng.pick(&faults)).await;
+        }
+    }
+
+    fn time_left(&self) -> u64 {
+        self.until.saturating_sub(self.cluster.world().schedule.now())
+    }
+
+    /// Waits for a random time. Returns whether the chaos goes on.
+    async fn wait(&self, max: u64) -> bool {
+        self.cluster.world().schedule.sleep(self.rng.within(1..max + 2).min(self.time_left())).await;
+        self.time_left() > 0
+    }
+
+    /// Injects a fault and repairs it. Starts and leaves may fail because of other faults, which the report shows.
+    async fn inject(&self, fault: Fault) {
+        let (cluster, store, nodes) = (self.cluster, self.cluster.store(), self.cluster.nodes());
+        let node = self.rng.pick(&nodes);
+        match fault {
+            Fault::Crash => node.crash(),
+            Fault::PowerOff => node.power_off(),
+            Fault::Pause => node.pause(),
+            Fault::Leave => drop(node.leave().await),
+            Fault::Deploy => self.deploy(&nodes).await,
+            Fault::CrashAll => cluster.crash_all(),
+            Fault::LeaveAll => drop(cluster.leave_all().await),
+            Fault::Save(fault) => store.arm(fault, None),
+            Fault::Partition => {
+                let size = self.rng.within(0..(nodes.len() as u64 / 2).max(1)) as usize + 1;
+                cluster.partition(nodes.iter().cycle().skip_while(|other| *other != node).take(size));
+            }
+            Fault::StoreDown => store.down(),
+            Fault::StoreSlow => store.slow(Duration::from_millis(*self.rng.pick(&[50, 300, 1_500, 4_000]))),
+            Fault::StoreCutOff => store.cut_off(node),
+        }
+        self.wait(*self.rng.pick(&LENGTHS)).await;
+        match fault {
+            Fault::Pause => node.resume(),
+            Fault::Partition => cluster.heal(),
+            Fault::StoreDown | Fault::StoreSlow | Fault::StoreCutOff => store.up(),
+            Fault::Save(_) => {
+                store.disarm_untargeted();
+                cluster.nodes().iter().for_each(TestNode::start_if_stopped);
+            }
+            // Without a store, the next fault must wait until this node knows the children.
+            _ => drop(cluster.restart_stopped().await),
+        }
+    }
+
+    async fn deploy(&self, nodes: &[TestNode]) {
+        self.cluster.note("a deploy begins");
+        for old in nodes.iter().take_while(|_| self.time_left() > 0) {
+            let _ = self.cluster.add(old.service.clone()).ready().await;
+            self.cluster.remove(old);
+            let _ = old.leave().await;
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The test's handle to its nodes, their network and the clock.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::executor::Launches;
+use super::host::{Host, shared_config};
+use super::node::{Launcher, Service, TestNode};
+use super::store::{TestStore, child_id};
+use super::world::World;
+use super::world::rng::Rng;
+use super::world::schedule::millis;
+use crate::config::Config;
+use crate::error::{BoxError, ConnectError, LeaveError};
+use crate::proto::ScopeId;
+use crate::runtime::api::supervisor::Supervisor;
+use crate::runtime::client::Client;
+
+/// The nodes, the network, the store and the clock of one run of a test. Cheap to clone.
+///
+/// Virtual time passes whenever all tasks wait, and computing takes none. A packet takes 1 to 5 ms. This type is not `Send`, so use
+/// `tokio::join!` to inject faults beside a workload. The [module](super) has an example.
+#[derive(Clone)]
+pub struct Cluster(Rc<Inner>);
+
+struct Inner {
+    launcher: Launcher,
+    store: TestStore,
+    nodes: RefCell<Vec<TestNode>>,
+    rng: Rng,
+}
+
+impl Cluster {
+    pub(super) fn new(world: Arc<World>, store: TestStore, launches: Launches) -> Self {
+        let rng = Rng::new(world.seed, "test");
+        let launcher = Launcher { world, database: store.database.clone(), launches };
+        Cluster(Rc::new(Inner { launcher, store, nodes: RefCell::default(), rng }))
+    }
+
+    /// Adds `count` nodes at once, and returns them when all are [ready](Supervisor::ready).
+    ///
+    /// Each process of these nodes calls `service`, which starts a node on its [`Host`] and returns the supervisor of any of its scopes.
+    /// Tasks that it spawns belong to that process. A panic in it fails the test.
+    ///
+    /// # Errors
+    /// If `service` fails, which ends its process, or if a node is not admitted to the cluster or crashes before it is ready.
+    pub async fn start(
+        &self,
+        count: usize,
+        service: impl AsyncFn(Host) -> Result<Supervisor, BoxError> + 'static,
+    ) -> Result<Vec<TestNode>, BoxError> {
+        let service = erase(service);
+        let nodes: Vec<_> = (0..count).map(|_| self.add(service.clone())).collect();
+        all_ready(&nodes).await.map(|()| nodes)
+    }
+
+    /// Replaces all nodes by new ones that run `service`, as a rolling update of a Kubernetes Deployment does: a new node starts, an old
+    /// one leaves when that is ready, and so on. Stopped nodes are replaced first, all at once.
+    ///
+    /// For half a deploy, [`start`](Self::start) nodes with the new service beside the old ones.
+    ///
+    /// # Errors
+    /// Those of [`start`](Self::start) and [`TestNode::leave`]. The deploy stops there.
+    pub async fn deploy(
+        &self,
+        service: impl AsyncFn(Host) -> Result<Supervisor, BoxError> + 'static,
+    ) -> Result<(), BoxError> {
+        self.note("a deploy begins");
+        let (service, (running, stopped)): (_, (Vec<_>, Vec<_>)) =
+            (erase(service), self.nodes().into_iter().partition(TestNode::is_running));
+        stopped.iter().for_each(|old| self.remove(old));
+        all_ready(&Vec::from_iter(stopped.iter().map(|_| self.add(service.clone())))).await?;
+        for old in running {
+            self.add(service.clone()).ready().await?;
+            self.remove(&old);
+            old.leave().await.map_err(|error| format!("the leave of {} has failed: {error}", old.name()))?;
+        }
+        Ok(())
+    }
+
+    /// Connects a client. It runs with the test, is never paused or partitioned, and switches nodes like a real one.
+    ///
+    /// # Errors
+    /// [`ConnectError`] if no node accepts it.
+    pub async fn client(&self, scope: &str) -> Result<Client, ConnectError> {
+        Client::connect(self.config(), scope).await
+    }
+
+    /// Returns the configuration of [`client`](Self::client). Change it and call [`Client::connect`] if your nodes have keys or another
+    /// cluster name.
+    pub fn config(&self) -> Config {
+        shared_config()
+    }
+
+    /// Returns the store.
+    pub fn store(&self) -> &TestStore {
+        &self.0.store
+    }
+
+    /// Returns the nodes that no deploy has replaced, oldest first, including stopped ones.
+    pub fn nodes(&self) -> Vec<TestNode> {
+        self.0.nodes.borrow().clone()
+    }
+
+    /// Returns the node on which a child is starting or running. If there are several, as in a partition, it is the one with the latest
+    /// run.
+    ///
+    /// # Panics
+    /// If there is none. Call the child or wait for it first.
+    #[track_caller]
+    pub fn node_of(&self, scope: &str, id: impl AsRef<[u8]>) -> TestNode {
+        let id = child_id(id.as_ref());
+        let runs = self.nodes().into_iter().filter(TestNode::is_running).filter_map(|node| {
+            let run =
+                node.try_supervisor()?.node().dispatcher().view.peek(|it| it.own_run(ScopeId::of(scope), &id))??;
+            Some((run.epoch, node))
+        });
+        let Some((_, node)) = runs.max_by_key(|(epoch, _)| *epoch) else {
+            panic!("no node runs {id} in the scope {scope}: call the child or wait for it first")
+        };
+        node
+    }
+
+    /// Cuts these nodes off from all other nodes, until [`heal`](Self::heal). Packets between the sides are dropped silently. Both sides
+    /// still reach the store and the test's clients. Each call makes one more side.
+    pub fn partition<'a>(&self, nodes: impl IntoIterator<Item = &'a TestNode>) {
+        let (names, hosts): (Vec<_>, Vec<_>) = nodes.into_iter().map(|node| (node.name(), node.host)).unzip();
+        self.note(format_args!("a partition cuts off {}", names.join(" and ")));
+        self.world().network.partition(hosts.into_iter());
+    }
+
+    /// Ends all partitions.
+    pub fn heal(&self) {
+        if self.world().network.heal() {
+            self.note("the partition heals");
+        }
+    }
+
+    /// [Crashes](TestNode::crash) all nodes at once.
+    pub fn crash_all(&self) {
+        self.nodes().iter().for_each(TestNode::crash);
+    }
+
+    /// Lets all nodes [leave](TestNode::leave) at once.
+    ///
+    /// # Errors
+    /// The first [`LeaveError`]. All processes have ended in any case.
+    pub async fn leave_all(&self) -> Result<(), LeaveError> {
+        let mut result = Ok(());
+        for left in Vec::from_iter(self.nodes().iter().map(TestNode::begin_leave)) {
+            result = result.and(left.await);
+        }
+        result
+    }
+
+    /// Restarts all stopped nodes at once, and waits until all nodes are ready.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start).
+    pub async fn restart_stopped(&self) -> Result<(), BoxError> {
+        self.nodes().iter().for_each(TestNode::start_if_stopped);
+        all_ready(&self.nodes()).await
+    }
+
+    /// Lets this much virtual time pass, rounded up to milliseconds. The nodes gossip meanwhile, so the cost is proportional to it.
+    #[doc(alias = "sleep")]
+    pub async fn advance(&self, duration: Duration) {
+        self.world().schedule.sleep(millis(duration)).await;
+    }
+
+    /// Returns the virtual time since the run began.
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.world().schedule.now())
+    }
+
+    /// Returns a number that the seed decides, for a random workload that repeats.
+    ///
+    /// # Panics
+    /// If the range is empty.
+    #[track_caller]
+    pub fn random(&self, range: Range<u64>) -> u64 {
+        assert!(!range.is_empty(), "the range {range:?} is empty");
+        self.0.rng.within(range)
+    }
+
+    /// Adds a line to the [report](super::Report).
+    pub fn note(&self, text: impl fmt::Display) {
+        self.world().journal.action(text);
+    }
+
+    pub(super) fn world(&self) -> &World {
+        &self.0.launcher.world
+    }
+
+    pub(super) fn add(&self, service: Service) -> TestNode {
+        let node = TestNode::new(self.0.launcher.clone(), service);
+        self.0.nodes.borrow_mut().push(node.clone());
+        node
+    }
+
+    pub(super) fn remove(&self, node: &TestNode) {
+        self.0.nodes.borrow_mut().retain(|other| other != node);
+        self.world().network.unlist(node.host);
+    }
+}
+
+fn erase(service: impl AsyncFn(Host) -> Result<Supervisor, BoxError> + 'static) -> Service {
+    let service = Rc::new(service);
+    Rc::new(move |host| {
+        let service = service.clone();
+        Box::pin(async move { service(host).await })
+    })
+}
+
+async fn all_ready(nodes: &[TestNode]) -> Result<(), BoxError> {
+    for node in nodes {
+        node.ready().await?;
+    }
+    Ok(())
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("elapsed", &self.elapsed()).field("nodes", &self.nodes()).finish()
+    }
+}

@@ -1,0 +1,110 @@
+//! The result of one run, and the page that explains it.
+
+use std::fmt::{self, Formatter};
+
+use super::world::World;
+use super::world::journal::Line;
+
+/// How many events a short page shows, beside all faults.
+const EVENTS_SHOWN: usize = 40;
+
+/// The result of running one seed.
+///
+/// `Display` gives a page with the failure, all faults and 40 events, preferably the last ones of the children whose ids the failure
+/// mentions. `{:#}` shows all events.
+#[derive(Clone, Debug)]
+#[must_use = "the run may have failed"]
+pub struct Report {
+    pub(super) seed: u64,
+    pub(super) test: Option<String>,
+    pub(super) failure: Option<String>,
+    pub(super) ended_at: u64,
+    pub(super) digest: u64,
+    pub(super) lines: Vec<Line>,
+    /// What a second run has shown.
+    pub(super) repetition: Option<&'static str>,
+}
+
+impl Report {
+    pub(super) fn new(World { seed, journal, schedule, .. }: &World, test: Option<&str>) -> Self {
+        let (test, failure) = (test.map(str::to_owned), journal.result().cloned().and_then(Result::err));
+        let (digest, lines) = (journal.digest(), journal.lines());
+        Report { seed: *seed, test, failure, ended_at: schedule.now(), digest, lines, repetition: None }
+    }
+
+    /// Notes whether another run of the same seed was the same.
+    pub(super) fn compare(&mut self, again: &Report) {
+        self.repetition = Some(match again.failure {
+            Some(_) if again.failure == self.failure && again.digest == self.digest => "repeated it exactly.",
+            Some(_) => "failed too, but did not repeat it exactly: see \"Repeating a run\" in docs/testing.md.",
+            None => "passed, so it did not repeat it exactly: see \"Repeating a run\" in docs/testing.md.",
+        });
+    }
+
+    /// Returns the seed.
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns why the run has failed, or `None` if it has passed.
+    pub fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
+    }
+
+    /// Returns a hash of all packets, saves and events, with their times. It changes with the versions of haulout and tokio.
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// Returns the positions of the events for a short page.
+    fn selection(&self) -> Vec<usize> {
+        let is_boundary = |it: char| it.is_whitespace() || "\"'`,;()[]{}".contains(it);
+        let words = self.failure().unwrap_or_default().split(is_boundary);
+        let words: Vec<_> = words.map(|word| word.trim_end_matches([':', '.']).as_bytes()).collect();
+        let is_mentioned = |at: &usize| self.lines[*at].child.as_ref().is_some_and(|id| words.contains(&id.as_bytes()));
+        let events = (0..self.lines.len()).rev().filter(|at| self.lines[*at].by.is_some());
+        let (mentioned, others): (Vec<_>, Vec<_>) = events.partition(is_mentioned);
+        mentioned.into_iter().chain(others).take(EVENTS_SHOWN).collect()
+    }
+}
+
+fn seconds(millis: u64) -> String {
+    format!("{}.{:03} s", millis / 1_000, millis % 1_000)
+}
+
+fn write_line(f: &mut Formatter<'_>, Line { first_at, last_at, times, by, text, .. }: &Line) -> fmt::Result {
+    write!(f, "{:>10}  ", seconds(*first_at))?;
+    match by {
+        None => writeln!(f, "* {text}"),
+        Some(by) if *times == 1 => writeln!(f, "    {by}: {text}"),
+        Some(by) => writeln!(f, "    {by}: {text} ({times} times, until {})", seconds(*last_at)),
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let (seed, time) = (self.seed, seconds(self.ended_at));
+        match &self.failure {
+            Some(failure) => writeln!(f, "seed {seed} failed after {time} of virtual time: {failure}\n")?,
+            None => writeln!(f, "seed {seed} passed after {time} of virtual time\n")?,
+        }
+        let (selection, mut left_out) = (self.selection(), 0);
+        for (at, line) in self.lines.iter().enumerate() {
+            if f.alternate() || line.by.is_none() || selection.contains(&at) {
+                write_line(f, line)?;
+            } else {
+                left_out += 1;
+            }
+        }
+        writeln!(f)?;
+        if let Some(repetition) = self.repetition {
+            writeln!(f, "A second run of this seed {repetition}")?;
+        }
+        f.write_str("To run it again")?;
+        if left_out > 0 {
+            write!(f, " and see {left_out} more events")?;
+        }
+        write!(f, ": HAULOUT_SEED={seed} cargo test")?;
+        self.test.iter().try_for_each(|test| write!(f, " {test}"))
+    }
+}

@@ -1,0 +1,152 @@
+//! The back end of the store: tables in memory, behind a connection that is slow or fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
+use super::process::{Process, State};
+use super::rng::Rng;
+use super::schedule::millis;
+use super::{HostId, TEST_HOST};
+use crate::error::StoreError;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::memory::MemoryStore;
+use crate::proto::store::{Answer, Operation, Saved};
+use crate::proto::{Rules, ScopeId};
+use crate::runtime::store::{Job, Queued, ScopeName, Store};
+use crate::runtime::sync::{BoxCall, lock};
+use crate::spec::ChildId;
+
+const STORE_ID: u64 = 1;
+
+/// What happens to a save.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SaveFault {
+    CrashBefore,
+    CrashAfter,
+    LoseAnswer,
+}
+
+/// The faults that last until they are repaired.
+#[derive(Default, PartialEq)]
+pub(crate) struct Outage {
+    pub(crate) is_down: bool,
+    /// Added to each round trip, in milliseconds.
+    pub(crate) delay: u64,
+    pub(crate) cut_off: BTreeSet<HostId>,
+}
+
+/// The tables of one cluster, and the names of its scopes.
+type Tables = (MemoryStore, BTreeSet<Box<str>>);
+
+pub(crate) struct Database {
+    pub(crate) outage: Mutex<Outage>,
+    /// The faults that wait for the next save of a child, or of any child.
+    pub(crate) armed: Mutex<Vec<(SaveFault, Option<ChildId>)>>,
+    clusters: Mutex<BTreeMap<Box<str>, Tables>>,
+    rng: Rng,
+    latency_max: u64,
+}
+
+impl Database {
+    pub(crate) fn new(seed: u64) -> Arc<Self> {
+        let (rng, (outage, armed, clusters)) = (Rng::new(seed, "database"), Default::default());
+        Arc::new(Database { outage, armed, clusters, latency_max: rng.within(1..6), rng })
+    }
+
+    /// Returns a process's handle, and the task that takes the place of its store's thread.
+    pub(crate) fn connect(self: &Arc<Self>, process: Arc<Process>) -> (Store, BoxCall<()>) {
+        let (database, (sender, mut jobs)) = (self.clone(), mpsc::unbounded_channel::<Queued>());
+        let task = async move {
+            while let Some((job, _)) = jobs.recv().await {
+                database.submit(process.clone(), job);
+            }
+        };
+        (Store::new((STORE_ID, sender)), Box::pin(task))
+    }
+
+    pub(crate) fn is_used(&self) -> bool {
+        !lock(&self.clusters).is_empty()
+    }
+
+    /// Returns the saved states with this id, in all scopes.
+    pub(crate) fn states(&self, id: ChildId) -> Vec<Bytes> {
+        let (key, mut states) = (ChildKey::new(id), Vec::new());
+        for (store, scopes) in lock(&self.clusters).values_mut() {
+            states.extend(scopes.iter().filter_map(|name| store.scope(ScopeId::of(name)).slots.get(&key)?.1.clone()));
+        }
+        states
+    }
+
+    /// A request that has been sent is carried out even if it times out, or its process ends.
+    fn submit(self: &Arc<Self>, process: Arc<Process>, Job { scope, operation, timeout, done, .. }: Job) {
+        let (database, schedule, host) = (self.clone(), process.world.schedule.clone(), Some(process.host));
+        let latency = || self.rng.within(1..self.latency_max + 1) + lock(&self.outage).delay / 2;
+        let (arrival, deadline) = (schedule.now() + latency(), schedule.now() + millis(timeout));
+        let (answered, mut done) = (arrival + latency(), Some(done));
+        if let Some(done) = done.take_if(|_| answered > deadline) {
+            schedule.add(deadline, host, || done(Err(StoreError::Timeout)));
+        }
+        schedule.clone().add(arrival, None, move || {
+            let result = database.handle(&process, &scope, &operation);
+            let at = if matches!(result, Err(StoreError::Timeout)) { deadline } else { answered };
+            done.map(|done| schedule.add(at, host, || done(result)));
+        });
+    }
+
+    fn handle(&self, process: &Process, scope: &ScopeName, operation: &Operation) -> Result<Answer, StoreError> {
+        match &*lock(&self.outage) {
+            outage if outage.cut_off.contains(&process.host) => return Err(StoreError::Timeout),
+            outage if outage.is_down => return Err(StoreError::Unreachable("the test has taken it down".into())),
+            _ => {}
+        }
+        let (journal, lost) = (&process.world.journal, || StoreError::Unreachable("the connection was lost".into()));
+        let saves = if let Operation::Save(saves) = operation { &saves[..] } else { &[] };
+        if let Some(id) = saves.iter().map(|it| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
+        {
+            process.set_state(State::Ended, &format!("crashes before its save of {id} is committed"));
+            return Err(lost());
+        }
+        let answer = self.execute(process.world.schedule.now(), scope, operation);
+        let Answer::Saved(results) = &answer else { return Ok(answer) };
+        let mut saved = Vec::new();
+        for (save, result) in saves.iter().zip(results) {
+            let id = save.key.id();
+            let what = match (result, &save.state) {
+                (Saved::Done, Some(_)) => "saved",
+                (Saved::Done, None) => "deleted its saved state",
+                _ => "could not save, because the run or the save is outdated",
+            };
+            journal.hash(save.state.as_deref().unwrap_or_default());
+            journal.event(&process.name, Some(id), format_args!("{id} {what}"));
+            saved.extend((*result == Saved::Done).then_some(id));
+        }
+        if let Some(id) = saved.iter().find(|id| self.fires(SaveFault::CrashAfter, process, id)) {
+            process.set_state(State::Ended, &format!("crashes after its save of {id} is committed"));
+        } else if let Some(id) = saved.iter().find(|id| self.fires(SaveFault::LoseAnswer, process, id)) {
+            journal.action(format_args!("the answer to the save of {id} is lost"));
+            return Err(lost());
+        }
+        Ok(answer)
+    }
+
+    /// Disarms a fault, if it waits for this save.
+    fn fires(&self, fault: SaveFault, process: &Process, id: &ChildId) -> bool {
+        let mut armed = lock(&self.armed);
+        let at = armed.iter().position(|(it, child)| *it == fault && child.as_ref().is_none_or(|child| child == id));
+        at.filter(|_| process.host != TEST_HOST && process.state() != State::Ended).map(|at| armed.remove(at)).is_some()
+    }
+
+    fn execute(&self, now: u64, name: &ScopeName, operation: &Operation) -> Answer {
+        let mut clusters = lock(&self.clusters);
+        let (store, scopes) = clusters.entry(name.cluster.clone()).or_default();
+        if let Operation::Scopes = operation {
+            return Answer::Scopes(scopes.iter().map(ToString::to_string).collect());
+        }
+        scopes.insert(name.scope.clone());
+        store.id = STORE_ID;
+        store.execute(ScopeId::of(&name.scope), (now * 1_000, Rules::default()), operation)
+    }
+}

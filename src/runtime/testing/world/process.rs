@@ -1,0 +1,103 @@
+//! A process on a host: whether it runs, and the operating system that it sees.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::schedule::Timer;
+use super::{HostId, World};
+use crate::admin::HistoryEvent;
+use crate::proto::Time;
+use crate::runtime::sync::Watched;
+use crate::runtime::system::simulation::{self, Port, Stream, System, Trace};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum State {
+    #[default]
+    Running,
+    Paused,
+    Ended,
+}
+
+pub(crate) struct Process {
+    pub(crate) world: Arc<World>,
+    pub(crate) host: HostId,
+    pub(crate) name: Arc<str>,
+    state: Watched<State>,
+}
+
+impl Process {
+    /// Creates a process, and switches its host on.
+    pub(crate) fn new(world: Arc<World>, host: HostId, name: Arc<str>) -> Arc<Self> {
+        world.network.set_power(host, true);
+        Arc::new(Process { world, host, name, state: Watched::default() })
+    }
+
+    pub(crate) fn state(&self) -> State {
+        self.state.read(|state| *state)
+    }
+
+    pub(crate) async fn ended(&self) {
+        self.state.wait_for(|state| *state == State::Ended).await;
+    }
+
+    /// Changes the state of a process that has not ended, and reports that as `what`. The sockets close before the executor drops the
+    /// tasks, so their destructors reach nobody.
+    pub(crate) fn set_state(&self, new: State, what: &str) {
+        if [new, State::Ended].contains(&self.state()) {
+            return;
+        }
+        self.world.journal.action(format_args!("{} {what}", self.name));
+        self.state.update(|state| *state = new);
+        if new == State::Ended {
+            self.world.network.close_sockets(self.host);
+        }
+    }
+
+    pub(crate) fn power_off(&self) {
+        self.world.network.set_power(self.host, false);
+        self.set_state(State::Ended, "loses power");
+    }
+}
+
+impl System for Process {
+    fn now(&self) -> Time {
+        Time::from_nanos(self.world.schedule.now() * 1_000_000)
+    }
+
+    fn timer(&self) -> Arc<dyn simulation::Timer> {
+        Arc::new(Timer::new(self.world.schedule.clone(), self.host))
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        bytes.fill_with(|| self.world.entropy.next() as u8);
+    }
+
+    fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
+        Ok(self.world.network.resolve(host)?.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+    }
+
+    fn bind(&self, port: u16) -> io::Result<Arc<dyn Port>> {
+        self.world.network.bind(self.host, port)
+    }
+
+    fn connect(&self, to: SocketAddr) -> Arc<dyn Stream> {
+        self.world.network.connect(self.host, to)
+    }
+
+    fn trace(&self, trace: Trace<'_>) {
+        use HistoryEvent::{MemberCrashed, MemberJoined, MemberLeft};
+        let World { journal, activity, .. } = &*self.world;
+        match trace {
+            // These only repeat what the test has done.
+            Trace::History(entry) if matches!(entry.event, MemberJoined | MemberLeft | MemberCrashed) => {}
+            Trace::History(entry) => journal.event(&self.name, entry.child.as_ref(), entry),
+            Trace::Call(id, what) => journal.event(&self.name, Some(id), format_args!("a call to {id} {what}")),
+            Trace::PollBegins(id) => activity.begin_poll(id),
+            Trace::PollEnds => activity.end_poll(),
+            Trace::Panic(text) => {
+                journal.end(Err(format!("bug in haulout: the protocol loop of {} panicked: {text}", self.name)));
+            }
+        }
+    }
+}

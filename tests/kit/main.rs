@@ -1,0 +1,15 @@
+//! Tests of `haulout::testing`, and tests of the runtime that use it.
+
+mod bank;
+mod faults;
+mod reports;
+mod store_faults;
+mod time;
+
+const fn secs(seconds: u64) -> std::time::Duration {
+    std::time::Duration::from_secs(seconds)
+}
+
+const fn millis(millis: u64) -> std::time::Duration {
+    std::time::Duration::from_millis(millis)
+}

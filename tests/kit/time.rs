@@ -1,0 +1,78 @@
+//! Virtual time, and real time outside a test of the kit.
+
+use haulout::testing::seeds;
+use haulout::{ChildSpec, Config, Node, Outcome, Restart};
+use tokio::time::{Instant, interval, sleep};
+
+use crate::bank::{Deposit, account, accounts};
+use crate::{millis, secs};
+
+#[test]
+fn sleeps_and_intervals_are_exact_on_the_clock_of_their_node() {
+    let timers = |_, _| async {
+        let (began, mut interval) = (Instant::now(), interval(millis(7)));
+        for tick in 0..100 {
+            interval.tick().await;
+            assert_eq!(began.elapsed(), millis(7 * tick));
+        }
+        sleep(secs(20)).await;
+        assert_eq!(began.elapsed(), millis(20_693));
+        Ok(())
+    };
+    seeds(1, async |cluster| {
+        cluster
+            .start(1, async move |host| Ok(host.scope("jobs").await?.kind_fn("timers", timers).join().await?))
+            .await?;
+        let (client, began) = (cluster.client("jobs").await?, cluster.elapsed());
+        client.start_child(ChildSpec::raw("t", "timers", "")?.restart(Restart::Temporary)).await?;
+        assert_eq!(client.child("t").ended().await?, Some(Outcome::Success));
+        assert!((millis(20_693)..millis(20_800)).contains(&(cluster.elapsed() - began)));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_idle_timeout_passes_in_virtual_time() {
+    seeds(1, async |cluster| {
+        cluster.start(1, accounts).await?;
+        let client = cluster.client("bank").await?;
+        client.on_demand(account("a")).call(Deposit { key: 1 }).await?;
+        cluster.advance(millis(1_900)).await;
+        assert_eq!(client.which_children().await?.len(), 1);
+        cluster.advance(millis(200)).await;
+        assert_eq!(client.which_children().await?, []);
+        Ok(())
+    });
+}
+
+/// The test whose cost `docs/testing.md` gives.
+#[test]
+fn three_nodes_a_crash_and_a_minute() {
+    seeds(1, async |cluster| {
+        cluster.start(3, accounts).await?;
+        let account = cluster.client("bank").await?.on_demand(account("a"));
+        account.call(Deposit { key: 1 }).await?;
+        cluster.node_of("bank", "a").crash();
+        cluster.advance(secs(60)).await;
+        assert_eq!(account.call(Deposit { key: 2 }).await?, 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn after_a_failed_run_its_thread_has_real_sockets_again() {
+    let report = haulout::testing::Test::new()
+        .run_seed(0, async |cluster| cluster.start(1, async |_| panic!("in the service")).await.map(drop));
+    assert_eq!(report.failure(), Some("in the service"));
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+        let node = Node::builder(Config::default()).start().await.unwrap();
+        drop(std::net::TcpStream::connect(node.addr()).unwrap());
+        node.leave().await.unwrap();
+    });
+}
+
+#[tokio::test]
+#[should_panic = "use #[test], not #[tokio::test]"]
+async fn a_test_inside_a_runtime_is_told_what_to_change() {
+    seeds(1, async |_| Ok(()));
+}
