@@ -2,7 +2,8 @@
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
 step_slowest_tests() {
-  timeout 1200 cargo test --workspace --test deploys --test rules -- --ignored
+  timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored
+  timeout 1200 cargo test --workspace --test sockets -- --ignored on_demand::
   timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
   may_skip_with '^(nothing is replayed or spoofed: .*)' part timeout 1200 cargo test --workspace --bench flood
   # The digests of an unoptimised build must be those of an optimised one.

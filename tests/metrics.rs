@@ -195,6 +195,7 @@ async fn join(name: &str, config: &Config) -> (Node, Supervisor) {
 /// Goal: a recorder that blocks stops no node. Method: the recorder blocks for one node for ten seconds, while another node joins. The node
 /// must answer and stay a member, and its latest metrics must be published afterwards.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_recorder_that_blocks_stops_no_node() {
     const LONG: Duration = Duration::from_secs(30);
     let recorded = RECORDED.clone();

@@ -177,13 +177,15 @@ async fn what_keeps_a_node_out_is_named() {
         (foreign.addr(), Security::default(), "cluster \"prod\""),
         (newer, Security::default(), "versions 9 to 9"),
     ];
-    for (addr, security, says) in cases {
+    // Each waits for a timeout, so they run at once.
+    let checks = cases.map(async |(addr, security, says)| {
         let findings = findings_of(Config { security, ..config("here", &[addr]) }).await;
         let way = format!("to {addr}");
         expect(&findings, &way, Check::Tcp, Outcome::Passed, "");
         expect(&findings, &way, Check::Handshake, Outcome::Failed, says);
         expect(&findings, &way, Check::Udp, Outcome::Skipped, "fix that first");
-    }
+    });
+    tokio::task::JoinSet::from_iter(checks).join_all().await;
     let findings = findings_of(config("plain", &[plain.addr()])).await;
     expect(&findings, &format!("to {}", plain.addr()), Check::Handshake, Outcome::Failed, "the name \"plain\"");
 }

@@ -160,8 +160,10 @@ fn a_thousand_seeds_pass_and_repeat() {
     check_seeds(0..1_000, 2);
 }
 
+/// `FIRST_SEED` chooses others.
 #[test]
 #[ignore = "slow"]
 fn a_thousand_more_seeds_pass() {
-    check_seeds(1_000..2_000, 1);
+    let first = std::env::var_os("FIRST_SEED").map_or(1_000, |seed| seed.to_string_lossy().parse().unwrap());
+    check_seeds(first..first + 1_000, 1);
 }

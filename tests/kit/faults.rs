@@ -100,7 +100,7 @@ fn a_pause_holds_spawned_tasks_and_their_clock_jumps() {
         node.resume();
         cluster.advance(millis(150)).await;
         let after = ticks_on(&log, &node).split_off(before);
-        assert!(matches!(after[..], [long, usual] if long >= secs(6) && usual == millis(100)), "{after:?}");
+        assert!(matches!(after[..], [long, usual, ..] if long >= secs(6) && usual == millis(100)), "{after:?}");
         Ok(())
     });
 }

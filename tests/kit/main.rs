@@ -3,7 +3,10 @@
 mod bank;
 mod faults;
 mod reports;
+mod runtime;
 mod store_faults;
+#[path = "../sockets/support/mod.rs"]
+mod support;
 mod time;
 
 const fn secs(seconds: u64) -> std::time::Duration {

@@ -24,10 +24,8 @@ mod calls {
 /// The life cycle of a child.
 mod children {
     pub(crate) mod dependencies;
-    pub(crate) mod kinds;
     pub(crate) mod listings;
     pub(crate) mod reasons;
-    pub(crate) mod restarts;
     pub(crate) mod sets;
     pub(crate) mod start_and_update;
     pub(crate) mod termination;
@@ -39,7 +37,6 @@ mod cluster {
     pub(crate) mod crashes;
     pub(crate) mod leaving;
     pub(crate) mod processes;
-    pub(crate) mod scopes;
     pub(crate) mod security;
 }
 

@@ -62,7 +62,7 @@ impl Report {
         let words = self.failure().unwrap_or_default().split(is_boundary);
         let words: Vec<_> = words.map(|word| word.trim_end_matches([':', '.']).as_bytes()).collect();
         let is_mentioned = |at: &usize| self.lines[*at].child.as_ref().is_some_and(|id| words.contains(&id.as_bytes()));
-        let events = (0..self.lines.len()).rev().filter(|at| self.lines[*at].by.is_some());
+        let events = (0..self.lines.len()).rev().filter(|at| !self.lines[*at].by.is_empty());
         let (mentioned, others): (Vec<_>, Vec<_>) = events.partition(is_mentioned);
         mentioned.into_iter().chain(others).take(EVENTS_SHOWN).collect()
     }
@@ -74,10 +74,10 @@ fn seconds(millis: u64) -> String {
 
 fn write_line(f: &mut Formatter<'_>, Line { first_at, last_at, times, by, text, .. }: &Line) -> fmt::Result {
     write!(f, "{:>10}  ", seconds(*first_at))?;
-    match by {
-        None => writeln!(f, "* {text}"),
-        Some(by) if *times == 1 => writeln!(f, "    {by}: {text}"),
-        Some(by) => writeln!(f, "    {by}: {text} ({times} times, until {})", seconds(*last_at)),
+    match by.join(", ") {
+        by if by.is_empty() => writeln!(f, "* {text}"),
+        by if *times == 1 => writeln!(f, "    {by}: {text}"),
+        by => writeln!(f, "    {by}: {text} ({times} times, until {})", seconds(*last_at)),
     }
 }
 
@@ -90,7 +90,7 @@ impl fmt::Display for Report {
         }
         let (selection, mut left_out) = (self.selection(), 0);
         for (at, line) in self.lines.iter().enumerate() {
-            if f.alternate() || line.by.is_none() || selection.contains(&at) {
+            if f.alternate() || line.by.is_empty() || selection.contains(&at) {
                 write_line(f, line)?;
             } else {
                 left_out += 1;

@@ -1,18 +1,12 @@
 //! Clients, which use a cluster from outside. `delivery.rs` tests the results of their calls, and `watches.rs` their watches.
 
-use std::time::Duration;
-
-use haulout::{
-    CallError, ChildSpec, Client, ClientError, Config, Key, Limits, NotRunning, Security, Started, Undelivered,
-    WatchError,
-};
-use tokio::sync::oneshot;
+use haulout::{CallError, ChildSpec, Client, ClientError, Config, Limits, NotRunning, Security, Started, Undelivered};
 
 use crate::calls::watches::next_run;
 use crate::cluster::processes::Processes;
 use crate::support::accounts::*;
 use crate::support::cluster::SCOPE;
-use crate::support::{Act, Cluster, DEADLINE, Member, config, free_addr, require, soon, until};
+use crate::support::{Act, Cluster, DEADLINE, Member, config, free_addr, require, until};
 
 async fn connect(config: &Config) -> Client {
     Client::connect(config.clone(), SCOPE).await.expect("the client is admitted")
@@ -103,45 +97,6 @@ async fn clients_have_their_own_connection_limit() {
     handles.pop();
     until("there is room", async || Client::connect(config.clone(), SCOPE).await.map_err(|error| error.to_string()))
         .await;
-}
-
-/// Goal: a client is unaffected by a key rotation or a deployment, and reports an error when all nodes are gone. Method: it deposits
-/// continuously while the key is rotated and each node is replaced.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn a_client_keeps_working_while_keys_and_nodes_are_replaced() {
-    let mut cluster = accounts(2, keyring(1)).await;
-    let client = connect(&cluster.config).await;
-    client.start_child(account("a")).await.unwrap();
-    let (child, (stop, mut stopped)) = (client.child("a"), oneshot::channel());
-    let caller = tokio::spawn(async move {
-        for balance in (1..).take_while(|_| stopped.try_recv().is_err()) {
-            assert_eq!(child.call(Deposit(1)).within(DEADLINE).await, Ok(Ok(balance)));
-        }
-    });
-    for ring in [&[1, 2][..], &[2, 1], &[2]] {
-        let ring: Vec<_> = ring.iter().map(|key| Key::new([*key; 32])).collect();
-        for member in &cluster.members {
-            member.node.set_keyring(ring.clone()).await.unwrap();
-        }
-        client.set_keyring(ring).await.unwrap();
-    }
-    cluster.config.security = keyring(2);
-    for number in 0..2 {
-        cluster.members.remove(0).node.leave().await.unwrap();
-        assert_eq!(client.start_child(account(&format!("b{number}"))).await, Ok(Started::New));
-        let config = cluster.config_of(number);
-        cluster.members.push(Member::start(config, |scope| scope.kind::<Account>()).await);
-        cluster.know_each_other().await;
-    }
-    stop.send(()).ok();
-    caller.await.expect("each deposit is made once");
-
-    cluster.end().await;
-    let watched = soon("the watch ends", client.child("a").ended()).await;
-    assert!(matches!(watched, Err(WatchError::Client(ClientError::NoNode(_)))), "{watched:?}");
-    let called = client.child("a").call(Place).within(Duration::from_millis(100)).await;
-    assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NoNode(_)))), "{called:?}");
 }
 
 /// Goal: handles survive a restart of the whole cluster, and do no harm in the new one. Method: a start-up child and a dynamic child reply

@@ -1,4 +1,6 @@
-//! What these tests share: clusters, children that keep a journal, and waiting for conditions.
+//! What these tests and those of `tests/kit` share: clusters, children that keep a journal, and waiting for conditions.
+
+#![allow(dead_code, reason = "each of the two binaries uses a part")]
 
 use std::future::IntoFuture;
 use std::time::Duration;
@@ -8,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) mod accounts;
 pub(crate) mod cluster;
+pub(crate) mod gateways;
 pub(crate) mod journal;
 #[path = "../ports.rs"]
 mod ports;

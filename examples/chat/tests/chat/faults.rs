@@ -99,11 +99,13 @@ impl<const REPLIES_EARLY: bool> Child for FaultyRoom<REPLIES_EARLY> {
 #[test]
 fn chaos_finds_a_reply_before_the_save() {
     let report = Test::new().find_failure(0..100, each_post_is_saved_once::<FaultyRoom<true>>).expect("a failure");
-    assert!(report.failure().is_some_and(|why| why.contains("has lost")), "{report}");
+    println!("{report}");
+    assert!(report.failure().is_some_and(|why| why.contains("has lost")));
 }
 
 #[test]
 fn chaos_finds_a_missing_idempotency_key() {
     let report = Test::new().find_failure(0..100, each_post_is_saved_once::<FaultyRoom<false>>).expect("a failure");
-    assert!(report.failure().is_some_and(|why| why.contains("has doubled")), "{report}");
+    println!("{report}");
+    assert!(report.failure().is_some_and(|why| why.contains("has doubled")));
 }

@@ -18,8 +18,8 @@ pub(crate) struct Line {
     pub(crate) first_at: u64,
     pub(crate) last_at: u64,
     pub(crate) times: u64,
-    /// The process that has observed it. `None` for what the test has done.
-    pub(crate) by: Option<Arc<str>>,
+    /// The processes that have observed it. Empty for what the test has done.
+    pub(crate) by: Vec<Arc<str>>,
     pub(crate) child: Option<ChildId>,
     pub(crate) text: String,
 }
@@ -47,23 +47,25 @@ impl Journal {
     /// Records a fault or another action of the test.
     pub(crate) fn action(&self, text: impl Display) {
         lock(&self.lines).latest.clear();
-        self.add(None, None, &text);
+        self.add(Vec::new(), None, &text);
     }
 
     /// Records what a process has observed.
     pub(crate) fn event(&self, by: &Arc<str>, child: Option<&ChildId>, text: impl Display) {
-        self.add(Some(by.clone()), child, &text);
+        self.add(vec![by.clone()], child, &text);
     }
 
-    fn add(&self, by: Option<Arc<str>>, child: Option<&ChildId>, text: &dyn Display) {
+    fn add(&self, by: Vec<Arc<str>>, child: Option<&ChildId>, text: &dyn Display) {
         if self.result().is_some() {
             return;
         }
         let (text, now) = (Escaped(text).to_string(), self.schedule.now());
         self.hash(text.as_bytes());
         let Lines { all, latest } = &mut *lock(&self.lines);
-        match child.and_then(|child| all.get_mut(*latest.get(child)?)) {
-            Some(last) if last.by == by && last.text == text => (last.last_at, last.times) = (now, last.times + 1),
+        let last = child.map_or(all.len().checked_sub(1), |child| latest.get(child).copied());
+        match last.map(|at| &mut all[at]).filter(|last| last.text == text && !by.is_empty()) {
+            Some(last) if last.by == by => (last.last_at, last.times) = (now, last.times + 1),
+            Some(last) if child.is_none() => last.by.extend(by),
             _ => {
                 latest.extend(child.map(|child| (child.clone(), all.len())));
                 all.push(Line { first_at: now, last_at: now, times: 1, by, child: child.cloned(), text });

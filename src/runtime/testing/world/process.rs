@@ -86,11 +86,12 @@ impl System for Process {
     }
 
     fn trace(&self, trace: Trace<'_>) {
-        use HistoryEvent::{MemberCrashed, MemberJoined, MemberLeft};
+        use HistoryEvent::{MemberCrashed, MemberJoined, MemberLeft, StoreFailed};
         let World { journal, activity, .. } = &*self.world;
         match trace {
             // These only repeat what the test has done.
             Trace::History(entry) if matches!(entry.event, MemberJoined | MemberLeft | MemberCrashed) => {}
+            Trace::History(entry) if entry.event == StoreFailed => journal.event(&self.name, None, "the store fails"),
             Trace::History(entry) => journal.event(&self.name, entry.child.as_ref(), entry),
             Trace::Call(id, what) => journal.event(&self.name, Some(id), format_args!("a call to {id} {what}")),
             Trace::PollBegins(id) => activity.begin_poll(id),

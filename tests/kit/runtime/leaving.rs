@@ -1,0 +1,80 @@
+//! Leaves that wait for children which are slow to stop.
+
+use std::time::Duration;
+
+use haulout::{Event, LeaveError, StartError, Unavailable};
+use tokio::sync::broadcast::error::RecvError;
+
+use super::in_virtual_time;
+use crate::support::cluster::ids;
+use crate::support::journal::Run;
+use crate::support::{Act, Cluster, require, soon, until};
+
+/// Goal: a leaving node accepts no more starts, but the others do. Method: a child that is slow to stop prolongs a leave. Meanwhile a start
+/// is refused there and accepted elsewhere, and a second leave reports that the node is already leaving.
+#[test]
+fn a_leaving_node_refuses_new_starts_and_names_the_reason() {
+    in_virtual_time(async || {
+        let mut cluster = Cluster::of(2).await;
+        let ids = ids(8);
+        cluster.run_children(&ids, &Act::Linger(Duration::from_secs(1))).await;
+        let leaver = cluster.take("n1");
+        let node = leaver.node.clone();
+        let leaving = tokio::spawn(async move { node.leave().await });
+        cluster[0].lists("child-0", |_| true).await;
+        until("it leaves", async || {
+            let members = cluster[0].supervisor.members().borrow().clone();
+            require(members.iter().any(|member| member.draining), || format!("{members:?}"))
+        })
+        .await;
+        let refused = leaver.supervisor.start_child(cluster.journal.spec("late", Act::Live)).await;
+        assert_eq!(refused, Err(StartError::Unavailable(Unavailable::Leaving)));
+        assert_eq!(soon("it leaves", leaving).await.unwrap(), Ok(()));
+        assert_eq!(leaver.node.leave().await, Err(LeaveError::Unavailable(Unavailable::NodeGone)));
+        cluster.quiet(&ids).await;
+        cluster.journal.assert_no_overlap();
+        cluster.end().await;
+    });
+}
+
+/// Goal: children stop after the children that depend on them, and the caller of `leave` can follow the progress. Method: consumers take
+/// 0.3 s to stop and writers stop at once. One of two nodes leaves.
+#[test]
+fn children_of_lower_stages_go_first() {
+    in_virtual_time(async || {
+        let mut cluster = Cluster::of(2).await;
+        let ids = ids(16);
+        for (number, id) in ids.iter().enumerate() {
+            let spec = match number % 2 {
+                0 => cluster.journal.spec(id, Act::Linger(Duration::from_millis(300))).leave_stage(-1).unwrap(),
+                _ => cluster.journal.spec(id, Act::Live),
+            };
+            cluster[0].supervisor.start_child(spec).await.unwrap();
+        }
+        let places = cluster.quiet(&ids).await;
+        let of = places.values().filter(|node| *node == "n1").count() as u64;
+        let leaver = cluster.take("n1");
+        let mut events = leaver.supervisor.events();
+        soon("it leaves", leaver.node.leave()).await.unwrap();
+        let mut reported = Vec::new();
+        loop {
+            match soon("its events end with it", events.recv()).await {
+                Ok(Event::LeaveUnderWay { left, of, waits_for }) => reported.push((left, of, waits_for)),
+                Ok(_) => {}
+                Err(RecvError::Closed) => break,
+                Err(lagged) => panic!("{lagged}"),
+            }
+        }
+        assert_eq!((reported.first(), reported.last()), (Some(&(of, of, None)), Some(&(0, of, None))), "{reported:?}");
+        cluster.quiet(&ids).await;
+        cluster.journal.assert_no_overlap();
+        let ran_there = cluster.journal.runs().into_iter().filter(|run| run.node == "n1");
+        let (consumers, writers): (Vec<_>, Vec<_>) =
+            ran_there.partition(|run| ids.iter().step_by(2).any(|consumer| *consumer == run.id));
+        let ends = |runs: &[Run]| runs.iter().map(|run| run.ended.expect("it has left")).collect::<Vec<_>>();
+        let (consumers, writers) = (ends(&consumers), ends(&writers));
+        assert!(!consumers.is_empty() && !writers.is_empty(), "the node had children of one stage only");
+        assert!(consumers.iter().max() < writers.iter().min(), "{consumers:?}, {writers:?}");
+        cluster.end().await;
+    });
+}
