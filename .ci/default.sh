@@ -44,7 +44,7 @@ step_test() {
 }
 
 step_slow_tests() {
-  timeout 1200 cargo test --workspace --test accounts --test logging --test sockets -- --ignored --skip on_demand::
+  timeout 1200 cargo test --workspace --test accounts --test logging --test sockets -- --ignored
   timeout 1200 cargo test --workspace --test deployment -- --skip story::
   broken_example
 }

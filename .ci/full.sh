@@ -3,7 +3,6 @@
 
 step_slowest_tests() {
   timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored
-  timeout 1200 cargo test --workspace --test sockets -- --ignored on_demand::
   timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
   may_skip_with '^(nothing is replayed or spoofed: .*)' part timeout 1200 cargo test --workspace --bench flood
   # The digests of an unoptimised build must be those of an optimised one.

@@ -13,8 +13,3 @@ fn in_virtual_time(test: impl AsyncFn()) {
         Ok(())
     });
 }
-
-#[test]
-fn calls_that_race_the_end_go_to_the_next_run() {
-    in_virtual_time(crate::support::rooms::race_idle_ends);
-}

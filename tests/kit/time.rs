@@ -45,6 +45,25 @@ fn an_idle_timeout_passes_in_virtual_time() {
     });
 }
 
+#[test]
+fn a_short_idle_timeout_counts_from_the_first_request() {
+    let brief = |ctx: haulout::ChildContext, _| async move {
+        let mut inbox = ctx.inbox().idle_timeout(millis(1));
+        while let Some((body, reply)) = inbox.next().await.and_then(|received| received.into_raw()) {
+            reply.send_raw(body);
+        }
+        Ok(())
+    };
+    seeds(1, async |cluster| {
+        cluster.start(1, async move |host| Ok(host.scope("jobs").await?.kind_fn("brief", brief).join().await?)).await?;
+        let caller = cluster.start(1, async |host| Ok(host.scope("jobs").await?.join().await?)).await?[0].supervisor();
+        caller.on_demand(ChildSpec::raw("b", "brief", "")?).call_raw("any", "", secs(5)).await?;
+        cluster.advance(millis(100)).await;
+        assert_eq!(caller.whereis("b").await?, None);
+        Ok(())
+    });
+}
+
 /// The test whose cost `docs/testing.md` gives.
 #[test]
 fn three_nodes_a_crash_and_a_minute() {

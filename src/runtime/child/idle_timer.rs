@@ -38,7 +38,8 @@ impl IdleTimer {
                     ctx.send_event(ChildEvent::Idle(self.timeout));
                     self.timeout.clamp(CHECK_MIN, REPORT_MAX)
                 }
-                Some(left) => left,
+                // It is longer only until the first request, which may come at any moment.
+                Some(left) => left.min(self.timeout.max(CHECK_MIN)),
             };
             self.sleep.set(dispatcher.timers.sleep(next));
         }

@@ -2,13 +2,21 @@
 
 use std::time::Duration;
 
-use haulout::{CallError, ChildSpec, ChildStatus, Config, JoinScopeError, Node, NotRunning, Undelivered, Unplaced};
+use haulout::{
+    CallError, ChildSpec, ChildStatus, Config, JoinScopeError, Node, NotRunning, StopReason, Undelivered, Unplaced,
+};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
-use crate::support::rooms::{Entry, Forward, Hold, KIND, LASTING, Post, Rooms, ended_idle, race_idle_ends, spec};
+use crate::support::rooms::{Entry, Forward, Hold, KIND, LASTING, Post, Rooms, spec};
 use crate::support::{DEADLINE, require, until};
 
 const POST: Post = Post { number: 0 };
+
+fn ended_idle(rooms: &Rooms) -> Vec<String> {
+    let ended = rooms.log().into_iter().filter(|(_, entry)| *entry == Entry::Ended(Some(StopReason::Idle)));
+    ended.map(|(id, _)| id).collect()
+}
 
 /// Goal: racing first calls with different arguments start one run, which all of them use. Method: four nodes and a client call each of
 /// forty ids at once, with small and with large arguments.
@@ -36,6 +44,31 @@ async fn an_existing_child_is_used_and_any_caller_can_start_one() {
     assert_eq!(rooms.room("old", "600000 second").call(Forward { to: "new".into() }).await.unwrap(), "600000 first");
     assert_eq!(rooms.log_of("new"), [Entry::Began, Entry::Posted(0)]);
     assert_eq!(rooms.client().await.on_demand(spec("newer", LASTING)).call(POST).await.unwrap(), LASTING);
+}
+
+/// Goal: callers never notice an idle end, runs don't overlap, and the order of a handle holds. Method: a node and a client each post
+/// bursts at intervals around the idle timeout.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_that_race_the_end_go_to_the_next_run() {
+    let rooms = Rooms::of(2, |scope| scope).await;
+    for (id, room) in [("a", rooms.room("a", "2")), ("b", rooms.client().await.on_demand(spec("b", "2")))] {
+        let mut posted = 0;
+        while ended_idle(&rooms).iter().filter(|ended| *ended == id).count() < 30 {
+            assert!(posted < 30_000, "the room is never idle");
+            (0..2).for_each(|at| room.send(Post { number: posted + at }).detach().unwrap());
+            room.call(Post { number: posted + 2 }).within(DEADLINE).await.unwrap();
+            posted += 3;
+            sleep(Duration::from_millis(posted as u64 / 3 % 8)).await;
+        }
+        let (mut is_running, mut next) = (false, 0);
+        for entry in rooms.log_of(id) {
+            assert_eq!(is_running, entry != Entry::Began, "{:?}", rooms.log_of(id));
+            is_running = !matches!(entry, Entry::Ended(_));
+            next += usize::from(entry == Entry::Posted(next));
+        }
+        assert_eq!(next, posted);
+    }
+    rooms.are_gone().await;
 }
 
 /// Goal: a child is not idle while a caller waits for it, and leaves nothing behind afterwards. Method: a reply and a stream stay open
@@ -115,11 +148,4 @@ async fn a_child_that_cannot_run_is_not_started() {
     let node = Node::builder(Config::default()).start().await.unwrap();
     let typo = node.scope("chat").on_demand_max("rom", 1).join().await.unwrap_err();
     assert_eq!(typo, JoinScopeError::UnknownKind("rom".into()));
-}
-
-/// `tests/kit` has the same test in virtual time. This one adds races between threads.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
-async fn calls_that_race_the_end_go_to_the_next_run() {
-    race_idle_ends().await;
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::cluster::SCOPE;
-use super::{Cluster, DEADLINE, Member, config, require, soon, until};
+use super::{Cluster, Member, config, require, soon, until};
 
 pub(crate) const KIND: &str = "room";
 
@@ -157,33 +157,4 @@ impl Rooms {
             .await;
         }
     }
-}
-
-pub(crate) fn ended_idle(rooms: &Rooms) -> Vec<String> {
-    let ended = rooms.log().into_iter().filter(|(_, entry)| *entry == Entry::Ended(Some(StopReason::Idle)));
-    ended.map(|(id, _)| id).collect()
-}
-
-/// Goal: callers never notice an idle end, runs don't overlap, and the order of a handle holds. Method: a node and a client each post
-/// bursts at intervals around the idle timeout.
-pub(crate) async fn race_idle_ends() {
-    let rooms = Rooms::of(2, |scope| scope).await;
-    for (id, room) in [("a", rooms.room("a", "2")), ("b", rooms.client().await.on_demand(spec("b", "2")))] {
-        let mut posted = 0;
-        while ended_idle(&rooms).iter().filter(|ended| *ended == id).count() < 30 {
-            assert!(posted < 30_000, "the room is never idle");
-            (0..2).for_each(|at| room.send(Post { number: posted + at }).detach().unwrap());
-            room.call(Post { number: posted + 2 }).within(DEADLINE).await.unwrap();
-            posted += 3;
-            tokio::time::sleep(Duration::from_millis(posted as u64 / 3 % 8)).await;
-        }
-        let (mut is_running, mut next) = (false, 0);
-        for entry in rooms.log_of(id) {
-            assert_eq!(is_running, entry != Entry::Began, "{:?}", rooms.log_of(id));
-            is_running = !matches!(entry, Entry::Ended(_));
-            next += usize::from(entry == Entry::Posted(next));
-        }
-        assert_eq!(next, posted);
-    }
-    rooms.are_gone().await;
 }
