@@ -264,7 +264,8 @@ pub struct MemberInfo {
     pub draining: bool,
     /// Whether an operator has drained it. It stays a member.
     pub drained: bool,
-    /// Whether it has finished leaving. In [`Event::MemberDown`], this tells a graceful leave from a failure.
+    /// Whether it has finished leaving. In [`Event::MemberDown`], this tells a graceful leave from a failure, and is also set if
+    /// a leaving member had no children left.
     pub left: bool,
     /// The name that placement uses for the member: its own, or that of a member that it replaced in a rolling update.
     pub place: Arc<str>,

@@ -353,21 +353,25 @@ impl Scope {
     /// Removes members that are down, with their claims.
     pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
         self.roster.note_departures(cx, down);
+        let released: OrdSet<_> = down.iter().copied().filter(|it| self.listing().has_released_runs(*it)).collect();
         for (key, record) in self.table.forget_members(cx, down) {
-            self.owned_removed(cx, &key, &record);
+            match key.child() {
+                Some(_) => self.owned_removed(cx, &key, &record),
+                None => self.remove_member(cx, key.instance(), released.contains(&key.instance())),
+            }
         }
         self.roster.trim_departures();
         for &instance in down {
-            self.remove_member(cx, instance);
+            self.remove_member(cx, instance, released.contains(&instance));
             self.syncer().member_down(cx, instance);
             self.transfers().member_down(cx, instance);
         }
         self.runner().members_down(cx, down);
     }
 
-    fn remove_member(&mut self, cx: &mut Context, instance: InstanceId) {
+    fn remove_member(&mut self, cx: &mut Context, instance: InstanceId, has_released_runs: bool) {
         self.delivery.silence().forget(instance);
-        if let Some(member) = self.roster.remove(cx, instance) {
+        if let Some(member) = self.roster.remove(cx, instance, has_released_runs) {
             self.placement.note_absence(cx.now(), member);
         }
     }

@@ -200,7 +200,7 @@ impl Scope {
     pub(super) fn owned_removed(&mut self, cx: &mut Context, key: &OwnedKey, record: &Record<Owned>) {
         match (&record.value, key.child()) {
             (Owned::Claim(claim), Some(child)) => self.writer().claim_removed(cx, key, child, claim),
-            _ if key.instance() != self.table.me() => self.remove_member(cx, key.instance()),
+            _ if key.instance() != self.table.me() => self.remove_member(cx, key.instance(), false),
             _ => {}
         }
     }

@@ -277,10 +277,13 @@ impl Roster {
     }
 
     /// Removes a member that is down.
-    pub(super) fn remove(&mut self, cx: &mut Context, instance: InstanceId) -> Option<Member> {
+    pub(super) fn remove(&mut self, cx: &mut Context, instance: InstanceId, has_released_runs: bool) -> Option<Member> {
         let member = self.members.remove(&instance)?;
         self.succession.update(instance, Some(&member.record), None);
-        cx.event(self.scope, Event::MemberDown(member.info(instance)));
+        let mut info = member.info(instance);
+        // Its last record may be lost, or overtaken by the gossip that it is gone.
+        info.left |= has_released_runs && !info.drained;
+        cx.event(self.scope, Event::MemberDown(info));
         self.remove_name(instance, &member.record.name);
         self.member_changed(instance, false);
         Some(member)

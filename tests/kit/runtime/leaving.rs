@@ -1,4 +1,4 @@
-//! Leaves that wait for children which are slow to stop.
+//! Leaves that wait for children which are slow to stop, and how other members report a leave.
 
 use std::time::Duration;
 
@@ -6,7 +6,8 @@ use haulout::{Event, LeaveError, StartError, Unavailable};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::in_virtual_time;
-use crate::support::cluster::ids;
+use crate::bank::{Deposit, account, accounts};
+use crate::support::cluster::{event, ids};
 use crate::support::journal::Run;
 use crate::support::{Act, Cluster, require, soon, until};
 
@@ -76,5 +77,42 @@ fn children_of_lower_stages_go_first() {
         assert!(!consumers.is_empty() && !writers.is_empty(), "the node had children of one stage only");
         assert!(consumers.iter().max() < writers.iter().min(), "{consumers:?}, {writers:?}");
         cluster.end().await;
+    });
+}
+
+/// Goal: a leave is reported as one, and the crash of a drained node is not. Method: the kit's network reorders the last datagrams.
+#[test]
+fn only_a_member_that_has_left_is_reported_as_left() {
+    haulout::testing::seeds(3, async |cluster| {
+        let nodes = cluster.start(4, accounts).await?;
+        let mut events = nodes[0].supervisor().events();
+        nodes[1].leave().await?;
+        nodes[2].leave().await?;
+        nodes[0].supervisor().drain(nodes[3].name()).await?;
+        cluster.advance(Duration::from_millis(100)).await;
+        nodes[3].crash();
+        for expected in [true, true, false] {
+            let down = event(&mut events, "a member is down", |event| matches!(event, Event::MemberDown(_))).await;
+            assert!(matches!(&down, Event::MemberDown(member) if member.left == expected), "{down:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_that_crashes_with_children_while_it_leaves_has_not_left() {
+    haulout::testing::seeds(1, async |cluster| {
+        let nodes = cluster.start(2, accounts).await?;
+        cluster.client("bank").await?.on_demand(account("a")).call(Deposit { key: 1 }).await?;
+        let leaver = cluster.node_of("bank", "a");
+        let mut events = nodes.iter().find(|node| **node != leaver).unwrap().supervisor().events();
+        // The account can't move while the store is down.
+        cluster.store().down();
+        cluster.advance(Duration::from_millis(100)).await;
+        assert!(tokio::time::timeout(Duration::from_secs(1), leaver.leave()).await.is_err());
+        leaver.crash();
+        let down = event(&mut events, "it is down", |event| matches!(event, Event::MemberDown(_))).await;
+        assert!(matches!(&down, Event::MemberDown(member) if member.draining && !member.left), "{down:?}");
+        Ok(())
     });
 }
