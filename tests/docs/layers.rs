@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 /// Returns the files of a module, without those of its tests.
 fn files(module: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(module).into_iter().flatten().map(|entry| entry.expect("an entry").path());
-    let below = entries.filter(|path| path.is_file() && !path.ends_with("tests.rs") && !path.ends_with("testing.rs"));
+    let below = entries.filter(|path| {
+        path.extension() == Some("rs".as_ref()) && !path.ends_with("tests.rs") && !path.ends_with("testing.rs")
+    });
     below.flat_map(|file| files(&file.with_extension(""))).chain([module.with_extension("rs")]).collect()
 }
 

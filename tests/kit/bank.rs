@@ -3,9 +3,7 @@
 mod audit;
 mod children;
 
-use std::cell::RefCell;
 use std::ops::Range;
-use std::sync::Once;
 
 use haulout::testing::{Cluster, Host, Test};
 use haulout::{BoxError, ChildRef, ChildSpec, ChildStatus, Client, Supervisor, Which};
@@ -32,7 +30,7 @@ async fn service(host: Host, audit: Audit) -> Result<Supervisor, BoxError> {
 }
 
 async fn bank(cluster: Cluster) -> Result<(), BoxError> {
-    let (audit, _) = (Audit::default(), take_panics());
+    let audit = Audit::default();
     audit.records().random = cluster.random(0..u64::MAX);
     let shared = audit.clone();
     cluster.start(cluster.random(2..5) as usize, move |host| service(host, shared.clone())).await?;
@@ -60,7 +58,9 @@ async fn bank(cluster: Cluster) -> Result<(), BoxError> {
     check_idle(&cluster, &audit).await?;
     cluster.leave_all().await?;
     assert!(audit.records().ticks.is_sorted(), "an older run of clerk ran after the next had begun");
-    assert_eq!(take_panics(), [""; 0]);
+    // Only the errors of loads and saves are expected.
+    let is_expected = |it: &String| !it.contains("panicked") && (it.contains("state") || it.contains("save"));
+    assert_eq!(cluster.failures().iter().find(|it| !is_expected(it)), None);
     Ok(())
 }
 
@@ -117,20 +117,6 @@ async fn check_idle(cluster: &Cluster, audit: &Audit) -> Result<(), BoxError> {
         assert_eq!((stats.calls_in_flight, stats.audit_repairs), (0, 0), "on {name}");
     }
     Ok(())
-}
-
-/// Returns the panics of this thread since the last call. tokio would hide a failed assertion in one of the library's tasks.
-fn take_panics() -> Vec<String> {
-    thread_local!(static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) });
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        let print = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |panic| {
-            PANICS.with_borrow_mut(|panics| panics.push(panic.to_string()));
-            print(panic);
-        }));
-    });
-    PANICS.take()
 }
 
 /// Runs all seeds, each `runs` times, and prints the reports of those that fail.

@@ -100,6 +100,45 @@ fn a_test_that_hangs_fails_and_releases_what_its_nodes_hold() {
     assert_eq!(Arc::strong_count(&held), 1);
 }
 
+#[test]
+fn a_panic_in_a_task_of_the_body_fails_the_test() {
+    let report = Test::new().run_seed(0, async |cluster| {
+        tokio::spawn(async { panic!("unawaited") });
+        cluster.advance(secs(1)).await;
+        Ok(())
+    });
+    assert!(report.failure().unwrap().starts_with("unawaited (at tests/kit/reports.rs:"), "{report}");
+}
+
+#[test]
+fn the_failures_of_children_and_their_tasks_are_listed() {
+    let run = |_, _| async {
+        let _ = tokio::spawn(async { panic!("in a task") }).await;
+        panic!("in a child")
+    };
+    seeds(1, async |cluster| {
+        cluster.start(1, async move |host| Ok(host.scope("jobs").await?.kind_fn("job", run).join().await?)).await?;
+        let client = cluster.client("jobs").await?;
+        client.start_child(ChildSpec::raw("j", "job", "")?.restart(haulout::Restart::Temporary)).await?;
+        client.child("j").ended().await?;
+        let failures = cluster.failures();
+        assert!(failures[0].starts_with("node-1: a task panicked: in a task (at "), "{failures:?}");
+        assert_eq!(failures[1..], ["node-1: j failed: in a child"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_fault_on_a_replaced_node_fails_the_test() {
+    let report = Test::new().run_seed(0, async |cluster| {
+        let old = cluster.start(1, accounts).await?;
+        cluster.deploy(accounts).await?;
+        old[0].crash();
+        Ok(())
+    });
+    assert!(report.failure().unwrap().starts_with("a deploy has replaced node-1"), "{report}");
+}
+
 async fn start_spinner(cluster: Cluster, yields: bool) -> Result<(), BoxError> {
     let spin = move |_, _| async move {
         loop {

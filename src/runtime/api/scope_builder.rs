@@ -234,8 +234,8 @@ impl ScopeBuilder {
     ///
     /// This keeps the first nodes of a new cluster from running every child until the others arrive. It applies only to that initial
     /// placement: a node that joins an active scope participates immediately, and no child is stopped if members leave later. While members
-    /// are missing, commands wait and [`Event::MembersMissing`] reports how many. Use the same value on every node, and no more than the
-    /// number of nodes that you always start.
+    /// are missing, commands wait and [`Event::MembersMissing`](crate::Event::MembersMissing) reports how many. Use the same value on every
+    /// node, and no more than the number of nodes that you always start.
     ///
     /// # Example
     /// ```no_run

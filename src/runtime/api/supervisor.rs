@@ -19,7 +19,7 @@ use crate::runtime::system::clock::Clock;
 use crate::spec::{ChildId, ChildSpec, sort_by_id};
 use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreStatus, Which};
 
-/// The number of children that the loop itself reads in one step. It exceeds [`PEEKED_MAX`], because each step costs a round trip to the loop.
+/// The number of children that the loop itself reads in one step. It exceeds [`PEEKED_MAX`], because each step costs a round trip.
 const READ_MAX: usize = 4_096;
 
 /// A handle to one scope of a node. Cheap to clone.

@@ -171,7 +171,7 @@ async fn run_as_task(launch: Launch, ready: Ready) {
     let log_writer = LogWriter::new(&launch.workers, span.clone());
     let task = tokio::spawn(erased(async { reply_to_leave(drive(launch, ready, span, log_writer).await) }));
     if let Err(Ok(panic)) = task.await.map_err(|error| error.try_into_panic()) {
-        trace(Trace::Panic(panic_text(&*panic)));
+        trace(Trace::LoopPanic(panic_text(&*panic)));
     }
 }
 

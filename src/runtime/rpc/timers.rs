@@ -1,7 +1,7 @@
 //! The timers of calls. They run on their own thread, which starts with the first call and ends with the node or client.
 //!
 //! The caller's runtime can't run them: there may be none, it may have no time driver, or a test may have paused its clock while the other
-//! nodes and the protocol loop run in real time. Only a simulated process uses the caller's runtime, because all its runtimes share a clock.
+//! nodes and the protocol loop run in real time. Only a simulated process uses the caller's runtime, which keeps virtual time.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};

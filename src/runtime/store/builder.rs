@@ -136,8 +136,8 @@ use super::sqlite;
 
 #[cfg(not(feature = "sqlite"))]
 mod sqlite {
-    use super::super::Started;
     use super::{StoreError, invalid};
+    use crate::runtime::store::Started;
 
     pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
         start_blocking(path)
@@ -153,8 +153,8 @@ use super::postgres;
 
 #[cfg(not(feature = "postgres"))]
 mod postgres {
-    use super::super::Started;
     use super::{Password, StoreError, invalid};
+    use crate::runtime::store::Started;
 
     pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started, StoreError> {
         start_lazy(url, password)

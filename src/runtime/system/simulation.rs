@@ -5,7 +5,7 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::panic::RefUnwindSafe;
+use std::panic::{PanicHookInfo, RefUnwindSafe};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -134,7 +134,9 @@ pub(crate) enum Trace<'a> {
     PollBegins(&'a ChildId),
     PollEnds,
     /// The protocol loop has panicked with this message.
-    Panic(&'a str),
+    LoopPanic(&'a str),
+    /// Any code is about to panic.
+    Panic(&'a PanicHookInfo<'a>),
 }
 
 /// Passes a trace to the test kit, if this is a simulated process.

@@ -108,8 +108,8 @@ impl DetachedStream {
 
     /// Makes the kernel close an accepted connection whose peer has vanished. If the peer is only busy, its kernel answers the probes.
     ///
-    /// Keepalives cover an idle connection. With data in flight, a member replaces the connection itself; a client that has vanished can't, so
-    /// it has 10 s to accept more of it.
+    /// Keepalives cover an idle connection. With data in flight, a member replaces the connection itself; a client that has vanished
+    /// can't, so it has 10 s to accept more of it.
     pub(crate) fn expect_keepalives(&self, is_client: bool) {
         let stream = match self {
             Self::Real(stream) => stream,

@@ -38,7 +38,7 @@ enum Fault {
 
 impl Cluster {
     /// Injects faults that the seed decides for `duration`. Then it repairs all faults, restarts all stopped nodes, and gives them 15 s
-    /// to recover.
+    /// to recover. If the future is dropped before that, the current faults stay.
     ///
     /// It draws crashes, power loss, pauses, leaves, restarts, partitions, and deploys that replace each node by a new one with the same
     /// service. If a node uses the store, it also draws full stops and all faults of [`TestStore`](super::TestStore). A fault lasts up to
@@ -155,6 +155,7 @@ impl Group<'_> {
             let _ = self.cluster.add(old.service.clone()).ready().await;
             self.cluster.remove(old);
             let _ = old.leave().await;
+            self.wait(LENGTHS[1]).await;
         }
     }
 }

@@ -44,7 +44,7 @@ impl Cluster {
     /// Adds `count` nodes at once, and returns them when all are [ready](Supervisor::ready).
     ///
     /// Each process of these nodes calls `service`, which starts a node on its [`Host`] and returns the supervisor of any of its scopes.
-    /// Tasks that it spawns belong to that process. A panic in it fails the test.
+    /// If it panics, the test fails. Tasks that it spawns belong to that process, and their panics count as [`failures`](Self::failures).
     ///
     /// # Errors
     /// If `service` fails, which ends its process, or if a node is not admitted to the cluster or crashes before it is ready.
@@ -128,7 +128,8 @@ impl Cluster {
     /// Cuts these nodes off from all other nodes, until [`heal`](Self::heal). Packets between the sides are dropped silently. Both sides
     /// still reach the store and the test's clients. Each call makes one more side.
     pub fn partition<'a>(&self, nodes: impl IntoIterator<Item = &'a TestNode>) {
-        let (names, hosts): (Vec<_>, Vec<_>) = nodes.into_iter().map(|node| (node.name(), node.host)).unzip();
+        let (names, hosts): (Vec<_>, Vec<_>) =
+            nodes.into_iter().inspect(|node| node.assert_current()).map(|node| (node.name(), node.host)).unzip();
         self.note(format_args!("a partition cuts off {}", names.join(" and ")));
         self.world().network.partition(hosts.into_iter());
     }
@@ -185,6 +186,21 @@ impl Cluster {
     pub fn random(&self, range: Range<u64>) -> u64 {
         assert!(!range.is_empty(), "the range {range:?} is empty");
         self.0.rng.within(range)
+    }
+
+    /// Returns a line for each time that a child has failed or a node could not run it, and for each panic of another task on a node.
+    ///
+    /// None of these fails the test by itself, because faults make correct children fail too.
+    ///
+    /// # Example
+    /// ```
+    /// # async fn example(cluster: haulout::testing::Cluster) {
+    /// // After a deploy: the new version has read the arguments and states of all children that were running.
+    /// assert_eq!(cluster.failures(), [""; 0]);
+    /// # }
+    /// ```
+    pub fn failures(&self) -> Vec<String> {
+        self.world().journal.failures()
     }
 
     /// Adds a line to the [report](super::Report).

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::executor::Launches;
 use super::host::Host;
 use super::world::database::Database;
+use super::world::network::ip_of;
 use super::world::process::{Process, State};
 use super::world::{HostId, World};
 use crate::error::{BoxError, LeaveError, Unavailable};
@@ -48,7 +49,7 @@ struct Status {
 impl Launcher {
     fn launch(&self, id: HostId, service: Service) -> Rc<Instance> {
         let name: Arc<str> = format!("node-{id}").into();
-        self.world.journal.action(format_args!("{name} starts"));
+        self.world.journal.action(format_args!("{name} starts at {}", ip_of(id)));
         let process = Process::new(self.world.clone(), id, name.clone());
         let (store, connection) = self.database.connect(process.clone());
         let instance = Rc::new(Instance { process: process.clone(), status: Watched::default() });
@@ -102,6 +103,9 @@ impl Instance {
 ///
 /// A fault takes effect at once, on the node's children and on all tasks that they or the service have spawned. On a node that is
 /// stopped, it does nothing. Nothing restarts a node by itself.
+///
+/// # Panics
+/// Faults and `restart` panic if a deploy has replaced the node, which [`chaos`](super::Cluster::chaos) may do too.
 ///
 /// # Example
 /// ```
@@ -157,17 +161,23 @@ impl TestNode {
     /// Ends the process as `kill -9` does. Its connections close and new ones are refused, so the others notice within a fraction of a
     /// second. Destructors run, but can reach neither the network nor the store.
     #[doc(alias = "kill")]
+    #[track_caller]
     pub fn crash(&self) {
+        self.assert_current();
         self.instance().process.set_state(State::Ended, "crashes");
     }
 
     /// Like [`crash`](Self::crash), but the host falls silent, so the others notice only after seconds.
+    #[track_caller]
     pub fn power_off(&self) {
+        self.assert_current();
         self.instance().process.power_off();
     }
 
     /// Stops the process as `SIGSTOP` does. Its input is queued.
+    #[track_caller]
     pub fn pause(&self) {
+        self.assert_current();
         self.instance().process.set_state(State::Paused, "is paused");
     }
 
@@ -190,9 +200,17 @@ impl TestNode {
     /// # Errors
     /// Those of [`leave`](Self::leave), after which the node is stopped, and of [`Cluster::start`](super::Cluster::start).
     pub async fn restart(&self) -> Result<(), BoxError> {
+        self.assert_current();
         self.leave().await?;
         self.start_if_stopped();
         self.ready().await
+    }
+
+    /// A fault on a node that a deploy has replaced would test nothing.
+    #[track_caller]
+    pub(super) fn assert_current(&self) {
+        let is_current = self.is_running() || self.launcher.world.network.is_listed(self.host);
+        assert!(is_current, "a deploy has replaced {}: take a node from cluster.nodes()", self.name);
     }
 
     fn instance(&self) -> Rc<Instance> {

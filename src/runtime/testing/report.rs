@@ -61,10 +61,15 @@ impl Report {
         let is_boundary = |it: char| it.is_whitespace() || "\"'`,;()[]{}".contains(it);
         let words = self.failure().unwrap_or_default().split(is_boundary);
         let words: Vec<_> = words.map(|word| word.trim_end_matches([':', '.']).as_bytes()).collect();
-        let is_mentioned = |at: &usize| self.lines[*at].child.as_ref().is_some_and(|id| words.contains(&id.as_bytes()));
-        let events = (0..self.lines.len()).rev().filter(|at| !self.lines[*at].by.is_empty());
-        let (mentioned, others): (Vec<_>, Vec<_>) = events.partition(is_mentioned);
-        mentioned.into_iter().chain(others).take(EVENTS_SHOWN).collect()
+        let rank = |at: &usize| match &self.lines[*at] {
+            Line { child: Some(id), .. } if words.contains(&id.as_bytes()) => 0,
+            Line { child: Some(_), text, .. } if text.ends_with(" saved") || text.ends_with(" started") => 3,
+            Line { child, .. } => 1 + u8::from(child.is_some()),
+        };
+        let mut events: Vec<_> = (0..self.lines.len()).rev().filter(|at| !self.lines[*at].by.is_empty()).collect();
+        events.sort_by_key(rank);
+        events.truncate(EVENTS_SHOWN);
+        events
     }
 }
 

@@ -55,7 +55,9 @@ impl TestStore {
     }
 
     /// Drops the requests of one node, so that they time out, until [`up`](Self::up). A restart of the node does not end it.
+    #[track_caller]
     pub fn cut_off(&self, node: &TestNode) {
+        node.assert_current();
         self.journal.action(format_args!("the store is cut off from {}", node.name()));
         lock(&self.database.outage).cut_off.insert(node.host);
     }

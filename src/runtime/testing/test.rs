@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -19,6 +19,7 @@ use super::world::schedule::millis;
 use super::world::{TEST_HOST, World};
 use crate::error::BoxError;
 use crate::runtime::sync::panic_text;
+use crate::runtime::system::simulation::{Trace, trace};
 
 /// The body of a test without its type, so that the kit is compiled once.
 type Body<'a> = &'a dyn Fn(Cluster) -> Pin<Box<dyn Future<Output = Result<(), BoxError>> + 'a>>;
@@ -29,8 +30,8 @@ type Body<'a> = &'a dyn Fn(Cluster) -> Pin<Box<dyn Future<Output = Result<(), Bo
 /// [`Test`] has the limits, and the [module](super) has an example.
 ///
 /// # Panics
-/// With the [`Report`] of the first seed that fails: `body` has returned an error or panicked, or a limit was exceeded. Also if `count` is
-/// 0, if `HAULOUT_SEED` is not a number, or if a tokio runtime is running on this thread.
+/// With the [`Report`] of the first seed that fails: `body` has returned an error, it or a task of it has panicked, or a limit was
+/// exceeded. Also if `count` is 0, if `HAULOUT_SEED` is not a number, or if a tokio runtime is running on this thread.
 #[track_caller]
 pub fn seeds(count: u64, body: impl AsyncFn(Cluster) -> Result<(), BoxError>) {
     Test::new().run(0..count, body);
@@ -62,10 +63,10 @@ impl Default for Test {
 impl Test {
     /// Returns a test with the default limits.
     pub fn new() -> Self {
-        Test { time_limit: Duration::from_secs(30 * 60), watchdog: Duration::from_secs(20) }
+        Test { time_limit: Duration::from_secs(15 * 60), watchdog: Duration::from_secs(20) }
     }
 
-    /// Sets the virtual time after which a run fails as hung. Default: 30 minutes.
+    /// Sets the virtual time after which a run fails as hung. Default: 15 minutes.
     pub fn time_limit(self, time_limit: Duration) -> Self {
         Test { time_limit, ..self }
     }
@@ -124,6 +125,7 @@ impl Test {
     fn run_and_repeat(self, seed: u64, body: Body<'_>) -> Report {
         let (mut report, has_stalled) = self.run_watched(seed, body);
         if report.failure.is_some() && !has_stalled {
+            eprintln!("\nseed {seed} has failed; it runs again, to see whether it repeats");
             report.compare(&self.run_watched(seed, body).0);
         }
         report
@@ -134,6 +136,7 @@ impl Test {
             Handle::try_current().is_err(),
             "haulout::testing has its own runtimes: use #[test], not #[tokio::test]"
         );
+        trace_panics();
         let (world, thread) = (World::new(seed), std::thread::current());
         let test = thread.name().filter(|name| *name != "main");
         let has_stalled = watchdog::watch(&world, test, self.watchdog, || self.execute(&world, body));
@@ -161,6 +164,18 @@ impl Test {
         drop((running, launches.take()));
         world.schedule.clear();
     }
+}
+
+/// Extends the panic hook of the process, once. Outside a run, the addition does nothing.
+fn trace_panics() {
+    static EXTENDED: Once = Once::new();
+    EXTENDED.call_once(|| {
+        let previous = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            trace(Trace::Panic(panic));
+            previous(panic);
+        }));
+    });
 }
 
 #[track_caller]

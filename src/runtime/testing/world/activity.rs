@@ -34,10 +34,12 @@ impl Activity {
         }
     }
 
-    pub(super) fn end_poll(&self) {
-        if let Some(Step { child: Some((_, is_polled)), .. }) = &mut *lock(&self.0) {
-            *is_polled = false;
-        }
+    /// Returns whether a child was being polled.
+    pub(super) fn end_poll(&self) -> bool {
+        lock(&self.0)
+            .as_mut()
+            .and_then(|step| step.child.as_mut())
+            .is_some_and(|(_, is_polled)| std::mem::take(is_polled))
     }
 
     pub(crate) fn sample(&self) -> Option<Step> {

@@ -1,4 +1,4 @@
-//! Records a run: the lines of its report, its digest and its first failure.
+//! Records a run: the lines of its report, its digest and its result.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -34,6 +34,7 @@ struct Lines {
 pub(crate) struct Journal {
     schedule: Arc<Schedule>,
     lines: Mutex<Lines>,
+    failures: Mutex<Vec<String>>,
     digest: AtomicU64,
     /// Once it is set, the run is over and nothing more is recorded.
     result: OnceLock<Result<(), String>>,
@@ -41,7 +42,13 @@ pub(crate) struct Journal {
 
 impl Journal {
     pub(super) fn new(schedule: Arc<Schedule>) -> Self {
-        Journal { schedule, lines: Mutex::default(), digest: AtomicU64::new(0), result: OnceLock::new() }
+        Journal {
+            schedule,
+            lines: Mutex::default(),
+            failures: Mutex::default(),
+            digest: AtomicU64::new(0),
+            result: OnceLock::new(),
+        }
     }
 
     /// Records a fault or another action of the test.
@@ -53,6 +60,16 @@ impl Journal {
     /// Records what a process has observed.
     pub(crate) fn event(&self, by: &Arc<str>, child: Option<&ChildId>, text: impl Display) {
         self.add(vec![by.clone()], child, &text);
+    }
+
+    /// Records an event in which a child or a task of a node has failed. The run goes on.
+    pub(super) fn failure(&self, by: &Arc<str>, child: Option<&ChildId>, text: impl Display) {
+        self.event(by, child, &text);
+        lock(&self.failures).push(format!("{by}: {text}"));
+    }
+
+    pub(crate) fn failures(&self) -> Vec<String> {
+        lock(&self.failures).clone()
     }
 
     fn add(&self, by: Vec<Arc<str>>, child: Option<&ChildId>, text: &dyn Display) {

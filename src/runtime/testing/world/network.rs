@@ -83,6 +83,10 @@ impl Network {
         lock(&self.state).hosts[host].is_listed = false;
     }
 
+    pub(crate) fn is_listed(&self, host: HostId) -> bool {
+        lock(&self.state).hosts[host].is_listed
+    }
+
     pub(super) fn resolve(&self, name: &str) -> Result<Vec<IpAddr>, String> {
         if name != CLUSTER_NAME {
             let unknown = |_| format!("a test resolves only {CLUSTER_NAME}: use the seeds of host.config()");

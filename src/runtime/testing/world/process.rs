@@ -2,13 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::panic::PanicHookInfo;
 use std::sync::Arc;
 
 use super::schedule::Timer;
-use super::{HostId, World};
+use super::{HostId, TEST_HOST, World};
 use crate::admin::HistoryEvent;
 use crate::proto::Time;
-use crate::runtime::sync::Watched;
+use crate::runtime::sync::{Watched, panic_text};
 use crate::runtime::system::simulation::{self, Port, Stream, System, Trace};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,6 +59,17 @@ impl Process {
         self.world.network.set_power(self.host, false);
         self.set_state(State::Ended, "loses power");
     }
+
+    /// tokio hides the panic of a task that nobody awaits. That of a child is recorded by its node.
+    fn note_panic(&self, panic: &PanicHookInfo<'_>) {
+        let place = panic.location().map(|place| format!(" (at {place})")).unwrap_or_default();
+        let text = format!("{}{place}", panic_text(panic.payload()));
+        match self.host {
+            _ if self.world.activity.end_poll() => {}
+            TEST_HOST => self.world.journal.end(Err(text)),
+            _ => self.world.journal.failure(&self.name, None, format_args!("a task panicked: {text}")),
+        }
+    }
 }
 
 impl System for Process {
@@ -86,17 +98,21 @@ impl System for Process {
     }
 
     fn trace(&self, trace: Trace<'_>) {
-        use HistoryEvent::{MemberCrashed, MemberJoined, MemberLeft, StoreFailed};
+        use HistoryEvent::{Declined, Failed, MemberCrashed, MemberJoined, MemberLeft, StoreFailed};
         let World { journal, activity, .. } = &*self.world;
         match trace {
             // These only repeat what the test has done.
             Trace::History(entry) if matches!(entry.event, MemberJoined | MemberLeft | MemberCrashed) => {}
             Trace::History(entry) if entry.event == StoreFailed => journal.event(&self.name, None, "the store fails"),
+            Trace::History(entry) if matches!(entry.event, Failed | Declined) => {
+                journal.failure(&self.name, entry.child.as_ref(), entry)
+            }
             Trace::History(entry) => journal.event(&self.name, entry.child.as_ref(), entry),
             Trace::Call(id, what) => journal.event(&self.name, Some(id), format_args!("a call to {id} {what}")),
             Trace::PollBegins(id) => activity.begin_poll(id),
-            Trace::PollEnds => activity.end_poll(),
-            Trace::Panic(text) => {
+            Trace::PollEnds => _ = activity.end_poll(),
+            Trace::Panic(panic) => self.note_panic(panic),
+            Trace::LoopPanic(text) => {
                 journal.end(Err(format!("bug in haulout: the protocol loop of {} panicked: {text}", self.name)));
             }
         }
