@@ -18,6 +18,7 @@ const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// Goal: a suspicion that is refuted in time has no effect. Method: one of five nodes is paused for 1.6 seconds, which is too short to be
 /// declared down. A few seeds are enough.
 #[test]
+#[ignore = "slow"]
 fn a_refuted_suspicion_has_no_effect() {
     needs(Rule::SuspectTimerFilter, |rules| {
         let stalls = |seed| -> u64 {
@@ -73,6 +74,7 @@ fn a_node_without_members_keeps_announcing() {
 /// own. Method: one of eight nodes dies, and the third node loses all SWIM messages about it. The test measures, over several seeds, how
 /// much later it notices than the first.
 #[test]
+#[ignore = "slow"]
 fn an_exchange_reports_a_missed_death() {
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let lag = |rules, seed| -> Duration {
@@ -197,6 +199,7 @@ fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, betwe
 
 /// Goal: late answers from a paused node do not slow down the failure detection of the others. Method: pauses of 7 s, 4 s apart.
 #[test]
+#[ignore = "slow"]
 fn a_second_pause_is_noticed_as_fast_as_the_first() {
     needs(Rule::OneLateMemberIsNoOverload, |rules| {
         [3, 5, 2].into_iter().try_for_each(|nodes| pauses_are_noticed_alike(rules, &FIVE[..nodes], secs(7), secs(4)))

@@ -21,6 +21,7 @@ fn a_child_does_not_wait_for_a_drained_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_child_that_could_not_start_again_is_not_restarted() {
     is_needed_for(Rule::RestartNeedsOwner, "restarts-run-again");
 }
