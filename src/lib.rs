@@ -15,6 +15,7 @@
 | join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
 | write a child | [`Child`], [`ChildContext`], [`BoxError`] |
 | call a child, and answer calls | [`Request`], [`ChildRef`], [`Inbox`] |
+| write a durable actor, with alarms and transfers | [`actor`], [`messages`] |
 
 The other types and their errors are grouped by subject: [`nodes`], [`children`], [`commands`], [`calls`], [`clients`], [`store`] and
 [`monitoring`]. They can also be imported from the root, so `haulout::Restart` is `haulout::children::Restart`.
@@ -162,6 +163,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! - `docs/on-demand.md`, `docs/chat-tutorial.md`: children that are started by their first request and removed when idle.
 //! - `docs/clients.md`: how to call and manage children from outside the cluster.
 //! - `docs/store.md`, `docs/store-databases.md`: durable and exclusive children and saved state, in PostgreSQL or SQLite.
+//! - `docs/actors.md`, `docs/messages.md`: actors, and the durable messages and alarms that they are built on.
 //! - `docs/testing.md`: how to test children through crashes and deploys, in virtual time.
 //! - `docs/placement.md`: where children run, how to spread a few heavy ones evenly, and how to keep them from moving.
 //! - `docs/deployments.md`: how a new version of a service adds, updates and terminates children.
@@ -215,6 +217,16 @@ mod streams_page {}
 #[doc = include_str!("../docs/testing.md")]
 mod testing_page {}
 
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/actors.md")]
+mod actors_page {}
+
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/messages.md")]
+mod messages_page {}
+
+#[cfg(feature = "runtime")]
+pub mod actor;
 pub mod admin;
 mod config;
 mod error;
@@ -289,6 +301,17 @@ pub mod commands {
         Apply, StartChild, StartOrUpdate, Started, StartedOrUpdated, TerminateChild, UpdateChild,
     };
     pub use crate::spec::Applied;
+}
+
+/// Durable messages and alarms: requests that are committed with the sender's state, and change the receiver's saved state exactly once.
+///
+/// An `actor` uses them without a loop of its own. A plain child starts with `ChildContext::commit` and `Received::read_durable`, and an
+/// operator with `Store::messages`. See `docs/messages.md`.
+pub mod messages {
+    pub use crate::error::MessageError;
+    pub use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, MessageId};
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::{Commit, Delivery, EncodedState, Message, PendingMessage, PendingMessages};
 }
 
 /// Listings of children, events and metrics.

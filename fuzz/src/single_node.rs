@@ -388,7 +388,10 @@ impl SingleNode {
             | Output::Lease { .. }
             | Output::Store(_)
             | Output::Loaded { .. }
-            | Output::Saved { .. } => panic!("a node without a store uses one"),
+            | Output::Saved { .. }
+            | Output::Committed { .. }
+            | Output::Knock { .. }
+            | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }
             | Output::Evict { .. }
             | Output::ResolveSeeds

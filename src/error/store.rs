@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use super::StateError;
+use super::{SpecError, StateError};
 
 /// The reason why the store did not carry out a request. No message contains the password.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -123,8 +123,11 @@ pub enum SaveError {
     /// The scope was joined without a store on this node. Nothing was saved.
     #[error("this scope has no store on this node: pass one to ScopeBuilder::store")]
     NoStore,
-    /// This run has not loaded the state, or could not deserialize it. Nothing was saved.
-    #[error("nothing was saved, because this run has not loaded the saved state: call load first")]
+    /// This run has not loaded the state, or could not deserialize it. Or a commit with messages has not succeeded, or was built or
+    /// delivered before the last load. Nothing was saved.
+    #[error(
+        "nothing was saved, because this run has not loaded the saved state, or not since a commit that did not succeed: call load first"
+    )]
     NotLoaded,
     /// The state cannot be serialized. Nothing was saved.
     #[error(transparent)]
@@ -153,6 +156,47 @@ pub enum SaveError {
         /// Whether the save was sent. It may then still take effect, but not after a later load or save.
         may_be_saved: bool,
     },
+    /// A message of a commit is invalid, or there are too many. Nothing was saved or sent.
+    #[error("nothing was committed: {0}")]
+    Message(#[from] MessageError),
+}
+
+/// The reason why a durable message or an alarm is refused.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MessageError {
+    /// The scope was joined without durable messages on this node.
+    #[error("durable messages are off in this scope: call ScopeBuilder::durable_messages")]
+    Disabled,
+    /// The request is larger than 64 KiB.
+    #[error("a message is {len} bytes, and at most {max} are allowed: store the data elsewhere, and send its key")]
+    TooLarge {
+        /// The serialized size in bytes.
+        len: usize,
+        /// The limit in bytes.
+        max: usize,
+    },
+    /// The commit or the handler has more than 10,000 messages, alarms and cancellations, or more than 16 MiB of them.
+    #[error("a commit takes up to 10,000 messages and 16 MiB of them: send a part, and set an alarm for the rest")]
+    TooMany,
+    /// The request cannot be serialized, or its own type could not deserialize it again.
+    #[error("cannot serialize a message: {0}")]
+    Unwritable(Arc<str>),
+    /// The name of the request or the alarm is empty or longer than 255 bytes.
+    #[error("the name of a request or an alarm is {len} bytes long: it must be 1 to 255 bytes")]
+    Name {
+        /// The length in bytes.
+        len: usize,
+    },
+    /// The id or the spec of the receiver is invalid.
+    #[error("the receiver of a message is invalid: {0}")]
+    Receiver(#[from] SpecError),
+    /// The receiver is in another scope than the sender.
+    #[error("the receiver of a message is in another scope: take its handle from the sender's context")]
+    OtherScope,
+    /// The text is not the id of a message.
+    #[error("this is not the id of a message, which is three numbers with hyphens, like 220534567000001-7-0")]
+    Id,
 }
 
 fn outcome(may_be_saved: bool) -> &'static str {

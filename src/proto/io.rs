@@ -12,6 +12,7 @@ use crate::error::{
     Undelivered, UpdateError, WaitError,
 };
 use crate::proto::packet::call_encryption::Ciphers;
+use crate::proto::store::messages::{Exchange, Fetched};
 use crate::proto::store::{StoreRequest, StoreSetup};
 use crate::proto::{Epoch, InstanceId, RequestId, RunId, ScopeId, Time};
 use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
@@ -102,6 +103,8 @@ pub enum ChildEvent {
     Load,
     /// The run saves this state, or deletes its state. [`Output::Saved`] follows unless the run ends first.
     Save(Option<Bytes>),
+    /// Like `Save`, with what the run's [`Mailbox`](super::store::mailbox::Mailbox) adds. [`Output::Committed`] follows instead.
+    Commit(Option<Bytes>, Arc<Exchange>),
     /// The run has an idle timeout.
     MayIdle,
     /// The run has been idle for this long, which is its idle timeout.
@@ -427,6 +430,32 @@ pub enum Output {
         run: RunId,
         /// Whether the save is committed.
         result: Result<(), SaveError>,
+    },
+    /// The answer to [`ChildEvent::Commit`].
+    Committed {
+        /// The run.
+        run: RunId,
+        /// What it has fetched, if it is committed.
+        result: Result<Fetched, SaveError>,
+    },
+    /// Call a child with [`Request::knock`](super::rpc::Request::knock), and pass the result to
+    /// [`Node::handle_knocked`](super::Node::handle_knocked).
+    Knock {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+        /// The spec with which to start it.
+        start: Option<Arc<Spec>>,
+        /// The timeout of the call.
+        timeout: Duration,
+    },
+    /// A9: the estimate of the store's clock has changed.
+    StoreClock {
+        /// The scope.
+        scope: ScopeId,
+        /// What that clock showed at [`Time::ZERO`], in microseconds since 1970.
+        origin: u64,
     },
     /// Deliver the reply to a command.
     Reply {

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::admin::{ChildSummary, Explanation, Plan, PlannedMove};
 use crate::config::{Config, ConfigError};
-use crate::error::{StoreError, Unavailable, Undelivered};
+use crate::error::{CallError, StoreError, Unavailable, Undelivered};
 use crate::spec::{ChildId, ChildSpec, Kind, Spec};
 use crate::status::{Location, MemberInfo, NotRunning, Standing, StoreStatus, Which};
 
@@ -293,6 +293,20 @@ impl Node {
         self.in_scope(scope, |scope, cx| {
             scope.durability().into_iter().for_each(|mut it| it.note_progress(cx, ticket))
         });
+        self.after_input();
+    }
+
+    /// Turns durable messages on in a scope with a store. Call it right after joining.
+    pub fn use_messages(&mut self, scope: ScopeId) {
+        self.scopes.get_mut(&scope).and_then(Scope::durability).into_iter().for_each(|mut it| it.use_messages());
+    }
+
+    /// Handles the result of an [`Output::Knock`].
+    pub fn handle_knocked(&mut self, now: Time, scope: ScopeId, id: ChildId, result: Result<(), CallError>) {
+        self.before_input(now);
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
+            durability.handle_knocked(&mut self.cx, &ChildKey::new(id), result);
+        }
         self.after_input();
     }
 

@@ -144,7 +144,7 @@ impl<C, W> Calls<C, W> {
             replies: Replies::new(),
             subscriptions: Subscriptions::new(),
             relays: Relays::new(rules),
-            conns: Connections::new(CHOKED_BYTES),
+            conns: Connections::new(CHOKED_BYTES, rules),
             outputs: VecDeque::new(),
             is_draining: false,
             requests_taken: 0,

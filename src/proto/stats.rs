@@ -243,6 +243,14 @@ metrics_table! {
     store_failures,
     /// Comparisons with the store that read all children of a scope.
     store_comparisons,
+    /// Durable messages and alarms that runs on this node have committed.
+    durable_messages_sent,
+    /// Durable messages and alarms that runs on this node have acknowledged.
+    durable_messages_done,
+    /// Attempts at durable messages and alarms that runs on this node have reported as failed. They are retried.
+    durable_messages_failed,
+    /// Calls that were to wake a child for its durable messages, and did not reach it. They are repeated.
+    knocks_failed,
     /// Times that this node did not renew its lease in a scope in time, and so stopped its exclusive children.
     leases_lost,
     /// Children that this node left to another node, because they or all children of their kind failed to start here.
@@ -510,6 +518,10 @@ metrics_table! {
     kinds_declined,
     /// 1 while the requests of this node to the scope's store are failing, and otherwise 0.
     store_failing,
+    /// Durable messages and alarms of the whole scope that were due more than 30 s ago, up to 10,000. Each node counts them every 5 s.
+    messages_overdue,
+    /// How long ago the oldest overdue message was due, in nanoseconds. 0 if there is none.
+    overdue_nanos_max,
     /// The longest current downtime of a child that this node owns, in nanoseconds. 0 if all are running.
     orphan_nanos_max,
     /// Records that this node holds: desired children, claims and members.

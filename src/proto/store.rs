@@ -3,8 +3,10 @@
 //! Each operation is one transaction on one scope. Any request or answer may be lost, repeated or arbitrarily late. [`transactions`]
 //! defines what the operations do, and the rule numbers refer to `docs/internals/store.md`.
 
+pub mod mailbox;
 #[cfg(any(test, feature = "simulation", feature = "testing"))]
 pub mod memory;
+pub mod messages;
 pub mod transactions;
 
 use std::net::SocketAddr;
@@ -17,6 +19,7 @@ use smallvec::SmallVec;
 use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
+use messages::{Claimed, Commit, Committed, Edit, Listed, MessageId};
 
 /// The largest saved state, in bytes.
 pub const SAVED_BYTES_MAX: usize = 16 << 20;
@@ -24,7 +27,7 @@ pub const SAVED_BYTES_MAX: usize = 16 << 20;
 /// One answer carries states until they exceed this size together. The rest is [`Loaded::Busy`], or goes on the next page.
 pub const ANSWER_BYTES_TARGET: usize = 8 << 20;
 
-/// The most states on one page of [`Operation::List`].
+/// The most rows on one page of [`Operation::List`] or [`Operation::ListMessages`].
 pub const LISTED_MAX: usize = 1_000;
 
 /// The default length of a lease.
@@ -35,6 +38,9 @@ pub const LEASE_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(
 
 /// Tokens stay below this number, so that they fit into a double.
 pub const TOKEN_MAX: u64 = 1 << 53;
+
+/// The beginning of 2020, in microseconds since 1970. The counter of tokens is never behind the microseconds since then.
+pub const TOKEN_EPOCH: u64 = 1_577_836_800_000_000;
 
 /// The id of a store that has not been reached yet. No store has it.
 pub const ID_UNKNOWN: u64 = 0;
@@ -127,6 +133,24 @@ pub enum Operation {
     List(Option<ChildKey>),
     /// Lists the scopes of the same cluster, for an operator.
     Scopes,
+    /// A1: like `Save`, and also changes and fetches messages.
+    Commit(Vec<Commit>),
+    /// A8: returns children whose wake time has come, and postpones that.
+    Claim {
+        /// The most children.
+        count_max: usize,
+        /// Whether to count the overdue messages too.
+        counts_overdue: bool,
+    },
+    /// Reads a page of messages by due time and id, for an operator.
+    ListMessages {
+        /// Their receiver, or `None` for all.
+        to: Option<ChildKey>,
+        /// The due time and the id after which the page begins.
+        after: Option<(u64, MessageId)>,
+    },
+    /// Changes messages, for an operator. No id appears twice.
+    EditMessages(Edit),
 }
 
 impl Operation {
@@ -184,6 +208,24 @@ pub enum Answer {
     Scopes(Vec<String>),
     /// To `Close`, `Forget` and `Probe`.
     Done,
+    /// To `Commit`.
+    Committed {
+        /// The store's time.
+        now: u64,
+        /// In the order of the commits.
+        results: Vec<Committed>,
+    },
+    /// To `Claim`.
+    Claimed(Claimed),
+    /// To `ListMessages`.
+    Messages {
+        /// The store's time.
+        now: u64,
+        /// An empty list is the last page.
+        messages: Vec<Listed>,
+    },
+    /// To `EditMessages`.
+    Edited(usize),
 }
 
 /// The lease of one node in one scope.

@@ -15,6 +15,7 @@ mod detached;
 mod dispatcher;
 mod gateway;
 mod in_flight;
+mod knock;
 mod loop_requests;
 mod node_server;
 mod outcomes;

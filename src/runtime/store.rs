@@ -7,6 +7,7 @@ mod builder;
 mod columns;
 mod export;
 mod password;
+mod pending_messages;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod saved_states;
@@ -29,6 +30,7 @@ use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
 pub use builder::StoreBuilder;
 pub use export::{Imported, StoredChild};
+pub use pending_messages::{PendingMessage, PendingMessages};
 pub use saved_states::{DeleteStateError, SavedState, SavedStates};
 
 /// A connection to a PostgreSQL database or an SQLite file, in which scopes keep their children, saved state and locks.

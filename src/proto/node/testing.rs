@@ -343,7 +343,10 @@ impl Nodes {
             | Output::Lease { .. }
             | Output::Store(_)
             | Output::Loaded { .. }
-            | Output::Saved { .. } => {}
+            | Output::Saved { .. }
+            | Output::Committed { .. }
+            | Output::Knock { .. }
+            | Output::StoreClock { .. } => {}
         }
     }
 

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use super::Metadata;
 use super::framing::{Outgoing, Sequence};
 use super::keepalive::{Keepalive, Usage};
-use super::messages::{Answer, CallNo, Question};
+use super::messages::{Answer, CallNo, Question, Request};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{Capabilities, Capability};
 use crate::proto::wire::values::{EXTENDED, to_plain};
-use crate::proto::{ConnId, InstanceId};
+use crate::proto::{ConnId, InstanceId, Rule, Rules};
 use crate::status::NotRunning;
 
 /// A choked connection is closed once this many bytes other than replies were queued on it, because its peer keeps sending without reading.
@@ -36,6 +36,7 @@ pub(super) struct Connections<W> {
     pub(super) choked_bytes: usize,
     /// Whether this is a client, whose node starts children for it.
     pub(super) is_client: bool,
+    rules: Rules,
 }
 
 pub(super) struct Connection<W> {
@@ -75,7 +76,7 @@ impl<W> Connection<W> {
 }
 
 impl<W> Connections<W> {
-    pub(super) fn new(choked_bytes: usize) -> Self {
+    pub(super) fn new(choked_bytes: usize, rules: Rules) -> Self {
         Connections {
             open: OrdMap::new(),
             local: VecDeque::new(),
@@ -83,6 +84,7 @@ impl<W> Connections<W> {
             broken: Vec::new(),
             choked_bytes,
             is_client: false,
+            rules,
         }
     }
 
@@ -90,14 +92,14 @@ impl<W> Connections<W> {
         if conn == ConnId::LOCAL {
             return self.local.push_back(LocalMessage::Question(question));
         }
+        if let Question::Ask { call, request, .. } = &question
+            && let Some(feature) = self.unsupported(conn, request)
+        {
+            let node = if self.is_client { "this client's node" } else { "the child's node" };
+            let error = Undelivered::Unsupported(format!("{node} is too old for {feature}").into()).into();
+            return self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
+        }
         match &mut question {
-            Question::Ask { call, request, .. }
-                if request.options.is_subscription && !self.can(conn, Capability::Streams) =>
-            {
-                let node = if self.is_client { "this client's node" } else { "the child's node" };
-                let error = Undelivered::Unsupported(format!("{node} is too old for streams").into()).into();
-                return self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
-            }
             Question::Ask { request, .. } => {
                 if request.options.metadata.len() > 0 && !self.can(conn, Capability::Admin) {
                     request.options.metadata = Metadata::default();
@@ -119,6 +121,14 @@ impl<W> Connections<W> {
             let question = question.into_wire();
             connection.outgoing.push(&question, question.target().map(Sequence::Child))
         });
+    }
+
+    /// Returns the feature that a request needs and the peer lacks.
+    fn unsupported(&self, conn: ConnId, request: &Request) -> Option<&'static str> {
+        if request.is_knock() && !self.rules.lacks(Rule::KnocksNeedCapability) {
+            return (!self.can(conn, Capability::Knocks)).then_some("durable messages");
+        }
+        (request.options.is_subscription && !self.can(conn, Capability::Streams)).then_some("streams")
     }
 
     pub(super) fn answer(&mut self, conn: ConnId, mut answer: Answer) {

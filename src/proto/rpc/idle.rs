@@ -1,13 +1,14 @@
 //! Decides which runs are idle, and closes their inboxes.
 //!
-//! A run is idle while it waits for a request and no caller waits for it. The check and the closing are one step, so a request is either
-//! seen by the check or returned to its caller.
+//! A run is idle while it waits for a request, no caller waits for it, and it has no durable messages to handle. The check and the
+//! closing are one step, so a request is either seen by the check or returned to its caller.
 
 use std::time::Duration;
 
 use super::messages::{RunMark, Target};
 use super::{Calls, unsure};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::store::mailbox::Mailbox;
 use crate::proto::{Epoch, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
 
@@ -23,6 +24,10 @@ pub(super) struct Usage {
     open: usize,
     /// Until when its first request is expected.
     expects_until: Time,
+    /// Whether a knock has come that the run has not seen.
+    is_knocked: bool,
+    /// Whether the run fetches or holds durable messages.
+    has_messages: bool,
     /// Its entry in [`Candidates`].
     listed: Option<Box<(Kind, Time)>>,
 }
@@ -30,6 +35,15 @@ pub(super) struct Usage {
 impl Usage {
     pub(super) fn note_taken(&mut self) {
         (self.open, self.expects_until) = (self.open + 1, Time::ZERO);
+    }
+
+    pub(super) fn note_knock(&mut self) {
+        (self.is_knocked, self.expects_until) = (true, Time::ZERO);
+    }
+
+    /// Returns whether a knock has come since the last call.
+    pub(super) fn take_knock(&mut self) -> bool {
+        std::mem::take(&mut self.is_knocked)
     }
 
     pub(super) fn note_answered(&mut self, now: Time) {
@@ -45,7 +59,7 @@ impl Usage {
     pub(super) fn idle_at(&self, timeout: Duration, rules: Rules) -> Option<Time> {
         let is_awaited = self.open > 0 && !rules.lacks(Rule::OpenRepliesPreventIdle);
         let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
-        (!is_awaited).then(|| (self.last + timeout).max(expects_until))
+        (!is_awaited && !self.is_knocked && !self.has_messages).then(|| (self.last + timeout).max(expects_until))
     }
 }
 
@@ -81,6 +95,19 @@ impl<C, W> Calls<C, W> {
             (usage.last, usage.expects_until) = (now, now + FIRST_REQUEST_WAIT);
             candidates.insert(to, usage, kind);
         }
+    }
+
+    /// Passes a knock on to the mailbox of a run, and notes whether that is busy. Call it before each [`take`](Self::take), and again after
+    /// each change of the mailbox. Returns `false` if the inbox is closed, and the run must neither fetch nor take messages.
+    pub fn check_mailbox(&mut self, now: Time, to: &Target, run: RunMark, mailbox: &mut Mailbox) -> bool {
+        let Some(usage) = self.inboxes.usage_of(to, run) else { return false };
+        if usage.take_knock() {
+            mailbox.knock();
+        }
+        if std::mem::replace(&mut usage.has_messages, mailbox.is_busy()) {
+            usage.last = now;
+        }
+        true
     }
 
     /// Returns when a run will have been idle for `timeout` if no request comes. Returns `None` while it is in use.

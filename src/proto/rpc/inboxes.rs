@@ -283,6 +283,11 @@ impl<W> Inboxes<W> {
             conns.answer(conn, Answer::Failed { call, error: Undelivered::other_kind("a child", kind).into() });
             return None;
         }
+        if waiting.request.is_knock() {
+            inbox.usage.note_knock();
+            conns.answer(conn, Answer::Replied { call, run: inbox.run, body: waiting.request.body });
+            return inbox.waker.take().map(CallOutput::Wake);
+        }
         if inbox.is_full() {
             self.return_request(conn, call, &to, Returned::Full, conns);
             return None;
@@ -335,6 +340,8 @@ impl<W> Inboxes<W> {
             inbox.usage.note_taken();
             return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
+        // Only a run without a mailbox has a knock left.
+        inbox.usage.take_knock();
         if inbox.waker.replace(waker()).is_none() {
             inbox.usage.note_waiting(now);
         }
@@ -385,9 +392,11 @@ impl<W> Inboxes<W> {
 
     /// Records that no caller waits any more for a request that a run has taken.
     pub(super) fn note_answered(&mut self, now: Time, to: &Target, run: RunMark) {
-        if let Some(inbox) = self.open.get_mut(to).filter(|inbox| inbox.run == run) {
-            inbox.usage.note_answered(now);
-        }
+        self.usage_of(to, run).into_iter().for_each(|usage| usage.note_answered(now));
+    }
+
+    pub(super) fn usage_of(&mut self, to: &Target, run: RunMark) -> Option<&mut Usage> {
+        self.open.get_mut(to).filter(|inbox| inbox.run == run).map(|inbox| &mut inbox.usage)
     }
 
     pub(super) fn usage(&mut self, to: &Target) -> Option<(&mut Usage, &mut Candidates)> {

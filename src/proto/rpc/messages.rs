@@ -124,6 +124,27 @@ pub struct Request {
     pub options: RequestOptions,
 }
 
+/// The name of a knock. It is not UTF-8, so no request of a user has it.
+const KNOCK: &[u8] = b"\xffknock";
+
+impl Request {
+    /// Returns the request that tells a child to fetch its durable messages. Its inbox answers it, however busy the child is.
+    pub fn knock(start: Option<Arc<Spec>>) -> Self {
+        let name = RequestName(ChildId::new(KNOCK).unwrap_or_else(|_| ChildId::lowest()));
+        Request {
+            name,
+            body: Bytes::new(),
+            wants_reply: false,
+            options: RequestOptions { start, ..Default::default() },
+        }
+    }
+
+    /// Whether it is a [knock](Self::knock).
+    pub fn is_knock(&self) -> bool {
+        self.name.as_bytes() == KNOCK
+    }
+}
+
 /// What a request can ask for since 0.1.2.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestOptions {

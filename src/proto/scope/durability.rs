@@ -5,6 +5,7 @@
 //! adds the erasing of a state to that. `merge` takes rows from the
 //! store, and `compare` does that for all children. `backfill` stores what members without a store have changed. `session` renews the
 //! lease and changes locks, and `closing` ends it. `status` decides whether this node may use its store, and reports on it.
+//! `messages` wakes the receivers of durable messages.
 
 use super::api::{Api, ApiState};
 use super::delivery::DeliveryState;
@@ -13,7 +14,7 @@ use super::placement::Placement;
 use super::roster::Roster;
 use super::runner::{Runner, RunnerState};
 use super::state::States;
-use super::store::{Channel, StoreState};
+use super::store::{Channel, StoreState, Wakes};
 use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
@@ -29,6 +30,7 @@ mod commands;
 mod compare;
 mod deletions;
 mod merge;
+mod messages;
 mod session;
 mod status;
 
@@ -106,16 +108,17 @@ impl Durability<'_> {
         let (store, state) = (&self.store, &self.state);
         let single =
             [&store.lease.channel, &store.journal.channel, &state.commands.channel, &state.comparisons.channel];
-        single.into_iter().chain([&state.deletions.channel]).chain(store.saves.channels())
+        let wakes = store.wakes.iter().map(|wakes| &wakes.channel);
+        single.into_iter().chain([&state.deletions.channel]).chain(store.saves.channels()).chain(wakes)
     }
 
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
-        let (StoreState { lease, journal, saves, .. }, state) = (&mut *self.store, &mut *self.state);
+        let (StoreState { lease, journal, saves, wakes, .. }, state) = (&mut *self.store, &mut *self.state);
         let single =
             [&mut lease.channel, &mut journal.channel, &mut state.commands.channel, &mut state.comparisons.channel];
         let all = single.into_iter().chain([&mut state.deletions.channel]).chain(saves.channels_mut());
-        all.for_each(|channel| channel.note_progress(cx, ticket));
+        all.chain(wakes.iter_mut().map(|it| &mut it.channel)).for_each(|channel| channel.note_progress(cx, ticket));
     }
 
     /// Moves this node's own changes of records into the journal.
@@ -162,8 +165,11 @@ impl Durability<'_> {
             self.handle_read(cx, result);
         } else if self.state.comparisons.channel.awaits(ticket) {
             self.handle_snapshot(cx, result);
+        } else if self.store.wakes.as_ref().is_some_and(|wakes| wakes.channel.awaits(ticket)) {
+            self.handle_claimed(cx, result);
         } else {
             let findings = self.store.saves.handle(cx, self.table, ticket, result);
+            self.note_commits(cx, &findings);
             self.runner().handle_findings(cx, findings);
         }
         self.report_status(cx);
@@ -193,11 +199,15 @@ impl Durability<'_> {
         let session = self.session_deadline().filter(|_| may_send);
         // Records must not reach a database that may turn out to be another than the cluster's.
         let may_send = may_send && self.state.status.knows_id();
+        let (may_claim, may_load) = (self.may_claim(cx), !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock));
         if may_send {
             self.send_reads(cx);
             self.send_erasures(cx);
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
+            self.store.wakes.iter_mut().for_each(|wakes| wakes.send(cx, self.table, may_claim));
+        }
+        if may_send && may_load {
             self.store.saves.send(cx, self.table, self.store.lease.floor());
         }
         let (store, state) = (&self.store, &self.state);
@@ -206,7 +216,8 @@ impl Durability<'_> {
             state.commands.read_deadline(),
             store.journal.deadline(),
             state.comparisons.deadline(),
-            store.saves.deadline(),
+            store.saves.deadline().filter(|_| may_load),
+            store.wakes.as_ref().and_then(|wakes| wakes.deadline(cx, may_claim)),
         ];
         let others = [
             session,

@@ -11,6 +11,7 @@ mod journal;
 mod lease;
 mod locks;
 mod saves;
+mod wakes;
 
 pub(super) use channel::{Channel, REQUEST_TIMEOUT, unexpected};
 pub(super) use health::Health;
@@ -18,6 +19,7 @@ pub(super) use journal::Journal;
 pub(super) use lease::Lease;
 pub(super) use locks::Locks;
 pub(super) use saves::{Action, Findings, Saves};
+pub(super) use wakes::Wakes;
 
 /// See the module.
 #[derive(Debug)]
@@ -26,6 +28,8 @@ pub(crate) struct StoreState {
     pub(super) locks: Locks,
     pub(super) journal: Journal,
     pub(super) saves: Saves,
+    /// `None` unless this node uses durable messages.
+    pub(super) wakes: Option<Wakes>,
     /// The kinds of which a run has asked to load here.
     pub(super) loading_kinds: OrdSet<Kind>,
 }
@@ -37,6 +41,7 @@ impl StoreState {
             locks: Locks::default(),
             journal: Journal::default(),
             saves: Saves::new(setup.lease),
+            wakes: None,
             loading_kinds: OrdSet::new(),
         }
     }

@@ -403,6 +403,44 @@ pub enum Rule {
     KindsDoNotMix,
     /// A delete ends the child once more after it has erased the state, which a new run may have loaded meanwhile.
     DeletesEndLaterRuns,
+    /// A commit whose save is refused changes no messages.
+    MessagesAreFenced,
+    /// A repeated commit does not send or cancel its messages again.
+    RepeatsChangeNoMessages,
+    /// A commit is refused if the store has lost an earlier one of its run.
+    CommitsNoticeRestores,
+    /// A commit is refused if a message that it acknowledges is gone.
+    AcksNeedTheirMessage,
+    /// A fetch leaves out the messages that its run holds.
+    HeldAreNotFetched,
+    /// An alarm that is cancelled or replaced is not delivered, even if it was already fetched.
+    CancelsReachFetched,
+    /// A message that was taken before a load can't be acknowledged after it.
+    LoadsVoidDeliveries,
+    /// After a commit with messages was dropped or has failed, its run can't save until it has loaded again.
+    OpenCommitsBlockSaves,
+    /// A repeated fetch returns the same messages, and counts no attempt.
+    RepeatedFetchesAreEqual,
+    /// The first fetch of a message does not postpone it, so the next run gets it in order.
+    FirstAttemptsKeepTheirPlace,
+    /// A message whose last attempt had no result is fetched alone.
+    InterruptedAreFetchedAlone,
+    /// A fetch takes only messages that are due by the store's clock.
+    OnlyDueAreFetched,
+    /// A new message lowers the wake time of its receiver.
+    SendsLowerWakes,
+    /// A claim postpones a wake time, and never deletes it.
+    ClaimsOnlyPostpone,
+    /// A child keeps a wake time for the messages that it has fetched.
+    WakesCoverFetched,
+    /// Deleting the state of a child cancels its alarms.
+    DeletesCancelAlarms,
+    /// A node has a limited number of open knocks.
+    KnocksAreBounded,
+    /// A member that does not know durable messages gets no knocks.
+    KnocksNeedCapability,
+    /// A run that fetches or holds durable messages is not idle.
+    MessagesPreventIdle,
 }
 }
 

@@ -1,5 +1,7 @@
 //! A store in memory, for the simulator, the test kit, and as the reference in tests. A clone is a backup.
 
+mod messages;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -9,6 +11,7 @@ use super::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Row, Session};
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, Rules, ScopeId};
 use crate::spec::Kind;
+pub use messages::MemoryMessages;
 
 /// A store with any number of scopes.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +38,8 @@ pub struct MemoryScope {
     pub slots: BTreeMap<ChildKey, (Slot, Option<Bytes>)>,
     /// The kinds of the saved states, each with its token.
     pub kinds: BTreeMap<ChildKey, (u64, Kind)>,
+    /// The durable messages.
+    pub messages: MemoryMessages,
     /// The slots that a user's transaction has locked.
     pub busy: BTreeSet<ChildKey>,
 }
@@ -45,7 +50,7 @@ impl MemoryStore {
         self.scopes.entry(scope).or_default()
     }
 
-    /// Carries out an operation while the store's clock shows `clock` microseconds.
+    /// Carries out an operation while the store's clock shows `clock` microseconds since 2020.
     pub fn execute(&mut self, scope: ScopeId, (clock, rules): (u64, Rules), operation: &Operation) -> Answer {
         let scope = self.scopes.entry(scope).or_default();
         let mut tables = Transaction { id: self.id, scope, counter: &mut self.counter, clock };

@@ -1,7 +1,11 @@
 //! What each operation does to the tables of a store. The simulator's store and SQLite run this code. PostgreSQL has a copy in SQL, which a
 //! test compares with it.
 
+mod messages;
+
 use bytes::Bytes;
+
+pub use messages::{MessageTables, Visit};
 
 use super::{
     ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed,
@@ -40,7 +44,7 @@ pub struct Slot {
 
 /// The tables of one scope, within one transaction.
 #[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
-pub trait Tables {
+pub trait Tables: MessageTables {
     /// Returns the id of the store.
     fn id(&mut self) -> Result<u64>;
     /// Returns the header.
@@ -132,6 +136,10 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         }
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
+        Operation::Commit(commits) => transaction.commit_all(commits),
+        Operation::Claim { count_max, counts_overdue } => transaction.claim(*count_max, *counts_overdue),
+        Operation::ListMessages { to, after } => transaction.list_messages(to.as_ref(), *after),
+        Operation::EditMessages(edit) => transaction.edit_messages(edit),
         Operation::Scopes => tables.scope_names().map(Answer::Scopes),
     }
 }
@@ -340,33 +348,45 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(token)
     }
 
-    fn save(&mut self, Save { key, token, number, state, kind }: &Save) -> Result<Saved> {
-        let is_current = |slot: &Slot| {
+    /// S2: returns the slot to which a save applies.
+    fn slot_for(&mut self, Save { key, token, number, .. }: &Save) -> Result<Option<Slot>> {
+        Ok(self.tables.slot(key)?.filter(|slot| {
             (slot.token == *token || self.rules.lacks(Rule::SavesAreFenced))
                 && (slot.number <= *number || self.rules.lacks(Rule::SavesAreOrdered))
-        };
-        let Some(slot) = self.tables.slot(key)?.filter(is_current) else { return Ok(Saved::Superseded) };
-        if self.tables.is_busy(key) {
+        }))
+    }
+
+    fn save(&mut self, save: &Save) -> Result<Saved> {
+        let Some(slot) = self.slot_for(save)? else { return Ok(Saved::Superseded) };
+        if self.tables.is_busy(&save.key) {
             return Ok(Saved::Busy);
         }
-        self.tables.set_slot(key, Slot { number: *number, ..slot })?;
-        self.tables.set_state(key, state.as_ref())?;
-        match (state, kind) {
-            (None, _) => self.tables.set_kind(key, None)?,
-            (Some(_), Some(kind)) => self.tables.set_kind(key, Some((*token, kind)))?,
-            (Some(_), None) => {}
+        self.tables.set_slot(&save.key, Slot { number: save.number, ..slot })?;
+        self.write_state(save)?;
+        if save.state.is_none() {
+            self.cancel_alarms(&save.key)?;
         }
         Ok(Saved::Done)
     }
 
+    fn write_state(&mut self, Save { key, token, state, kind, .. }: &Save) -> Result<()> {
+        self.tables.set_state(key, state.as_ref())?;
+        match (state, kind) {
+            (None, _) => self.tables.set_kind(key, None),
+            (Some(_), Some(kind)) => self.tables.set_kind(key, Some((*token, kind))),
+            (Some(_), None) => Ok(()),
+        }
+    }
+
     /// A lock stays with its session, because its run may not have ended yet.
     fn erase(&mut self, key: &ChildKey, token: u64, floor: u64) -> Result<Erased> {
-        let Some(slot) = self.tables.slot(key)? else { return Ok(Erased::Done) };
+        let Some(slot) = self.tables.slot(key)? else { return self.cancel_alarms(key).map(|()| Erased::Done) };
         if slot.token != token {
             return Ok(Erased::Token(slot.token));
         } else if self.tables.is_busy(key) {
             return Ok(Erased::Busy);
         }
+        self.cancel_alarms(key)?;
         self.tables.set_state(key, None)?;
         self.tables.set_kind(key, None)?;
         if self.tables.sessions()?.iter().any(|session| Some(session.id) == slot.session) {

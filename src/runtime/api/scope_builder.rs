@@ -10,7 +10,7 @@ use tokio::sync::{broadcast, watch};
 
 use super::node::Node;
 use super::supervisor::Supervisor;
-use crate::error::{BoxError, JoinScopeError};
+use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::child::context::{Child, ChildContext};
@@ -30,6 +30,7 @@ pub struct ScopeBuilder {
     /// The kinds of each type of child or closure.
     types: OrdMap<TypeId, Vec<Kind>>,
     store: Option<Store>,
+    has_messages: bool,
     error: Option<JoinScopeError>,
 }
 
@@ -46,7 +47,15 @@ impl ScopeBuilder {
             members_min: 1,
             on_demand_max: Vec::new(),
         };
-        ScopeBuilder { node, setup, runners: OrdMap::new(), types: OrdMap::new(), store: None, error: None }
+        ScopeBuilder {
+            node,
+            setup,
+            runners: OrdMap::new(),
+            types: OrdMap::new(),
+            store: None,
+            has_messages: false,
+            error: None,
+        }
     }
 
     /// Registers a typed kind, so that this node can run children of type `C`. This includes children that were started under one of its
@@ -200,6 +209,26 @@ impl ScopeBuilder {
         self
     }
 
+    /// Lets the children on this node send and receive [durable messages](crate::messages) and alarms. Default: off, unless an
+    /// [actor](Self::actor) is registered.
+    ///
+    /// It costs one statement a second, with which the node asks the store what is due.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails if the scope has no [store](Self::store).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(node: haulout::Node, store: haulout::Store) -> Result<(), haulout::BoxError> {
+    /// let supervisor = node.scope("bank").store(store).durable_messages().join().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "outbox", alias = "alarms", alias = "reminders")]
+    pub fn durable_messages(mut self) -> Self {
+        self.has_messages = true;
+        self
+    }
+
     /// Limits the [on-demand](Supervisor::on_demand) children of a kind on this node. Default: no limit. 0 counts as 1.
     ///
     /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
@@ -283,9 +312,13 @@ impl ScopeBuilder {
     /// # Errors
     /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
-        let ScopeBuilder { node, mut setup, runners, types, store, error } = self;
+        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, error } = self;
         if let Some(error) = error {
             return Err(error);
+        } else if has_messages && store.is_none() {
+            return Err(
+                StoreError::Config("actors and durable messages need one: call ScopeBuilder::store".into()).into()
+            );
         }
         setup.types = types.into_values().collect();
         let name = setup.name.clone();
@@ -299,6 +332,7 @@ impl ScopeBuilder {
             name: name.as_str().into(),
             runners: workers.defer_drop(runners),
             store,
+            has_messages,
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,10 +11,11 @@ use tokio::task::coop::consume_budget;
 
 use super::context::ChildContext;
 use super::idle_timer::IdleTimer;
+use super::messages::Delivery;
 use super::reply_to::{Answering, ReplyTo};
-use crate::proto::rpc::{Ended, RunMark, Taken, Target};
+use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::wire::values::to_plain;
-use crate::proto::{Command, Time};
+use crate::proto::{ChildEvent, Command, Time};
 use crate::runtime::rpc::request::{self, Request};
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
@@ -25,17 +26,28 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 ///
 /// The inbox is open from the first [`next`](Self::next), or from the start of an on-demand run, until the child is told to stop or ends.
 /// It holds up to 1,024 requests and 16 MiB; callers wait while it is full. Requests that the child has not taken go to its next run.
+///
+/// Once the run has loaded, the inbox also returns its [durable messages](crate::messages), in turn with calls.
 pub struct Inbox {
     ctx: ChildContext,
     reader: Option<InboxReader>,
+    turns: Turns,
+    idle: Option<IdleTimer>,
+}
+
+/// Shares a run's time between calls, durable messages and other tasks.
+#[derive(Default)]
+struct Turns {
     /// Since when every call to `next` has found a request waiting.
     busy_since: Option<Time>,
-    idle: Option<IdleTimer>,
+    /// Whether a durable message goes before a call. They alternate.
+    prefers_message: bool,
 }
 
 /// What a run does next.
 enum Step {
     Take(Taken),
+    Deliver(Delivery),
     Yield,
     End,
 }
@@ -51,7 +63,7 @@ pub(crate) struct InboxReader {
 
 impl Inbox {
     pub(super) fn new(ctx: ChildContext) -> Self {
-        Inbox { ctx, reader: None, busy_since: None, idle: None }
+        Inbox { ctx, reader: None, turns: Turns::default(), idle: None }
     }
 
     /// Ends the child when it has been idle for this long: it has had no request, and no caller waits for a reply or a stream. Default:
@@ -94,10 +106,10 @@ impl Inbox {
         if self.reader.is_none() && !self.ctx.is_stopping() {
             self.reader = self.open().await;
         }
-        let Inbox { ctx, reader, busy_since, idle } = self;
+        let Inbox { ctx, reader, turns, idle } = self;
         let mut stopping = pin!(ctx.stopping());
         while let Some(reader) = reader {
-            let step = poll_fn(|cx| match reader.poll_take(ctx, busy_since, cx) {
+            let step = poll_fn(|cx| match reader.poll_take(ctx, turns, cx) {
                 Poll::Pending => {
                     idle.iter_mut().for_each(|idle| idle.poll(ctx, &reader.to, cx));
                     stopping.as_mut().poll(cx).map(|()| Step::End)
@@ -107,7 +119,17 @@ impl Inbox {
             match step.await {
                 Step::Take(mut taken) => {
                     let metadata = std::mem::take(&mut taken.request.options.metadata);
-                    return Some(Received { ctx: ctx.clone(), taken: Some(taken), metadata, unreadable: None });
+                    return Some(Received {
+                        ctx: ctx.clone(),
+                        taken: Some(taken),
+                        delivery: None,
+                        metadata,
+                        unreadable: None,
+                    });
+                }
+                Step::Deliver(delivery) => {
+                    let (delivery, metadata) = (Some(delivery), Default::default());
+                    return Some(Received { ctx: ctx.clone(), taken: None, delivery, metadata, unreadable: None });
                 }
                 Step::Yield => tokio::task::yield_now().await,
                 Step::End => break,
@@ -138,14 +160,15 @@ impl Inbox {
 }
 
 impl InboxReader {
-    fn poll_take(&self, ctx: &ChildContext, busy_since: &mut Option<Time>, cx: &Context<'_>) -> Poll<Step> {
+    fn poll_take(&self, ctx: &ChildContext, turns: &mut Turns, cx: &Context<'_>) -> Poll<Step> {
         let is_current = ctx.signal().reader().is_some_and(|(_, current)| current == self.generation);
         if !is_current || !ctx.is_authorised() {
             return Poll::Ready(Step::End);
         }
+        ctx.store_use().inspect(|store| store.watch_mailbox(cx.waker()));
         let dispatcher = ctx.dispatcher();
         dispatcher.with(|calls, now| {
-            let since = busy_since.take().unwrap_or(now);
+            let since = turns.busy_since.take().unwrap_or(now);
             // In this order: after a pause, replaced runs are told to stop before requests are allowed again.
             let is_allowed = dispatcher.allows_requests(now);
             if ctx.is_stopping() {
@@ -156,11 +179,32 @@ impl InboxReader {
             } else if now.since(since) >= TIME_SLICE {
                 Poll::Ready(Step::Yield)
             } else {
-                let taken = calls.take(now, &self.to, self.run, || cx.waker().clone());
-                *busy_since = taken.is_some().then_some(since);
-                taken.map_or(Poll::Pending, |taken| Poll::Ready(Step::Take(taken)))
+                let step = self.take(ctx, (calls, now), turns.prefers_message, cx);
+                turns.busy_since = step.is_some().then_some(since);
+                turns.prefers_message = !matches!(step, Some(Step::Deliver(_)));
+                step.map_or(Poll::Pending, Poll::Ready)
             }
         })
+    }
+
+    /// Takes a call or a durable message, and fetches more of those if the mailbox needs that.
+    fn take<C>(
+        &self,
+        ctx: &ChildContext,
+        (calls, now): (&mut Calls<C, Waker>, Time),
+        prefers_message: bool,
+        cx: &Context<'_>,
+    ) -> Option<Step> {
+        let call =
+            |calls: &mut Calls<C, Waker>| calls.take(now, &self.to, self.run, || cx.waker().clone()).map(Step::Take);
+        let Some(store) = ctx.store_use() else { return call(calls) };
+        let step = store.with_mailbox(|mailbox| {
+            calls.check_mailbox(now, &self.to, self.run, mailbox).then_some(())?;
+            store.begin_fetch(mailbox).into_iter().for_each(|fetch| ctx.send_event(ChildEvent::Commit(None, fetch)));
+            let mut message = || mailbox.take().map(|taken| Step::Deliver(Delivery::new(store, taken)));
+            if prefers_message { message().or_else(|| call(calls)) } else { call(calls).or_else(message) }
+        });
+        step.unwrap_or_else(|| call(calls))
     }
 }
 
@@ -178,12 +222,14 @@ impl fmt::Debug for Inbox {
 pub struct Received {
     ctx: ChildContext,
     taken: Option<Taken>,
+    delivery: Option<Delivery>,
     metadata: crate::proto::rpc::Metadata,
     unreadable: Option<String>,
 }
 
 impl Received {
-    /// Returns the request and its reply handle if it is an `R`. Returns `None` if it has another type or was already read.
+    /// Returns the request and its reply handle if it is an `R`. Returns `None` if it has another type, was already read, or is a
+    /// [durable message](Self::read_durable).
     pub fn read<R: Request>(&mut self) -> Option<(R, ReplyTo<R>)> {
         let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == R::NAME.as_bytes())?;
         match request::read(&taken.request.body) {
@@ -196,10 +242,33 @@ impl Received {
         }
     }
 
+    /// Returns the request and its delivery if it is a [durable message](crate::messages) or an alarm of type `R`.
+    ///
+    /// A message that the child does not read, or that does not deserialize, has [failed](Delivery::fail) and comes again later.
+    ///
+    /// # Example
+    /// ```
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Credit { cents: u64 }
+    /// # impl haulout::Request for Credit { const NAME: &'static str = "credit"; type Reply = (); }
+    /// # async fn example(ctx: haulout::ChildContext, mut received: haulout::Received, mut balance: u64) -> Result<(), haulout::BoxError> {
+    /// if let Some((Credit { cents }, delivery)) = received.read_durable() {
+    ///     balance += cents;
+    ///     ctx.commit(&balance).done(delivery).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn read_durable<R: Request>(&mut self) -> Option<(R, Delivery)> {
+        let decoded = self.delivery.as_ref().filter(|delivery| delivery.name() == R::NAME)?.decode();
+        let request = decoded.map_err(|why| self.unreadable = Some(why)).ok()?;
+        Some((request, self.delivery.take()?))
+    }
+
     /// Returns the name of the request, or an empty string if it was already read.
     pub fn name(&self) -> &str {
         let name = self.taken.as_ref().map(|taken| taken.request.name.as_bytes());
-        name.and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
+        name.and_then(|name| std::str::from_utf8(name).ok())
+            .or(self.delivery.as_ref().map(Delivery::name))
+            .unwrap_or_default()
     }
 
     /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), in that order. They stay available after
@@ -215,16 +284,19 @@ impl Received {
         self.metadata.iter()
     }
 
-    /// Returns the request as raw bytes, or `None` if it was already read. A typed request is MessagePack with field names.
+    /// Returns the request as raw bytes, or `None` if it was already read or is durable. A typed request is MessagePack with field names.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
         let taken = self.taken.take()?;
         let reply = self.answer(&taken);
         Some((to_plain(taken.request.body), reply))
     }
 
-    /// Refuses the request. The caller receives the reason, and learns that the request had no effect.
+    /// Refuses the request. The caller receives the reason, and learns that the request had no effect. A durable message
+    /// [fails](Delivery::fail).
     pub fn refuse(mut self, why: impl fmt::Display) {
-        if let Some(taken) = self.taken.take() {
+        if let Some(delivery) = self.delivery.take() {
+            delivery.fail(why);
+        } else if let Some(taken) = self.taken.take() {
             let how = Ended::Refused(why.to_string());
             self.ctx.dispatcher().with(|calls, now| calls.reply(now, taken.back, Err(how)));
         }
@@ -245,6 +317,11 @@ impl Drop for Received {
         if let Some(taken) = self.taken.take() {
             let how = self.unreadable.take().map_or(Ended::Unknown, Ended::Unreadable);
             self.ctx.leave_unread(taken.back, how);
+        } else if let Some(delivery) = self.delivery.take() {
+            match self.unreadable.take() {
+                Some(why) => delivery.fail(format_args!("cannot deserialize the message: {why}")),
+                None => delivery.fail("the child does not handle this type of request as a durable message"),
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What a run does with the store: loading and saving its state, and its fencing token.
 
 use std::any::type_name;
+use std::fmt;
 use std::future::Future;
 
 use bytes::Bytes;
@@ -13,7 +14,29 @@ use super::store_use::Completed;
 use crate::error::{LoadError, SaveError, StateError};
 use crate::proto::ChildEvent;
 use crate::proto::store::SAVED_BYTES_MAX;
+use crate::proto::store::mailbox::{Generation, Mailbox};
+use crate::proto::store::messages::Changes;
 use crate::runtime::codec::values;
+
+/// A serialized state, from [`ChildContext::encode`]. Cheap to clone. Two are equal if their bytes are.
+#[derive(Clone, PartialEq, Eq)]
+pub struct EncodedState(pub(super) Bytes);
+
+impl EncodedState {
+    /// Deserializes the state. Fields that serde skips have their defaults.
+    ///
+    /// # Errors
+    /// [`LoadError::Deserialize`] if the state is not an `S`.
+    pub fn decode<S: DeserializeOwned>(&self) -> Result<S, LoadError> {
+        values::read(&self.0).map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
+    }
+}
+
+impl fmt::Debug for EncodedState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EncodedState").field("len", &self.0.len()).finish()
+    }
+}
 
 impl ChildContext {
     /// Returns the state that a run of this child has [saved](Self::save), or `None` if there is none. Call it once, before the first save.
@@ -46,12 +69,17 @@ impl ChildContext {
     #[doc(alias = "restore", alias = "read_state")]
     pub async fn load<S: DeserializeOwned>(&self) -> Result<Option<S>, LoadError> {
         let store = self.store_use().ok_or(LoadError::NoStore)?;
-        let Some(Completed::Load(result)) = store.request(|| self.send_event(ChildEvent::Load)).await else {
+        let send = || {
+            store.with_mailbox(Mailbox::begin_load);
+            self.send_event(ChildEvent::Load);
+            Ok(())
+        };
+        let Some(Completed::Load(result)) = store.request(send).await else {
             return Err(LoadError::Superseded);
         };
-        let state = result?.1.as_deref().map(values::read).transpose();
+        let state = result?.1.map(|bytes| EncodedState(bytes).decode()).transpose();
         store.note_load(StateType::of::<S>(), state.is_ok());
-        state.map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
+        state
     }
 
     /// Replaces the child's saved state, which may take up to 16 MiB. When this returns `Ok`, the database has committed it, so reply to a
@@ -72,18 +100,33 @@ impl ChildContext {
         &'a self,
         state: &S,
     ) -> impl Future<Output = Result<(), SaveError>> + Send + use<'a, S> {
-        let written = self.store_use().ok_or(SaveError::NoStore).and_then(|store| {
-            let read_as = store.loaded_as().ok_or(SaveError::NotLoaded)?;
-            state_codec::write(state, Some(read_as), SAVED_BYTES_MAX).map_err(|error| match error {
-                StateError::TooLarge { len, max, .. } => SaveError::TooLarge { len, max },
-                error => error.into(),
-            })
-        });
-        async move { self.replace_saved(Some(written?)).await }
+        let written = self.check_save().and_then(|_| self.encode(state));
+        async move { self.replace_saved(Some(written?.0), None).await }
     }
 
-    /// Deletes the child's saved state. It needs a [`load`](Self::load) before, even one that could not deserialize the state. Otherwise it
-    /// works like a [`save`](Self::save).
+    /// Serializes a state as [`save`](Self::save) would, for [`commit_encoded`](Self::commit_encoded) or as a snapshot to go back to.
+    ///
+    /// # Errors
+    /// [`SaveError`] if the run has not loaded, or the state can't be serialized or exceeds 16 MiB.
+    ///
+    /// # Example
+    /// ```
+    /// # fn example(ctx: &haulout::ChildContext, mut items: Vec<String>) -> Result<(), haulout::BoxError> {
+    /// let before = ctx.encode(&items)?;
+    /// items.clear();
+    /// items = before.decode()?;
+    /// # Ok(()) }
+    /// ```
+    pub fn encode<S: Serialize + ?Sized>(&self, state: &S) -> Result<EncodedState, SaveError> {
+        let read_as = self.store_use().ok_or(SaveError::NoStore)?.loaded_as().ok_or(SaveError::NotLoaded)?;
+        state_codec::write(state, Some(read_as), SAVED_BYTES_MAX).map(EncodedState).map_err(|error| match error {
+            StateError::TooLarge { len, max, .. } => SaveError::TooLarge { len, max },
+            error => error.into(),
+        })
+    }
+
+    /// Deletes the child's saved state, and cancels its alarms. It needs a [`load`](Self::load) before, even one that could not deserialize
+    /// the state. Otherwise it works like a [`save`](Self::save).
     ///
     /// To remove a child together with its state, use [`Supervisor::delete_child`](crate::Supervisor::delete_child). Calling this on
     /// [`StopReason::Terminated`](crate::StopReason::Terminated) misses a child that has ended as idle, or is already stopping or moving.
@@ -102,18 +145,37 @@ impl ChildContext {
     /// ```
     #[doc(alias = "clear_state")]
     pub async fn delete_saved(&self) -> Result<(), SaveError> {
-        self.replace_saved(None).await
+        self.commit_encoded(None).await
     }
 
-    async fn replace_saved(&self, state: Option<Bytes>) -> Result<(), SaveError> {
+    pub(super) fn check_save(&self) -> Result<Generation, SaveError> {
+        let store = self.store_use().ok_or(SaveError::NoStore)?;
+        store.with_mailbox(|mailbox| mailbox.check_save()).unwrap_or(Ok(Generation::default()))
+    }
+
+    /// `changes` are those of the mailbox's open commit.
+    pub(super) async fn replace_saved(
+        &self,
+        state: Option<Bytes>,
+        changes: Option<Box<(Generation, Changes)>>,
+    ) -> Result<(), SaveError> {
         let store = self.store_use().ok_or(SaveError::NoStore)?;
         let mut may_be_saved = false;
         let send = || {
+            let (deletes, may_fetch) = (state.is_none(), !self.is_stopping());
+            let exchange = store.with_mailbox(|mailbox| match changes.map(|it| *it) {
+                Some((generation, changes)) => mailbox.send_commit(generation, changes, deletes, may_fetch).map(Some),
+                None => Ok(mailbox.send_save(deletes, may_fetch)),
+            });
+            self.send_event(match exchange.transpose()?.flatten() {
+                Some(exchange) => ChildEvent::Commit(state, exchange),
+                None => ChildEvent::Save(state),
+            });
             may_be_saved = true;
-            self.send_event(ChildEvent::Save(state));
+            Ok(())
         };
         match store.request(send).await {
-            Some(Completed::Save(result)) => result,
+            Some(Completed::Save(result)) => result.map(drop),
             _ => Err(SaveError::Superseded { may_be_saved }),
         }
     }

@@ -1,31 +1,43 @@
-//! What a run in a scope with a store shares with the protocol loop: its token, its authority and its load or save in progress.
+//! What a run in a scope with a store shares with the protocol loop: its token, its authority, its durable messages and its request in
+//! progress.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::Waker;
 
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::state_codec::StateType;
 use crate::error::{LoadError, SaveError};
-use crate::proto::Time;
+use crate::proto::store::mailbox::Mailbox;
+use crate::proto::store::messages::{Exchange, Fetched};
+use crate::proto::{Rules, StartChild, Time};
 use crate::runtime::sync::lock;
 use crate::runtime::system::clock::Clock;
 
-/// The end of a node's lease in one scope. Runs compare it with the clock themselves, because after a pause of the process they resume
-/// before the protocol loop can stop them.
+/// What the runs of one scope know about its store.
 #[derive(Debug)]
-pub(crate) struct SharedLease {
+pub(crate) struct SharedStore {
     clock: Clock,
+    /// The end of the node's lease. Runs compare it with the clock themselves, because after a pause of the process they resume before the
+    /// protocol loop can stop them.
     until_nanos: AtomicU64,
+    /// What the store's clock showed when the node's began, in microseconds since 1970. 0 while that is unknown.
+    origin: AtomicU64,
+    has_messages: bool,
 }
 
-impl SharedLease {
-    pub(crate) fn new(clock: Clock) -> Self {
-        SharedLease { clock, until_nanos: AtomicU64::new(0) }
+impl SharedStore {
+    pub(crate) fn new(clock: Clock, has_messages: bool) -> Self {
+        SharedStore { clock, until_nanos: AtomicU64::new(0), origin: AtomicU64::new(0), has_messages }
     }
 
-    pub(crate) fn set(&self, until: Time) {
+    pub(crate) fn set_clock(&self, origin: u64) {
+        self.origin.store(origin, Ordering::Release);
+    }
+
+    pub(crate) fn set_lease(&self, until: Time) {
         self.until_nanos.store(until.as_nanos(), Ordering::SeqCst);
     }
 
@@ -37,7 +49,7 @@ impl SharedLease {
 /// The result of a load or save.
 pub(crate) enum Completed {
     Load(Result<(u64, Option<Bytes>), LoadError>),
-    Save(Result<(), SaveError>),
+    Save(Result<Fetched, SaveError>),
 }
 
 #[derive(Default)]
@@ -45,12 +57,16 @@ struct Inner {
     pending: Option<oneshot::Sender<Completed>>,
     /// The type as which the last load deserialized the state.
     loaded_as: Option<&'static StateType>,
+    /// The task that reads the inbox, if it waits for a change of the mailbox.
+    reader: Option<Waker>,
 }
 
 /// See the module.
 pub(crate) struct StoreUse {
-    /// The lease on which an exclusive run depends.
-    lease: Option<Arc<SharedLease>>,
+    shared: Arc<SharedStore>,
+    is_exclusive: bool,
+    /// `None` unless durable messages are on. No user code runs under this lock.
+    mailbox: Option<Box<Mutex<Mailbox>>>,
     /// 0 until the run has one.
     token: AtomicU64,
     is_revoked: AtomicBool,
@@ -62,11 +78,13 @@ pub(crate) struct StoreUse {
 }
 
 impl StoreUse {
-    /// `token` is that of an exclusive run.
-    pub(crate) fn new(lease: &Arc<SharedLease>, token: Option<u64>) -> Self {
+    pub(crate) fn new(shared: &Arc<SharedStore>, start: &StartChild) -> Self {
+        let mailbox = || Box::new(Mutex::new(Mailbox::new(Rules::default(), &start.spec, start.epoch)));
         StoreUse {
-            lease: token.map(|_| lease.clone()),
-            token: AtomicU64::new(token.unwrap_or(0)),
+            shared: shared.clone(),
+            is_exclusive: start.token.is_some(),
+            mailbox: shared.has_messages.then(mailbox),
+            token: AtomicU64::new(start.token.unwrap_or(0)),
             is_revoked: AtomicBool::new(false),
             is_executing: AtomicBool::new(false),
             aborts_process: AtomicBool::new(false),
@@ -80,12 +98,12 @@ impl StoreUse {
     }
 
     pub(crate) fn is_exclusive(&self) -> bool {
-        self.lease.is_some()
+        self.is_exclusive
     }
 
     pub(crate) fn is_authorised(&self) -> bool {
         // The lease is read first, because a run is revoked before a lapsed lease is extended.
-        self.lease.as_ref().is_none_or(|lease| lease.lasts() && !self.is_revoked.load(Ordering::SeqCst))
+        !self.is_exclusive || self.shared.lasts() && !self.is_revoked.load(Ordering::SeqCst)
     }
 
     /// Ends the authority of an exclusive run for good.
@@ -115,37 +133,79 @@ impl StoreUse {
 
     pub(crate) fn note_load(&self, loaded_as: &'static StateType, is_decoded: bool) {
         lock(&self.inner).loaded_as = is_decoded.then_some(loaded_as);
+        self.with_mailbox(|mailbox| mailbox.end_load(is_decoded));
+        self.wake_reader();
+    }
+
+    /// Makes saves fail until the next load.
+    pub(crate) fn forget_load(&self) {
+        lock(&self.inner).loaded_as = None;
     }
 
     pub(crate) fn loaded_as(&self) -> Option<&'static StateType> {
         lock(&self.inner).loaded_as
     }
 
-    /// Waits for the previous load or save, even one whose future was dropped, then calls `send` and waits for its result. Returns `None`
-    /// if the run has ended.
-    pub(crate) async fn request(&self, send: impl FnOnce()) -> Option<Completed> {
-        self.turn.acquire().await.ok()?.forget();
+    /// Returns the store's time in microseconds since 1970, if it is known.
+    pub(crate) fn now(&self) -> Option<u64> {
+        let origin = self.shared.origin.load(Ordering::Acquire);
+        (origin != 0).then(|| origin + self.shared.clock.now().as_nanos() / 1_000)
+    }
+
+    /// Uses the mailbox. Returns `None` if durable messages are off.
+    pub(crate) fn with_mailbox<T>(&self, act: impl FnOnce(&mut Mailbox) -> T) -> Option<T> {
+        self.mailbox.as_ref().map(|mailbox| act(&mut lock(mailbox)))
+    }
+
+    /// Asks for a wake-up after the next change of the mailbox. Call it before looking at that.
+    pub(crate) fn watch_mailbox(&self, waker: &Waker) {
+        if self.mailbox.is_some() {
+            let waker = waker.clone();
+            let replaced = lock(&self.inner).reader.replace(waker);
+            drop(replaced);
+        }
+    }
+
+    pub(crate) fn wake_reader(&self) {
+        let reader = self.mailbox.as_ref().and_then(|_| lock(&self.inner).reader.take());
+        reader.into_iter().for_each(Waker::wake);
+    }
+
+    /// Returns a fetch that the caller must send, if the mailbox needs one and no other request is in progress.
+    pub(crate) fn begin_fetch(&self, mailbox: &mut Mailbox) -> Option<Arc<Exchange>> {
+        let turn = self.turn.try_acquire().ok()?;
+        mailbox.send_fetch().inspect(|_| turn.forget())
+    }
+
+    /// Waits for the previous request, even one whose future was dropped, then calls `send` and waits for its result. Returns `None` if
+    /// the run has ended.
+    pub(crate) async fn request(&self, send: impl FnOnce() -> Result<(), SaveError>) -> Option<Completed> {
+        let turn = self.turn.acquire().await.ok()?;
         let (sender, result) = oneshot::channel();
         lock(&self.inner).pending = Some(sender);
         // Checked after the sender is registered, so that `end` either finds it or is noticed here.
         if self.turn.is_closed() {
             return None;
+        } else if let Err(error) = send() {
+            return Some(Completed::Save(Err(error)));
         }
-        send();
+        turn.forget();
         result.await.ok()
     }
 
     /// Settles the pending request, so that the end of the run no longer affects its result. The returned job wakes the requester.
-    pub(crate) fn complete(self: Arc<Self>, completed: Completed) -> impl FnOnce() + Send + use<> {
-        if let Completed::Load(Ok((token, _))) = completed {
-            self.token.store(token, Ordering::Release);
+    pub(crate) fn complete(self: Arc<Self>, mut completed: Completed) -> impl FnOnce() + Send + use<> {
+        match &mut completed {
+            Completed::Load(result) => result.iter().for_each(|(token, _)| self.token.store(*token, Ordering::Release)),
+            Completed::Save(result) => {
+                _ = self.with_mailbox(|it| it.handle_result(result.as_mut().ok().map(std::mem::take)))
+            }
         }
         let pending = lock(&self.inner).pending.take();
         move || {
-            if let Some(pending) = pending {
-                self.turn.add_permits(1);
-                let _ = pending.send(completed);
-            }
+            self.turn.add_permits(1);
+            pending.map(|pending| pending.send(completed));
+            self.wake_reader();
         }
     }
 
@@ -155,5 +215,6 @@ impl StoreUse {
         self.turn.close();
         let pending = lock(&self.inner).pending.take();
         drop(pending);
+        self.wake_reader();
     }
 }

@@ -16,7 +16,7 @@ use tracing::{Span, warn};
 use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner};
 use super::stop_signal::{StopLevel, StopNotice};
-use super::store_use::{Completed, SharedLease, StoreUse};
+use super::store_use::{Completed, SharedStore, StoreUse};
 use super::wake_batches::WakeBatches;
 use crate::error::{LoadError, SaveError};
 use crate::logging::{Escaped, line, target};
@@ -41,8 +41,8 @@ const OVERRUN_MAX: Duration = Duration::from_millis(100);
 /// How long the log has to write that report before the process is aborted.
 const ABORT_DELAY: Duration = Duration::from_millis(20);
 
-/// The name of a scope, and this node's lease if the scope has a store.
-pub(crate) type Place<'a> = (&'a Arc<str>, Option<&'a Arc<SharedLease>>);
+/// The name of a scope, and what its runs share if it has a store.
+pub(crate) type Place<'a> = (&'a Arc<str>, Option<&'a Arc<SharedStore>>);
 
 /// The size of the cache of [`StartInfo`]s. More are needed only if children arrive from more nodes than this.
 const START_INFOS_MAX: usize = 64;
@@ -134,20 +134,20 @@ impl Tasks {
         self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
     }
 
-    fn new_start_info(&self, (scope, lease): Place<'_>, start: &StartChild) -> StartInfo {
+    fn new_start_info(&self, (scope, store): Place<'_>, start: &StartChild) -> StartInfo {
         StartInfo {
             scope: scope.clone(),
             reason: start.reason.clone(),
             inherited: start.inherited.clone(),
             state_status: start.state_status,
             permission: None,
-            store: lease.map(|lease| Arc::new(StoreUse::new(lease, start.token))),
+            store: store.map(|store| Arc::new(StoreUse::new(store, start))),
             services: self.services.clone(),
         }
     }
 
     /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
-    fn start_info(&mut self, (scope, lease): Place<'_>, start: &StartChild) -> Arc<StartInfo> {
+    fn start_info(&mut self, (scope, store): Place<'_>, start: &StartChild) -> Arc<StartInfo> {
         let (reason, state_status) = (&start.reason, start.state_status);
         let is_same = |start_info: &&Arc<StartInfo>| {
             start_info.reason == *reason && start_info.state_status == state_status && start_info.scope == *scope
@@ -155,9 +155,9 @@ impl Tasks {
         if let Some(start_info) = self.start_infos.iter().find(is_same).filter(|_| start.inherited.is_none()) {
             return start_info.clone();
         }
-        let start_info = Arc::new(self.new_start_info((scope, lease), start));
+        let start_info = Arc::new(self.new_start_info((scope, store), start));
         // Errors differ from child to child.
-        if start.inherited.is_none() && lease.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
+        if start.inherited.is_none() && store.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
             if self.start_infos.len() >= START_INFOS_MAX {
                 self.start_infos.retain(|start_info| Arc::strong_count(start_info) > 1);
                 self.start_infos.truncate(START_INFOS_MAX / 2);
@@ -276,6 +276,7 @@ impl Tasks {
             | ChildEvent::Idle(_)
             | ChildEvent::Load
             | ChildEvent::Save(_)
+            | ChildEvent::Commit(..)
             | ChildEvent::StateUnreadable(_)
             | ChildEvent::StateRefused
             | ChildEvent::StateUnsaved => {}

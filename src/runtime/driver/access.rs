@@ -24,6 +24,7 @@ pub(crate) struct ScopeParts {
     pub(crate) runners: DeferredDrop<OrdMap<Kind, Runner>>,
     /// The loop takes it when it registers the scope.
     pub(crate) store: Option<Store>,
+    pub(crate) has_messages: bool,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,

@@ -123,6 +123,9 @@ impl Driver {
             LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
             LoopRequest::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
             LoopRequest::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
+            LoopRequest::Knocked(to, result) => {
+                self.node.write().handle_knocked(now, to.scope(), to.id().clone(), result)
+            }
             LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
         }
     }
@@ -137,12 +140,12 @@ impl Driver {
     ) {
         let scope = ScopeId::of(&setup.name);
         let new = !self.scopes.contains_key(&scope);
-        let store = parts.store.take();
+        let (store, has_messages) = (parts.store.take(), new && parts.has_messages);
         let store_setup = store.as_ref().map(Store::setup);
         if new {
             let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
             if let Some(store) = store {
-                self.stores.add(name, store);
+                self.stores.add(name, store, has_messages);
             }
             self.histories.add_scope(parts.name.clone());
             self.scopes.insert(scope, parts);
@@ -153,6 +156,9 @@ impl Driver {
             None => Command::JoinScope(setup),
         };
         self.node.write().command(self.clock.now(), request, command);
+        if has_messages {
+            self.node.write().use_messages(scope);
+        }
     }
 
     pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {

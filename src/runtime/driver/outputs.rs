@@ -1,6 +1,7 @@
 //! Performs the outputs of the state machine: sends datagrams and frames, starts and stops children, and delivers replies and events.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::leaving::OWN_LEAVE;
 use super::pending::PendingNote;
@@ -8,12 +9,13 @@ use super::{Driver, ScopeParts, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
 use crate::proto::rpc::Target;
-use crate::proto::{ConnId, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
+use crate::proto::store::messages::Fetched;
+use crate::proto::{ConnId, Epoch, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
 use crate::runtime::child::kinds::Runner;
 use crate::runtime::child::store_use::Completed;
 use crate::runtime::observe::history::Note;
 use crate::runtime::rpc::Upgrade;
-use crate::spec::{Kind, Shutdown, Spec};
+use crate::spec::{ChildId, Kind, Shutdown, Spec};
 use crate::status::Event;
 use crate::status::reasons::StopReason;
 
@@ -96,12 +98,7 @@ impl Driver {
             Output::StartChild(start) => self.begin_run(now, start, |driver, start| driver.start_child(now, start)),
             Output::PrepareChild(start) => self.prepare_child(now, start),
             Output::PermitChild(start) => self.begin_run(now, start, |driver, start| driver.tasks.permit(start)),
-            Output::CloseIfIdle { scope, id, epoch, timeout } => {
-                let to = Target::new(scope, id);
-                if self.dispatcher.with(|calls, now| calls.close_if_idle(now, &to, epoch, timeout)) {
-                    self.node.write().stop_idle(now, scope, to.id(), epoch);
-                }
-            }
+            Output::CloseIfIdle { scope, id, epoch, timeout } => self.close_if_idle(now, (scope, id), epoch, timeout),
             Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
@@ -109,21 +106,21 @@ impl Driver {
                 self.tasks.set_stop_deadline(run, timeout.map(|it| now + it))
             }
             Output::RevokeChild { run } => self.tasks.revoke(now, run),
-            Output::Lease { scope, until } => self.stores.lease(scope).into_iter().for_each(|lease| lease.set(until)),
+            Output::Lease { scope, until } => self.stores.shared(scope).into_iter().for_each(|it| it.set_lease(until)),
+            Output::StoreClock { scope, origin } => {
+                self.stores.shared(scope).into_iter().for_each(|it| it.set_clock(origin))
+            }
             Output::Store(request) => self.stores.submit(*request),
             Output::Loaded { run, result } => self.tasks.complete(run, Completed::Load(result)),
-            Output::Saved { run, result } => self.tasks.complete(run, Completed::Save(result)),
+            Output::Saved { run, result } => {
+                self.tasks.complete(run, Completed::Save(result.map(|()| Fetched::default())))
+            }
+            Output::Committed { run, result } => self.tasks.complete(run, Completed::Save(result)),
+            Output::Knock { scope, id, start, timeout } => self.knock(Target::new(scope, id), start, timeout),
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
             Output::Event { scope, event } => self.emit(now, scope, event),
-            Output::Members { scope } => {
-                if let Some(parts) = self.scopes.get(&scope) {
-                    let members = self.node.read().members(scope);
-                    parts.members.replace(members);
-                    let kinds = self.node.read().other_kinds(scope);
-                    self.dispatcher.with(|calls, _| calls.set_other_kinds(scope, kinds));
-                }
-            }
+            Output::Members { scope } => self.publish_members(scope),
             Output::Standing(standing) => self.observers.standing.replace(standing),
             Output::Left => self.exit.left = true,
         }
@@ -176,6 +173,27 @@ impl Driver {
         inbox.into_iter().for_each(|(run, mark, kind)| self.tasks.open_on_demand(run, mark, &kind));
     }
 
+    fn publish_members(&mut self, scope: ScopeId) {
+        if let Some(parts) = self.scopes.get(&scope) {
+            let members = self.node.read().members(scope);
+            parts.members.replace(members);
+            let kinds = self.node.read().other_kinds(scope);
+            self.dispatcher.with(|calls, _| calls.set_other_kinds(scope, kinds));
+        }
+    }
+
+    fn knock(&mut self, to: Target, start: Option<Arc<Spec>>, timeout: Duration) {
+        let dispatcher = self.dispatcher.clone();
+        self.tasks.wake_batches.add(move |_| dispatcher.knock(to, start, timeout));
+    }
+
+    fn close_if_idle(&mut self, now: Time, (scope, id): (ScopeId, ChildId), epoch: Epoch, timeout: Duration) {
+        let to = Target::new(scope, id);
+        if self.dispatcher.with(|calls, now| calls.close_if_idle(now, &to, epoch, timeout)) {
+            self.node.write().stop_idle(now, scope, to.id(), epoch);
+        }
+    }
+
     fn evict(&mut self, now: Time, scope: ScopeId, kind: &Kind) {
         let count = self.node.read().excess(scope, kind);
         for (to, epoch) in self.dispatcher.with(|calls, now| calls.evict(now, scope, kind, count)) {
@@ -184,17 +202,17 @@ impl Driver {
     }
 
     fn start_child(&mut self, now: Time, start: StartChild) {
-        let lease = self.stores.lease(start.scope);
+        let store = self.stores.shared(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.start(now, start, runner, (&parts.name, lease)),
+            Some((parts, runner)) => self.tasks.start(now, start, runner, (&parts.name, store)),
             None => self.tasks.decline(start.run, UNREGISTERED),
         }
     }
 
     fn prepare_child(&mut self, now: Time, start: StartChild) {
-        let lease = self.stores.lease(start.scope);
+        let store = self.stores.shared(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.prepare(now, start, runner, (&parts.name, lease)),
+            Some((parts, runner)) => self.tasks.prepare(now, start, runner, (&parts.name, store)),
             None => self.tasks.decline(start.run, UNREGISTERED),
         }
     }

@@ -8,7 +8,7 @@ use crate::error::StoreError;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
-use crate::runtime::child::store_use::SharedLease;
+use crate::runtime::child::store_use::SharedStore;
 use crate::runtime::observe::histogram::{Durations, Histogram};
 use crate::runtime::store::{Job, SavedStates, ScopeName, Store};
 use crate::runtime::system::clock::Clock;
@@ -28,7 +28,7 @@ impl StoreResult {
 struct ScopeStore {
     store: Store,
     name: Arc<ScopeName>,
-    lease: Arc<SharedLease>,
+    shared: Arc<SharedStore>,
 }
 
 /// The stores of the scopes that have one.
@@ -47,17 +47,17 @@ impl Stores {
         Stores { scopes: OrdMap::new(), clock, durations: Arc::default(), sender, results }
     }
 
-    pub(super) fn add(&mut self, name: ScopeName, store: Store) {
-        let lease = Arc::new(SharedLease::new(self.clock.clone()));
-        self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name: Arc::new(name), lease });
+    pub(super) fn add(&mut self, name: ScopeName, store: Store, has_messages: bool) {
+        let shared = Arc::new(SharedStore::new(self.clock.clone(), has_messages));
+        self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name: Arc::new(name), shared });
     }
 
     pub(super) fn remove(&mut self, scope: ScopeId) {
         self.scopes.remove(&scope);
     }
 
-    pub(super) fn lease(&self, scope: ScopeId) -> Option<&Arc<SharedLease>> {
-        self.scopes.get(&scope).map(|scope| &scope.lease)
+    pub(super) fn shared(&self, scope: ScopeId) -> Option<&Arc<SharedStore>> {
+        self.scopes.get(&scope).map(|scope| &scope.shared)
     }
 
     pub(super) fn saved_states(&self, scope: ScopeId) -> Option<SavedStates> {

@@ -98,6 +98,11 @@ impl ChildRef {
         self.handle.as_ref().ok().map(|handle| handle.to.id())
     }
 
+    /// Returns the child, and the spec with which it is started on demand.
+    pub(in crate::runtime) fn address(&self) -> Result<(Target, Option<Arc<Spec>>), SpecError> {
+        self.handle.as_ref().map(|handle| (handle.to.clone(), handle.start.clone())).map_err(Clone::clone)
+    }
+
     /// Sends the child a request and waits for its reply.
     ///
     /// The call starts when it is awaited. It waits while the child starts, moves, fails over or is about to be restarted, for 5 s in total

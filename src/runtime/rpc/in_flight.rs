@@ -114,7 +114,7 @@ impl InFlight {
         }
     }
 
-    async fn wait(&mut self) -> Result<Bytes, CallError> {
+    pub(super) async fn wait(&mut self) -> Result<Bytes, CallError> {
         let dispatcher = &self.handle.access.dispatcher;
         dispatcher.timers.keep_early_timer();
         let last = WITHDRAWN_BEFORE.min(self.within / 10);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::error::Unavailable;
+use crate::error::{CallError, Unavailable};
 use crate::proto::rpc::Target;
 use crate::proto::{Command, ConnId, Epoch, InstanceId, Node, Reply, RequestId, RunId};
 
@@ -41,6 +41,8 @@ pub(crate) enum LoopRequest {
     ConfirmCalls(InstanceId, u64),
     /// The `init` of a run is waiting for a child.
     Dependency(RunId, Target),
+    /// A knock has ended.
+    Knocked(Target, Result<(), CallError>),
 }
 
 /// Handles a reply of the wrong type. That is a bug, but it must not panic in the user's process.

@@ -14,6 +14,7 @@ use super::schema::VERSION;
 use crate::error::StoreError;
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Ranges, Record, Seen};
+use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{LEASE_RANGE, Row, SAVED_BYTES_MAX, Session, TOKEN_MAX};
 use crate::proto::{Dot, InstanceId};
@@ -123,7 +124,7 @@ impl RowDecoder {
         Ok(Row { record, runner: columns.runner.map(node).transpose()? })
     }
 
-    fn spec(&mut self, bytes: &[u8]) -> Option<Arc<Spec>> {
+    pub(super) fn spec(&mut self, bytes: &[u8]) -> Option<Arc<Spec>> {
         if let Some(spec) = self.specs.get(bytes) {
             return Some(spec.clone());
         }
@@ -184,4 +185,40 @@ impl SessionColumns<'_> {
 /// Rounds up, because observers must not expire a session before its holder's deadline.
 pub(super) fn lease_column(lease: Duration) -> i64 {
     i64::try_from(lease.as_nanos().div_ceil(1_000_000)).unwrap_or(i64::MAX)
+}
+
+/// Reads a time of the store's clock.
+pub(super) fn time(column: i64) -> u64 {
+    column.max(0).cast_unsigned().min(TIME_MAX)
+}
+
+/// Reads a number of attempts or claims.
+pub(super) fn tries(column: i64) -> u32 {
+    u32::try_from(column.max(0)).unwrap_or(u32::MAX)
+}
+
+/// Reads the id of a message. In PostgreSQL, that of its scope is in front.
+pub(super) fn message_id(column: &[u8]) -> Result<MessageId> {
+    column.last_chunk().map(|id| MessageId(*id)).ok_or_else(|| corrupt("a message has an invalid id"))
+}
+
+/// Reads a row of the table `messages`, whose columns have the same order in both databases.
+///
+/// Damaged content is passed on, so that only this message fails and not all that are fetched with it.
+pub(super) fn message<'a>(
+    bytes: impl Fn(usize) -> Result<Option<&'a [u8]>>,
+    number: impl Fn(usize) -> Result<Option<i64>>,
+) -> Result<MessageRow> {
+    let text = |at| bytes(at).map(|text| text.map(|text| Arc::from(String::from_utf8_lossy(text))));
+    let body = Bytes::copy_from_slice(bytes(5)?.unwrap_or_default());
+    Ok(MessageRow {
+        id: message_id(bytes(1)?.unwrap_or_default())?,
+        to: key(bytes(2)?.unwrap_or_default())?,
+        content: Content { alarm: text(3)?, name: text(4)?.unwrap_or_default(), body },
+        due: number(6)?.map_or(0, time),
+        next_at: number(7)?.map_or(0, time),
+        attempts: number(8)?.map_or(0, tries),
+        error: text(9)?,
+        fetched: number(10)?.map(i64::cast_unsigned).zip(number(11)?.map(i64::cast_unsigned)),
+    })
 }

@@ -5,9 +5,11 @@
 
 mod certificate;
 mod children;
+mod commits;
 mod connect;
 mod errors;
 mod install;
+mod messages;
 mod operations;
 mod pool;
 mod sessions;

@@ -93,7 +93,7 @@ impl SavedStates {
         self.read(Operation::List(after.cloned().map(ChildKey::new))).await
     }
 
-    /// Deletes the saved state of a child, and returns whether it had one.
+    /// Deletes the saved state of a child with its alarms, and returns whether it had one.
     ///
     /// A run that has loaded the state is superseded: its next save fails, and it restarts without state.
     ///

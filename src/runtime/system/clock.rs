@@ -20,7 +20,7 @@ use super::simulation::{self, Simulated, System, Timer};
 use crate::proto::Time;
 
 /// The wall-clock time at which every simulation begins: 2030-01-01.
-const SIMULATED_WALL_MS: u64 = 1_893_456_000_000;
+pub(crate) const SIMULATED_WALL_MS: u64 = 1_893_456_000_000;
 
 /// Measures the time since it was started.
 #[derive(Clone, Debug)]
@@ -78,8 +78,8 @@ impl DueTimer {
     }
 }
 
-/// Returns the wall-clock time in milliseconds since the Unix epoch. It is used for display only.
-#[allow(clippy::disallowed_methods, reason = "shown to people; no decision rests on it")]
+/// Returns the wall-clock time in milliseconds since the Unix epoch.
+#[allow(clippy::disallowed_methods, reason = "for display and as the clock of SQLite; no lease rests on it")]
 pub(crate) fn wall_ms() -> u64 {
     if let Some(system) = simulation::current() {
         return SIMULATED_WALL_MS + system.now().as_nanos() / 1_000_000;

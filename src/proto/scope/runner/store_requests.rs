@@ -3,14 +3,12 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::Runner;
 use crate::error::{LoadError, SaveError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::store::{Action, Findings};
+use crate::proto::scope::store::{Action, Findings, Wakes};
 use crate::proto::scope::table::{Phase, Run, Wait};
 use crate::proto::{Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};
@@ -116,13 +114,14 @@ impl Runner<'_> {
         }
     }
 
-    /// Passes a save of a run to the store.
-    pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, state: Option<Bytes>) {
-        let Some(store) = &mut self.store else {
-            return cx.output(Output::Saved { run, result: Err(SaveError::NoStore) });
-        };
-        let bytes = state.as_ref().map_or(0, Bytes::len);
-        if store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Save(state)) {
+    /// Passes a save or commit of a run to the store.
+    pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
+        let Some(store) = &mut self.store else { return cx.output(action.answer(run, Err(SaveError::NoStore))) };
+        if let (Some(error), Action::Save(_, Some(_))) = (store.wakes.as_ref().and_then(Wakes::refusal), &action) {
+            return cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
+        }
+        let bytes = (!action.keeps_state()).then(|| action.bytes());
+        if store.saves.push(cx, (run, key), store.locks.token_of(key, run), action) {
             self.save_began(cx, run, bytes);
         }
     }

@@ -6,6 +6,7 @@ use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::store::Action;
 use crate::proto::scope::table::{Downtime, Permission, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
@@ -180,7 +181,8 @@ impl Runner<'_> {
         }
         match event {
             ChildEvent::Load => self.request_load(cx, key, run),
-            ChildEvent::Save(state) => self.request_save(cx, key, run, state),
+            ChildEvent::Save(state) => self.request_save(cx, key, run, Action::Save(state, None)),
+            ChildEvent::Commit(state, exchange) => self.request_save(cx, key, run, Action::Save(state, Some(exchange))),
             _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),

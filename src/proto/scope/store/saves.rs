@@ -16,6 +16,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
+use crate::proto::store::messages::{Commit, Exchange, Fetched};
 use crate::proto::store::{Basis, Load, Operation, Save};
 use crate::proto::{Output, RunId, Time};
 use crate::spec::Kind;
@@ -26,14 +27,52 @@ mod answers;
 const BATCH_MAX: usize = 1_024;
 /// A batch of saves ends at this size.
 const BYTES_TARGET: usize = 1 << 20;
+/// What each change of a message counts towards that, beside its content.
+const ROW_BYTES: usize = 256;
+/// The most fetches in one request, which bounds its answer.
+const FETCHES_MAX: usize = 256;
 
 /// What a run asks for.
 #[derive(Debug)]
 pub(crate) enum Action {
     /// Loads the state, unless one of these kinds has saved it.
     Load(Arc<[Kind]>),
-    /// `None` deletes the state.
-    Save(Option<Bytes>),
+    /// Saves the state, or deletes it if that is `None`. With an exchange of messages it is a commit.
+    Save(Option<Bytes>, Option<Arc<Exchange>>),
+}
+
+impl Action {
+    fn exchange(&self) -> Option<&Arc<Exchange>> {
+        match self {
+            Action::Load(_) => None,
+            Action::Save(_, exchange) => exchange.as_ref(),
+        }
+    }
+
+    /// Whether it only fetches messages or reports failures, so that nothing is lost if it fails.
+    pub(crate) fn keeps_state(&self) -> bool {
+        self.exchange().is_some_and(|exchange| exchange.keeps_state)
+    }
+
+    /// Returns about how many bytes it sends.
+    pub(crate) fn bytes(&self) -> usize {
+        let Action::Save(state, exchange) = self else { return 0 };
+        let of_messages = |Exchange { changes, failures, fetch, .. }: &Exchange| {
+            let rows = changes.sends.len() + changes.done.len() + changes.cancels.len() + failures.len();
+            let sent =
+                changes.sends.iter().map(|it| it.content.body.len() + it.spec.as_ref().map_or(0, |it| it.args.len()));
+            sent.sum::<usize>() + rows * ROW_BYTES + fetch.as_ref().map_or(0, |_| BYTES_TARGET / FETCHES_MAX)
+        };
+        state.as_ref().map_or(0, Bytes::len) + exchange.as_deref().map_or(0, of_messages)
+    }
+
+    /// Returns the answer to a save or commit.
+    pub(crate) fn answer(&self, run: RunId, result: Result<Fetched, SaveError>) -> Output {
+        match self.exchange() {
+            Some(_) => Output::Committed { run, result },
+            None => Output::Saved { run, result: result.map(drop) },
+        }
+    }
 }
 
 /// A load or save in progress.
@@ -60,6 +99,8 @@ struct User {
     is_granted: bool,
     is_loaded: bool,
     number: u64,
+    /// A2: the last number that the slot is known to have had.
+    confirmed: u64,
     /// Whether the slot is known to have a state.
     has_state: bool,
     /// Whether the store has recorded the run's kind with that state.
@@ -91,8 +132,12 @@ pub(crate) struct Findings {
     pub(crate) over: Vec<ChildKey>,
     /// The children whose state another kind has saved.
     pub(crate) other_kind: Vec<ChildKey>,
-    /// The runs whose save has ended, and whether it is committed.
-    pub(crate) saves_ended: Vec<(RunId, bool)>,
+    /// The runs whose save has ended, and whether it is committed: `None` if it had nothing to lose.
+    pub(crate) saves_ended: Vec<(RunId, Option<bool>)>,
+    /// The commits that are done, each with the wake time of its child.
+    pub(crate) commits: Vec<(ChildKey, Arc<Exchange>, Option<u64>)>,
+    /// When their request was sent, and the store's time in its answer.
+    pub(crate) clock: Option<(Time, u64)>,
     pub(crate) highest_token: u64,
 }
 
@@ -119,14 +164,14 @@ impl Pending {
     fn class(&self) -> Class {
         match self.action {
             Action::Load(_) => Class::Load,
-            Action::Save(_) => Class::Save,
+            Action::Save(..) => Class::Save,
         }
     }
 
     fn state(&self) -> Option<&Bytes> {
         match &self.action {
             Action::Load(_) => None,
-            Action::Save(state) => state.as_ref(),
+            Action::Save(state, _) => state.as_ref(),
         }
     }
 }
@@ -148,9 +193,9 @@ impl Saves {
         if user.number == 0 {
             (user.token, user.is_granted) = (granted, granted.is_some());
         }
-        user.is_saving = matches!(action, Action::Save(_)) && user.is_loaded;
-        if matches!(action, Action::Save(_)) && !user.is_loaded {
-            cx.output(Output::Saved { run, result: Err(SaveError::NotLoaded) });
+        user.is_saving = matches!(action, Action::Save(..)) && user.is_loaded;
+        if matches!(action, Action::Save(..)) && !user.is_loaded {
+            cx.output(action.answer(run, Err(SaveError::NotLoaded)));
             return false;
         }
         user.number += 1;
@@ -164,7 +209,7 @@ impl Saves {
     fn queue_of(&mut self, pending: &Pending) -> &mut VecDeque<Pending> {
         match pending.action {
             Action::Load(_) => &mut self.loads,
-            Action::Save(_) => &mut self.saves,
+            Action::Save(..) => &mut self.saves,
         }
     }
 
@@ -263,7 +308,7 @@ impl Saves {
                 _ => (Some(Class::Probe), self.is_probe_due(cx.now()).then_some(Operation::Probe)),
             };
             let (Some(operation), lane) = (operation, &mut self.lanes[lane]) else { continue };
-            let bytes: usize = lane.batch.iter().filter_map(Pending::state).map(Bytes::len).sum();
+            let bytes: usize = lane.batch.iter().map(|pending| pending.action.bytes()).sum();
             // The last attempt may have timed out on the other lane.
             let least = REQUEST_TIMEOUT * if lane.batch.iter().any(|it| it.is_in_doubt) { 2 } else { 1 };
             // The server needs time to write them, which shows no progress: a second for each megabyte.
@@ -298,16 +343,31 @@ impl Saves {
         {
             let Some(user) = self.users.get_mut(&pending.run) else { continue };
             let (Some(token), state) = (user.token, pending.state().cloned()) else { continue };
-            user.has_state &= state.is_some();
-            user.has_kind &= state.is_some();
-            user.bytes = state.as_ref().map_or(0, Bytes::len);
-            bytes += user.bytes;
+            if !pending.action.keeps_state() {
+                user.has_state &= state.is_some();
+                user.has_kind &= state.is_some();
+                user.bytes = state.as_ref().map_or(0, Bytes::len);
+            }
+            bytes += pending.action.bytes();
             let run = if user.has_kind || state.is_none() { None } else { table.run(&pending.key) };
             let kind = run.map(|run| run.spec().kind.clone());
             saves.push(Save { key: pending.key.clone(), token, number: pending.number, state, kind });
             self.lanes[lane].batch.push(pending);
         }
-        (!saves.is_empty()).then_some(Operation::Save(saves))
+        let batch = &self.lanes[lane].batch;
+        if batch.iter().all(|pending| pending.action.exchange().is_none()) {
+            return (!saves.is_empty()).then_some(Operation::Save(saves));
+        }
+        Some(Operation::Commit(saves.into_iter().zip(batch).map(|(save, it)| self.commit(table, save, it)).collect()))
+    }
+
+    fn commit(&self, table: &Table, save: Save, pending: &Pending) -> Commit {
+        let Some((exchange, user)) = pending.action.exchange().cloned().zip(self.users.get(&pending.run)) else {
+            return save.into();
+        };
+        let run = table.run(&save.key).filter(|_| exchange.changes.sends.iter().any(|send| send.to == save.key));
+        let spec = run.map(|run| run.spec()).filter(|spec| spec.is_on_demand()).cloned();
+        Commit { save, confirmed: user.confirmed, spec, exchange }
     }
 
     fn next_unused(&mut self, lane: usize) -> Option<Operation> {

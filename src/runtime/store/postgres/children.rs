@@ -1,7 +1,7 @@
 //! The operations on durable children. Their SQL is in `sql/1-children.sql` and `sql/addition-1.sql`.
 
 use super::errors::classify;
-use super::install::select;
+use super::install::{Addition, select};
 use super::statement::{Caller, Parameter, array, dots, get, ids, malformed};
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Record};
@@ -31,7 +31,7 @@ pub(super) async fn inspect(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)
         Ok((compared(&rows)?, kinds.collect::<Result<_>>()?))
     };
     let without_kinds = async { Ok((compare(caller, held, false).await?, vec![None; held.len()])) };
-    let ((top, differences), kinds) = caller.by_additions(with_kinds, without_kinds).await?;
+    let ((top, differences), kinds) = caller.by_addition(Addition::Kinds, with_kinds, without_kinds).await?;
     Ok(Answer::Inspected { top, differences, kinds })
 }
 

@@ -1,6 +1,6 @@
 //! Creates or checks the schema and its additions when a store connects.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -19,18 +19,30 @@ pub(super) struct Schema {
     pub(super) name: String,
     /// The id of the store.
     pub(super) id: i64,
-    /// Whether the additions exist, and this user may use them.
-    has_additions: AtomicBool,
+    /// The number of the last addition that exists, and that this user may use.
+    usable: AtomicU32,
+}
+
+/// An addition to the schema, by its number. Each needs those before it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Addition {
+    Kinds = 1,
+    Messages = 2,
 }
 
 impl Schema {
-    pub(super) fn has_additions(&self) -> bool {
-        self.has_additions.load(Ordering::Relaxed)
+    pub(super) fn has(&self, addition: Addition) -> bool {
+        self.usable.load(Ordering::Relaxed) >= addition as u32
     }
 
-    /// Goes on without the additions, and logs that once.
-    pub(super) fn forgo_additions(&self, error: &StoreError) {
-        if self.has_additions.swap(false, Ordering::Relaxed) {
+    /// Notes that a function of an addition has worked. An administrator may have added it while this process was running.
+    pub(super) fn note_usable(&self, addition: Addition) {
+        self.usable.fetch_max(addition as u32, Ordering::Relaxed);
+    }
+
+    /// Goes on without an addition. That is logged once for the kinds, which every scope uses.
+    pub(super) fn forgo(&self, addition: Addition, error: &StoreError) {
+        if self.usable.fetch_min(addition as u32 - 1, Ordering::Relaxed) > 0 && addition == Addition::Kinds {
             let reason = match error {
                 StoreError::Replaced => "a table or a function is missing".to_owned(),
                 error => error.to_string(),
@@ -49,7 +61,7 @@ impl Schema {
     }
 }
 
-/// The functions of the additions.
+/// The functions of the first addition.
 const ADDED_FUNCTIONS: [&str; 8] = [
     "carry_kinds",
     "delete_kinds",
@@ -75,22 +87,22 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
     }
     let (id, version) = found.ok_or(StoreError::Replaced)?;
     columns::check_version(version)?;
-    let installed = Schema { name: name.to_owned(), id, has_additions: AtomicBool::new(true) };
+    let installed = Schema { name: name.to_owned(), id, usable: AtomicU32::new(schema::ADDITIONS) };
     match add(client, name).await {
         Ok(()) => {}
         // The next attempt may succeed.
         Err(error @ (StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))) => return Err(error),
-        Err(error) => installed.forgo_additions(&error),
+        Err(error) => installed.forgo(Addition::Kinds, &error),
     }
     Ok(installed)
 }
 
-/// Creates the additions if they are missing, and checks the rights on them.
+/// Creates the additions if they are missing, and checks the rights on the first. Those on the others show when they are used.
 async fn add(client: &Client, name: &str) -> Result<()> {
-    if !has_additions(client, name).await? {
+    if !has_addition(client, name, schema::ADDITIONS).await? {
         let added = client.batch_execute(&schema::postgres_sql(name)?).await;
         // As for the other tables, another node may have been first.
-        if !has_additions(client, name).await? {
+        if !has_addition(client, name, Addition::Kinds as u32).await? {
             return Err(added.map_or_else(classify, |()| StoreError::Replaced));
         }
     }
@@ -106,12 +118,12 @@ async fn add(client: &Client, name: &str) -> Result<()> {
     }
 }
 
-/// Whether the schema has the additions of this release. It may have later ones too.
-async fn has_additions(client: &Client, name: &str) -> Result<bool> {
+/// Whether the schema has the addition with this number. It may have later ones too.
+async fn has_addition(client: &Client, name: &str, number: u32) -> Result<bool> {
     if !has_table(client, name, "schema_additions").await? {
         return Ok(false);
     }
-    let sql = format!("SELECT FROM \"{name}\".schema_additions WHERE last_addition >= {}", schema::ADDITIONS);
+    let sql = format!("SELECT FROM \"{name}\".schema_additions WHERE last_addition >= {number}");
     Ok(!select(client, &sql, &[]).await.map_err(classify)?.is_empty())
 }
 

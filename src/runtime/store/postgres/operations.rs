@@ -1,7 +1,7 @@
 //! Passes each operation to the module that has its statements.
 
 use super::statement::Caller;
-use super::{children, sessions, states};
+use super::{children, commits, messages, sessions, states};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 
@@ -22,6 +22,10 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Erase { floor, slots } => states::erase(caller, *floor, slots).await,
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
+        Operation::Commit(all) => commits::commit(caller, all).await,
+        Operation::Claim { count_max, counts_overdue } => messages::claim(caller, *count_max, *counts_overdue).await,
+        Operation::ListMessages { to, after } => messages::list(caller, to.as_ref(), *after).await,
+        Operation::EditMessages(edit) => messages::edit(caller, edit).await,
         Operation::Scopes => children::scopes(caller).await,
     }
 }

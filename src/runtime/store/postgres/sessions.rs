@@ -2,6 +2,7 @@
 
 use tokio_postgres::Row;
 
+use super::install::Addition;
 use super::statement::{BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
@@ -28,7 +29,7 @@ pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answ
     let row = if renewal.acquire.is_empty() {
         plain.await?
     } else {
-        caller.by_additions(caller.call_one("renew_and_acquire", &arguments), plain).await?
+        caller.by_addition(Addition::Kinds, caller.call_one("renew_and_acquire", &arguments), plain).await?
     };
     renewed(&row, renewal)
 }

@@ -8,7 +8,7 @@ use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
-use super::install::Schema;
+use super::install::{Addition, Schema};
 use crate::error::StoreError;
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
@@ -44,6 +44,7 @@ parameters! {
     INT8: i64, Option<i64>;
     TEXT: String;
     BYTEA: &[u8];
+    BOOL_ARRAY: Vec<bool>;
     INT8_ARRAY: Vec<i64>, Vec<Option<i64>>;
     BYTEA_ARRAY: Vec<&[u8]>, Vec<Option<&[u8]>>, Vec<Option<Vec<u8>>>;
 }
@@ -71,20 +72,21 @@ impl Caller<'_> {
         self.call(function, arguments).await?.pop().ok_or_else(malformed)
     }
 
-    /// Awaits `with` if the schema has the additions, and otherwise `without`.
+    /// Awaits `with` if the schema has an addition, and otherwise `without`.
     ///
-    /// They can also disappear, when an older backup is restored or a right is revoked. That is the cause if only `with` fails.
-    pub(super) async fn by_additions<T>(
+    /// It can also disappear, when an older backup is restored or a right is revoked. That is the cause if only `with` fails.
+    pub(super) async fn by_addition<T>(
         &self,
+        addition: Addition,
         with: impl Future<Output = Result<T>>,
         without: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        if !self.schema.has_additions() {
+        if !self.schema.has(addition) {
             return without.await;
         }
         match with.await {
             Err(error @ (StoreError::Replaced | StoreError::Permission(_))) => {
-                without.await.inspect(|_| self.schema.forgo_additions(&error))
+                without.await.inspect(|_| self.schema.forgo(addition, &error))
             }
             result => result,
         }

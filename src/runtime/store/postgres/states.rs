@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use tokio_postgres::Row;
 
+use super::install::Addition;
 use super::statement::{
     self, BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, array, dots, ids, literal, malformed,
 };
@@ -58,7 +59,7 @@ async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, load
     let arguments: [&dyn Parameter; 11] =
         [&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials, &lists, &other_lists, &other_kinds];
     let with_kinds = caller.call_one("load_states_with_kinds", &arguments);
-    caller.by_additions(with_kinds, caller.call_one("load_states", &arguments[..8])).await
+    caller.by_addition(Addition::Kinds, with_kinds, caller.call_one("load_states", &arguments[..8])).await
 }
 
 /// Lists of kinds as two columns: the number of a list, and a kind in it.
@@ -105,7 +106,14 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
         let kinds = saves.iter().map(|save| save.state.as_ref().and(save.kind.as_ref()));
         let kinds: Vec<Option<&[u8]>> = kinds.map(|kind| Some(kind?.as_str().as_bytes())).collect();
         let arguments = [&arguments[..], &[&kinds]].concat();
-        caller.by_additions(caller.call_one("save_states_with_kinds", &arguments), plain).await?
+        let with_kinds =
+            caller.by_addition(Addition::Kinds, caller.call_one("save_states_with_kinds", &arguments), plain);
+        let with_alarms = caller.call_one("save_states_with_alarms", &arguments);
+        if states.contains(&None) {
+            caller.by_addition(Addition::Messages, with_alarms, with_kinds).await?
+        } else {
+            with_kinds.await?
+        }
     };
     let saved = array(&result, 0, saves.len())?.into_iter().map(|verdict: i64| match verdict {
         1 => Ok(Saved::Done),
@@ -124,13 +132,14 @@ pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Re
 pub(super) async fn probe(caller: &Caller<'_>) -> Result<Answer> {
     let function = async { caller.call("probe", &[]).await.map(|_| Answer::Done) };
     let block = async { caller.run_block(schema::PROBE_BLOCK, "").await.map(|_| Answer::Done) };
-    caller.by_additions(function, block).await
+    caller.by_addition(Addition::Kinds, function, block).await
 }
 
 pub(super) async fn erase(caller: &Caller<'_>, floor: u64, slots: &[(ChildKey, u64)]) -> Result<Answer> {
     let (floor, ids) = (ordered(floor), ids(slots.iter().map(|(key, _)| key)));
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
-    let function = async { statement::get(&caller.call_one("erase_states", &[&floor, &ids, &tokens]).await?, 0) };
+    let arguments: &[&dyn Parameter] = &[&floor, &ids, &tokens];
+    let function = |name| async move { statement::get(&caller.call_one(name, arguments).await?, 0) };
     let block = async {
         let ids = Vec::from_iter(ids.iter().map(|id| literal(id))).join(", ");
         let variables = format!(
@@ -138,7 +147,8 @@ pub(super) async fn erase(caller: &Caller<'_>, floor: u64, slots: &[(ChildKey, u
         );
         caller.run_block(schema::ERASE_BLOCK, &variables).await
     };
-    let verdicts = caller.by_additions(function, block).await?;
+    let without_alarms = caller.by_addition(Addition::Kinds, function("erase_states"), block);
+    let verdicts = caller.by_addition(Addition::Messages, function("erase_states_with_alarms"), without_alarms).await?;
     if verdicts.len() != slots.len() {
         return Err(malformed());
     }

@@ -9,6 +9,7 @@ use super::errors::classify;
 use super::tables::ScopeTables;
 use crate::error::StoreError;
 use crate::proto::Rules;
+use crate::proto::store::messages::Edit;
 use crate::proto::store::transactions::{self, Header, Result, Tables};
 use crate::proto::store::{Answer, Operation, Snapshot};
 use crate::runtime::store::{ScopeName, columns, invalid, schema};
@@ -17,7 +18,7 @@ use crate::runtime::store::{ScopeName, columns, invalid, schema};
 const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("1.sql")];
 
 /// The addition at index `n` has the number `n + 1`.
-const ADDITIONS: [&str; schema::ADDITIONS as usize] = [include_str!("addition-1.sql")];
+const ADDITIONS: [&str; schema::ADDITIONS as usize] = [include_str!("addition-1.sql"), include_str!("addition-2.sql")];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";
@@ -68,7 +69,7 @@ impl Database {
     pub(super) fn open(location: &Location) -> Result<Database> {
         let mut connection = location.connect()?;
         connection.busy_timeout(Duration::ZERO).map_err(classify)?;
-        connection.set_prepared_statement_cache_capacity(64);
+        connection.set_prepared_statement_cache_capacity(80);
         let file = match location {
             Location::File(path) => file_id(path).map(|id| (path.clone(), id)),
             Location::Memory => None,
@@ -97,8 +98,13 @@ impl Database {
     /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that nothing was done.
     pub(super) fn execute(&mut self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
         let behavior = if is_read(operation) { TransactionBehavior::Deferred } else { TransactionBehavior::Immediate };
-        let creates_scope =
-            matches!(operation, Operation::Open { .. } | Operation::Write { .. } | Operation::Load { .. });
+        let creates_scope = matches!(
+            operation,
+            Operation::Open { .. }
+                | Operation::Write { .. }
+                | Operation::Load { .. }
+                | Operation::EditMessages(Edit::Put(_))
+        );
         let (answer, is_miscounted) = self.transaction(scope, (behavior, creates_scope), |tables| {
             let answer = transactions::execute(tables, Rules::default(), operation)?;
             let Answer::Snapshot(Snapshot { rows: Some(rows), .. }) = &answer else { return Ok((answer, false)) };
@@ -141,8 +147,11 @@ impl Database {
 
 /// Whether the operation needs no write lock.
 pub(super) fn is_read(operation: &Operation) -> bool {
-    use Operation::{Get, Identify, Inspect, List, Read, Scopes, Snapshot};
-    matches!(operation, Identify | Read(_) | Inspect(_) | Snapshot { .. } | Get(_) | List(_) | Scopes)
+    use Operation::{Get, Identify, Inspect, List, ListMessages, Read, Scopes, Snapshot};
+    matches!(
+        operation,
+        Identify | Read(_) | Inspect(_) | Snapshot { .. } | Get(_) | List(_) | ListMessages { .. } | Scopes
+    )
 }
 
 /// Returns the id of the store, if this release supports its schema.

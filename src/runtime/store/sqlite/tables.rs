@@ -1,5 +1,7 @@
 //! The statements that read and write the tables of one scope in SQLite.
 
+mod messages;
+
 use bytes::Bytes;
 use rusqlite::types::FromSql;
 use rusqlite::{Connection, Params, params};
@@ -8,15 +10,12 @@ use super::errors::classify;
 use crate::error::StoreError;
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::store::transactions::{Header, Result, Slot, Tables};
-use crate::proto::store::{ANSWER_BYTES_TARGET, LISTED_MAX, Row, Session};
+use crate::proto::store::{ANSWER_BYTES_TARGET, LISTED_MAX, Row, Session, TOKEN_EPOCH};
 use crate::proto::{Dot, RunId};
 use crate::runtime::store::ScopeName;
 use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, SessionColumns, ordered};
 use crate::runtime::system::clock::wall_ms;
 use crate::spec::Kind;
-
-/// The beginning of 2020 in milliseconds since 1970. The counter of tokens is never behind the microseconds since then.
-const TOKEN_EPOCH_MS: u64 = 1_577_836_800_000;
 
 /// Stands for a scope that has no row, and so no rows in other tables. Real ids begin at 1.
 const NO_SCOPE: i64 = 0;
@@ -25,11 +24,14 @@ pub(super) struct ScopeTables<'a> {
     connection: &'a Connection,
     cluster: &'a [u8],
     scope: i64,
+    /// The time of the transaction, in microseconds since 1970.
+    now: u64,
 }
 
 impl<'a> ScopeTables<'a> {
     pub(super) fn find(connection: &'a Connection, name: &'a ScopeName, creates: bool) -> Result<Self> {
-        let tables = ScopeTables { connection, cluster: name.cluster.as_bytes(), scope: NO_SCOPE };
+        let now = wall_ms().saturating_mul(1_000);
+        let tables = ScopeTables { connection, cluster: name.cluster.as_bytes(), scope: NO_SCOPE, now };
         let name = [tables.cluster, name.scope.as_bytes()];
         let find = "SELECT id FROM haulout_scopes WHERE cluster = ? AND name = ?";
         let mut scope = tables.one(find, name, |row| get(row, 0))?;
@@ -219,7 +221,7 @@ impl Tables for ScopeTables<'_> {
     }
 
     fn next_token(&mut self, floor: u64) -> Result<u64> {
-        let floor = floor.max(wall_ms().saturating_sub(TOKEN_EPOCH_MS).saturating_mul(1_000));
+        let floor = floor.max(self.now.saturating_sub(TOKEN_EPOCH));
         self.execute("UPDATE haulout_store SET last_token = max(last_token, ?) + 1", [ordered(floor)])?;
         let token = self.one("SELECT last_token FROM haulout_store", [], |row| columns::token(get(row, 0)?))?;
         token.ok_or(StoreError::Replaced)

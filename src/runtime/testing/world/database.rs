@@ -13,10 +13,12 @@ use super::{HostId, TEST_HOST};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::MemoryStore;
-use crate::proto::store::{Answer, Operation, Saved};
+use crate::proto::store::messages::{Commit, Committed};
+use crate::proto::store::{Answer, Operation, Save, Saved, TOKEN_EPOCH};
 use crate::proto::{Rules, ScopeId};
 use crate::runtime::store::{Job, Queued, ScopeName, Store};
 use crate::runtime::sync::{BoxCall, lock};
+use crate::runtime::system::clock::SIMULATED_WALL_MS;
 use crate::spec::ChildId;
 
 const STORE_ID: u64 = 1;
@@ -45,6 +47,8 @@ pub(crate) struct Database {
     pub(crate) outage: Mutex<Outage>,
     /// The faults that wait for the next save of a child, or of any child.
     pub(crate) armed: Mutex<Vec<(SaveFault, Option<ChildId>)>>,
+    /// How far its clock is ahead of virtual time, in microseconds.
+    pub(crate) skipped: Mutex<u64>,
     clusters: Mutex<BTreeMap<Box<str>, Tables>>,
     rng: Rng,
     latency_max: u64,
@@ -52,8 +56,8 @@ pub(crate) struct Database {
 
 impl Database {
     pub(crate) fn new(seed: u64) -> Arc<Self> {
-        let (rng, (outage, armed, clusters)) = (Rng::new(seed, "database"), Default::default());
-        Arc::new(Database { outage, armed, clusters, latency_max: rng.within(1..6), rng })
+        let (rng, (outage, armed, skipped, clusters)) = (Rng::new(seed, "database"), Default::default());
+        Arc::new(Database { outage, armed, skipped, clusters, latency_max: rng.within(1..6), rng })
     }
 
     /// Returns a process's handle, and the task that takes the place of its store's thread.
@@ -65,6 +69,22 @@ impl Database {
             }
         };
         (Store::new((STORE_ID, sender)), Box::pin(task))
+    }
+
+    /// Returns what its clock shows at a virtual time, in microseconds since 1970.
+    pub(crate) fn clock(&self, now: u64) -> u64 {
+        (SIMULATED_WALL_MS + now) * 1_000 + *lock(&self.skipped)
+    }
+
+    /// Returns the number of messages that are due, in all scopes.
+    pub(crate) fn due_messages(&self, now: u64) -> usize {
+        let (now, mut count) = (self.clock(now), 0);
+        for (store, scopes) in lock(&self.clusters).values_mut() {
+            for name in scopes.iter() {
+                count += store.scope(ScopeId::of(name)).messages.rows().values().filter(|row| row.due <= now).count();
+            }
+        }
+        count
     }
 
     pub(crate) fn is_used(&self) -> bool {
@@ -103,16 +123,24 @@ impl Database {
             _ => {}
         }
         let (journal, lost) = (&process.world.journal, || StoreError::Unreachable("the connection was lost".into()));
-        let saves = if let Operation::Save(saves) = operation { &saves[..] } else { &[] };
-        if let Some(id) = saves.iter().map(|it| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
+        let saves = saves_of(operation);
+        if let Some(id) =
+            saves.iter().flatten().map(|it| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
         {
             process.set_state(State::Ended, &format!("crashes before its save of {id} is committed"));
             return Err(lost());
         }
         let answer = self.execute(process.world.schedule.now(), scope, operation);
-        let Answer::Saved(results) = &answer else { return Ok(answer) };
+        let results = match (operation, &answer) {
+            (_, Answer::Saved(results)) => results.clone(),
+            (Operation::Commit(commits), Answer::Committed { results, .. }) => {
+                commits.iter().zip(results).for_each(|(commit, result)| note_messages(process, commit, result));
+                results.iter().map(|result| result.saved).collect()
+            }
+            _ => return Ok(answer),
+        };
         let mut saved = Vec::new();
-        for (save, result) in saves.iter().zip(results) {
+        for (save, result) in saves.iter().zip(&results).filter_map(|(save, result)| Some(((*save)?, result))) {
             let id = save.key.id();
             let what = match (result, &save.state) {
                 (Saved::Done, Some(_)) => "saved",
@@ -147,6 +175,30 @@ impl Database {
         }
         scopes.insert(name.scope.clone());
         store.id = STORE_ID;
-        store.execute(ScopeId::of(&name.scope), (now * 1_000, Rules::default()), operation)
+        store.execute(ScopeId::of(&name.scope), (self.clock(now) - TOKEN_EPOCH, Rules::default()), operation)
     }
+}
+
+/// Returns the saves in an operation, and `None` for each commit that only fetches.
+fn saves_of(operation: &Operation) -> Vec<Option<&Save>> {
+    match operation {
+        Operation::Save(saves) => saves.iter().map(Some).collect(),
+        Operation::Commit(all) => all.iter().map(|it| (!it.exchange.keeps_state).then_some(&it.save)).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Adds what a commit has done with messages to the report.
+fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
+    if result.saved != Saved::Done {
+        return;
+    }
+    let child = commit.save.key.id();
+    let note = |what: String| process.world.journal.event(&process.name, Some(child), format_args!("{child} {what}"));
+    commit.exchange.changes.done.iter().for_each(|id| note(format!("acknowledged message {id}")));
+    commit.exchange.failures.iter().for_each(|(id, error)| note(format!("could not handle message {id}: {error}")));
+    commit.sends().for_each(|(id, send)| match &send.content.alarm {
+        Some(name) => note(format!("set the alarm {name} as message {id}")),
+        None => note(format!("sent {} to {} as message {id}", send.content.name, send.to.id())),
+    });
 }

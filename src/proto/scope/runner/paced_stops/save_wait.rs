@@ -68,12 +68,12 @@ impl Runner<'_> {
         }
     }
 
-    /// Notes that a run has begun to save a state of this size.
-    pub(in super::super) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
-        if let Some(wait) = self.state.paced_stops.waits.get_mut(&run) {
+    /// Notes that a run has begun to save a state of this size. `None` is a fetch, behind which a save may have to wait.
+    pub(in super::super) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: Option<usize>) {
+        if let Some((wait, bytes)) = self.state.paced_stops.waits.get_mut(&run).zip(bytes) {
             (wait.is_unsaved, wait.saved_bytes) = (true, bytes);
-            self.suspend_timeout(cx, run, bytes);
         }
+        self.suspend_timeout(cx, run, bytes.unwrap_or(0));
     }
 
     fn suspend_timeout(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
@@ -87,13 +87,13 @@ impl Runner<'_> {
         self.set_stops_timer(cx);
     }
 
-    /// Notes that the save of a run has ended.
-    pub(crate) fn save_ended(&mut self, cx: &mut Context, run: RunId, is_committed: bool) {
+    /// Notes that the save of a run has ended, or with `None` its fetch.
+    pub(crate) fn save_ended(&mut self, cx: &mut Context, run: RunId, is_committed: Option<bool>) {
         let Some(wait) = self.state.paced_stops.waits.get_mut(&run) else { return };
         if wait.is_suspended() {
             wait.resume(cx, run);
         }
-        (wait.is_saving, wait.is_unsaved) = (false, !is_committed);
+        (wait.is_saving, wait.is_unsaved) = (false, is_committed.map_or(wait.is_unsaved, |it| !it));
         self.state.paced_stops.window.remove(run);
     }
 

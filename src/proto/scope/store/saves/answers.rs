@@ -10,6 +10,7 @@ use crate::proto::context::Context;
 use crate::proto::scope::store::health::Class;
 use crate::proto::scope::store::unexpected;
 use crate::proto::scope::table::Table;
+use crate::proto::store::messages::{Committed, Fetched};
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Loaded, SAVED_BYTES_MAX, Saved, TOKEN_MAX};
 use crate::proto::{Output, Time};
 
@@ -32,7 +33,7 @@ impl Saves {
         let (class, sent) =
             (lane.class.take(), lane.channel.in_flight().map_or(cx.now(), |request| request.progressed));
         let result = result.and_then(|answer| fits(&batch, &answer).then_some(answer).ok_or_else(unexpected));
-        let Some((_, answer)) = lane.channel.finish(cx, result) else {
+        let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
             forgetting.into_iter().for_each(|(key, token)| _ = self.unused.entry(key).or_insert(token));
             for pending in batch.into_iter().rev() {
@@ -49,7 +50,17 @@ impl Saves {
         match answer {
             Answer::Loaded(all) => self.handle_loaded(cx, table, (batch, sent), all, &mut findings),
             Answer::Saved(all) => {
-                batch.into_iter().zip(all).for_each(|(it, saved)| self.saved(cx, (it, sent), saved, &mut findings));
+                batch
+                    .into_iter()
+                    .zip(all)
+                    .for_each(|(it, saved)| self.saved(cx, (it, sent), saved.into(), &mut findings));
+            }
+            Answer::Committed { now, results } => {
+                findings.clock = Some((began, now));
+                batch
+                    .into_iter()
+                    .zip(results)
+                    .for_each(|(it, result)| self.saved(cx, (it, sent), result, &mut findings));
             }
             _ if class == Some(Class::Probe) => self.health.note_saved(cx.now()),
             _ => {}
@@ -99,16 +110,22 @@ impl Saves {
         let (run, may_be_saved) = (pending.run, pending.is_in_doubt);
         match pending.action {
             Action::Load(_) => cx.output(Output::Loaded { run, result: Err(error.into()) }),
-            Action::Save(_) => self.end_save(cx, pending, Err(SaveError::Store { error, may_be_saved }), findings),
+            Action::Save(..) => self.end_save(cx, pending, Err(SaveError::Store { error, may_be_saved }), findings),
         }
     }
 
-    fn end_save(&mut self, cx: &mut Context, it: &Pending, result: Result<(), SaveError>, findings: &mut Findings) {
+    fn end_save(
+        &mut self,
+        cx: &mut Context,
+        it: &Pending,
+        result: Result<Fetched, SaveError>,
+        findings: &mut Findings,
+    ) {
         if let Some(user) = self.users.get_mut(&it.run) {
             user.is_saving = false;
-            findings.saves_ended.push((it.run, result.is_ok()));
+            findings.saves_ended.push((it.run, (!it.action.keeps_state()).then_some(result.is_ok())));
         }
-        cx.output(Output::Saved { run: it.run, result });
+        cx.output(it.action.answer(it.run, result));
     }
 
     /// Repeats a load or save that the store could not carry out yet.
@@ -161,6 +178,7 @@ impl Saves {
             Loaded::State(token, state) => {
                 (user.token, user.is_loaded, user.has_state) = (Some(token), true, state.is_some());
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
+                user.confirmed = if pending.token.is_some() { pending.number } else { 0 };
                 findings.highest_token = findings.highest_token.max(token);
                 cx.count().states_loaded += 1;
                 return cx.output(Output::Loaded { run, result: Ok((token, state)) });
@@ -178,8 +196,16 @@ impl Saves {
         cx.output(Output::Loaded { run, result: Err(LoadError::Superseded) });
     }
 
-    fn saved(&mut self, cx: &mut Context, (pending, sent): (Pending, Time), saved: Saved, findings: &mut Findings) {
+    fn saved(
+        &mut self,
+        cx: &mut Context,
+        (pending, sent): (Pending, Time),
+        result: Committed,
+        findings: &mut Findings,
+    ) {
+        let Committed { saved, fetched, wake_at } = result;
         if saved == Saved::Done {
+            findings.commits.extend(pending.action.exchange().map(|it| (pending.key.clone(), it.clone(), wake_at)));
             self.health.note_saved(cx.now());
         }
         let Some(user) = self.users.get_mut(&pending.run) else {
@@ -191,9 +217,12 @@ impl Saves {
         };
         match saved {
             Saved::Done => {
-                (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
-                cx.count().states_saved += 1;
-                self.end_save(cx, &pending, Ok(()), findings);
+                user.confirmed = pending.number;
+                if !pending.action.keeps_state() {
+                    (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
+                    cx.count().states_saved += 1;
+                }
+                self.end_save(cx, &pending, Ok(fetched), findings);
             }
             Saved::Superseded => {
                 findings.superseded.push(pending.key.clone());
@@ -215,6 +244,7 @@ fn fits(batch: &[Pending], answer: &Answer) -> bool {
     match (batch.first().map(Pending::class), answer) {
         (Some(Class::Load), Answer::Loaded(all)) => all.len() == batch.len() && all.iter().all(is_valid),
         (Some(Class::Save), Answer::Saved(all)) => all.len() == batch.len(),
+        (Some(Class::Save), Answer::Committed { results, .. }) => results.len() == batch.len(),
         (None, Answer::Done) => true,
         _ => false,
     }

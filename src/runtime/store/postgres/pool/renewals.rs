@@ -13,6 +13,7 @@ use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Renewal};
 use crate::runtime::store::columns::ordered;
 use crate::runtime::store::postgres::connect::ON_PRIMARY;
+use crate::runtime::store::postgres::install::Addition;
 use crate::runtime::store::postgres::sessions::{Arguments, renewal_arguments, renewed};
 use crate::runtime::store::postgres::statement::{Caller, malformed, until_serialized};
 use crate::runtime::store::{ScopeName, schema};
@@ -25,7 +26,7 @@ pub(super) async fn renew_all(caller: &Caller<'_>, requests: &[Arc<Request>]) ->
     } else {
         // `renew_session` locks its session and then the counter. The second call would do it the other way round.
         let without = call(caller, "renew_session", true, &renewals);
-        caller.by_additions(call(caller, "renew_and_acquire", false, &renewals), without).await?
+        caller.by_addition(Addition::Kinds, call(caller, "renew_and_acquire", false, &renewals), without).await?
     };
     if rows.len() != requests.len() {
         return Err(malformed());

@@ -1,0 +1,138 @@
+//! Actors: you write a struct and a handler for each request, and haulout loads, saves, replies, and delivers messages and alarms.
+//!
+//! An actor is a child on demand with the id `KIND/key`. One handler runs at a time. Its changes to the state, its messages and its alarms
+//! are committed together or not at all, and its caller gets the reply after that. See `docs/actors.md`.
+//!
+//! # Example
+//! ```no_run
+//! use haulout::actor::{Actor, ActorContext, Handle};
+//! use haulout::{BoxError, Request};
+//! use serde::{Deserialize, Serialize};
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Account { cents: u64 }
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Deposit { cents: u64 }
+//!
+//! impl Request for Deposit {
+//!     const NAME: &'static str = "deposit";
+//!     type Reply = u64;
+//! }
+//!
+//! impl Actor for Account {
+//!     const KIND: &'static str = "account";
+//!     type Requests = (Deposit,);
+//! }
+//!
+//! impl Handle<Deposit> for Account {
+//!     async fn handle(&mut self, deposit: Deposit, _: &mut ActorContext<Self>) -> Result<u64, BoxError> {
+//!         self.cents = self.cents.checked_add(deposit.cents).ok_or("too much money")?;
+//!         Ok(self.cents)
+//!     }
+//! }
+//!
+//! # async fn example(node: haulout::Node, store: haulout::Store) -> Result<(), BoxError> {
+//! let bank = node.scope("bank").store(store).actor::<Account>().join().await?;
+//! let balance = bank.actor::<Account>("alice").call(Deposit { cents: 5 }).await?;
+//! # Ok(()) }
+//! ```
+
+// This module uses only the public interface of the crate, which a test checks. H1 to H7 are the rules in `docs/internals/messages.md`.
+
+mod actor_ref;
+mod child;
+mod commits;
+mod confirmation;
+mod context;
+mod effects;
+mod options;
+mod requests;
+mod run;
+mod streams;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::{BoxError, Request};
+pub use actor_ref::ActorRef;
+pub use context::{ActorContext, Recipient};
+pub use options::ActorOptions;
+pub use requests::{Lists, Requests, Streamed};
+pub use streams::Subscriber;
+
+/// The saved state of an actor, and the list of its requests. The [module](self) has an example.
+///
+/// An actor without a saved state begins with its `Default`. The state is serialized after every handler, and may take up to 16 MiB. Its
+/// type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change). Fields that
+/// serde skips are reset whenever a handler fails, so keep pools and clients in [`ActorOptions::resource`].
+pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
+    /// The name under which nodes register this type, and the first part of each id. It must not change, or the saved states and messages
+    /// stay behind under their old ids.
+    const KIND: &'static str;
+
+    /// Whether each actor of this kind is [exclusive](crate::ChildSpec::exclusive). Default: `false`.
+    ///
+    /// Saved state and messages are safe without it. Set it if a replaced run must not even answer a read or act on another system. After
+    /// a crash, the actor is then down until the lease has expired.
+    const EXCLUSIVE: bool = false;
+
+    /// A tuple of the 1 to 24 requests that it handles, such as `(Deposit, Close)` or `(Deposit,)`. Each needs a [`Handle`], or a
+    /// [`HandleStream`] if it is listed as [`Streamed<R>`].
+    type Requests: Requests<Self>;
+}
+
+/// The handler of one request, for calls, durable messages and alarms alike. The [module](self) has an example.
+#[diagnostic::on_unimplemented(
+    message = "the actor `{Self}` has no handler for `{R}`",
+    note = "write `impl Handle<{R}> for {Self}`, or list it as `Streamed<{R}>` if it has a `HandleStream`"
+)]
+pub trait Handle<R: Request>: Actor {
+    /// Handles the request. The actor takes no other until this returns. The reply to a message or an alarm is dropped.
+    ///
+    /// # Errors
+    /// An error or a panic undoes the handler's changes to the state, its messages and its alarms. A caller gets the text in
+    /// [`Undelivered::Refused`](crate::Undelivered::Refused). A message or an alarm is [retried](crate::messages::Delivery::fail) without
+    /// end, so return `Ok` to reject one for good.
+    fn handle(
+        &mut self,
+        request: R,
+        ctx: &mut ActorContext<Self>,
+    ) -> impl Future<Output = Result<R::Reply, BoxError>> + Send;
+}
+
+/// The handler of a request that is answered with a stream. List the request as [`Streamed<R>`].
+///
+/// # Example
+/// ```
+/// # use haulout::actor::{Actor, ActorContext, HandleStream, Streamed, Subscriber};
+/// # use haulout::{BoxError, Request};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account { cents: u64 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Watch {}
+/// # impl Request for Watch { const NAME: &'static str = "watch"; type Reply = u64; }
+/// # impl Actor for Account { const KIND: &'static str = "account"; type Requests = (Streamed<Watch>,); }
+/// impl HandleStream<Watch> for Account {
+///     async fn handle(&mut self, _: Watch, to: &mut Subscriber<Watch>, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+///         to.send(self.cents).await?;
+///         to.keep_open(); // for `ctx.publish::<Watch>(self.cents)` in other handlers
+///         Ok(())
+///     }
+/// }
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "the actor `{Self}` has no stream handler for `{R}`",
+    note = "write `impl HandleStream<{R}> for {Self}`"
+)]
+pub trait HandleStream<R: Request<Reply: Sync>>: Actor {
+    /// Handles the request, like [`Handle::handle`]. The stream ends as complete when the handler's changes are committed, unless it is
+    /// [kept open](Subscriber::keep_open).
+    ///
+    /// # Errors
+    /// As for `Handle::handle`. If an item was sent, the subscriber gets the text in [`StreamError::Failed`](crate::StreamError::Failed).
+    fn handle(
+        &mut self,
+        request: R,
+        to: &mut Subscriber<R>,
+        ctx: &mut ActorContext<Self>,
+    ) -> impl Future<Output = Result<(), BoxError>> + Send;
+}

@@ -1,0 +1,109 @@
+//! The typed handle of an actor.
+
+use std::fmt::{self, Display};
+use std::marker::PhantomData;
+
+use super::{Actor, Lists, Streamed};
+use crate::{CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, SpecError, Subscribe, Supervisor};
+
+/// A handle to an actor, wherever it runs. Its requests start the actor. Cheap to clone.
+///
+/// # Example
+/// ```no_run
+/// # use haulout::actor::{Actor, ActorContext, Handle};
+/// # use haulout::{BoxError, Request};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account { cents: u64 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Credit { cents: u64 }
+/// # impl Request for Credit { const NAME: &'static str = "credit"; type Reply = (); }
+/// # impl Actor for Account { const KIND: &'static str = "account"; type Requests = (Credit,); }
+/// # impl Handle<Credit> for Account {
+/// #     async fn handle(&mut self, _: Credit, _: &mut ActorContext<Self>) -> Result<(), BoxError> { Ok(()) }
+/// # }
+/// # async fn example(bank: haulout::Supervisor) -> Result<(), haulout::CallError> {
+/// bank.actor::<Account>("alice").call(Credit { cents: 5 }).await?;
+/// # Ok(()) }
+/// ```
+pub struct ActorRef<A> {
+    child: ChildRef,
+    actor: PhantomData<fn() -> A>,
+}
+
+pub(super) fn spec<A: Actor>(id: &[u8]) -> Result<ChildSpec, SpecError> {
+    let spec = ChildSpec::raw(id, A::KIND, "")?;
+    if A::EXCLUSIVE { spec.exclusive() } else { Ok(spec) }
+}
+
+impl<A: Actor> ActorRef<A> {
+    /// An invalid id gets a plain handle, whose requests report the error.
+    fn new(
+        key: impl Display,
+        on_demand: impl FnOnce(ChildSpec) -> ChildRef,
+        plain: impl FnOnce(&str) -> ChildRef,
+    ) -> Self {
+        let id = format!("{}/{key}", A::KIND);
+        ActorRef { child: spec::<A>(id.as_bytes()).map_or_else(|_| plain(&id), on_demand), actor: PhantomData }
+    }
+
+    /// Calls the actor, like [`ChildRef::call`]. The reply comes when the handler's changes are committed.
+    ///
+    /// # Errors
+    /// As for `ChildRef::call`. The error of a handler is [`Undelivered::Refused`](crate::Undelivered::Refused). If the commit fails, the
+    /// call is [in doubt](crate::CallError::InDoubt).
+    pub fn call<R: Request, I>(&self, request: R) -> CallChild<R>
+    where
+        A::Requests: Lists<A, R, I>,
+    {
+        self.child.call(request)
+    }
+
+    /// Sends the actor a request that it answers with a stream, like [`ChildRef::subscribe`].
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    pub fn subscribe<R: Request, I>(&self, request: R) -> Subscribe<R>
+    where
+        A::Requests: Lists<A, Streamed<R>, I>,
+    {
+        self.child.subscribe(request)
+    }
+
+    /// Returns the handle without its type, for example for its [id](ChildRef::id) or for a [commit](crate::messages::Commit::send).
+    pub fn child(&self) -> &ChildRef {
+        &self.child
+    }
+}
+
+impl Supervisor {
+    /// Returns a [handle](ActorRef) to the actor with this key. This node need not have registered it. If the id `KIND/key` is longer than
+    /// 255 bytes, every request fails.
+    #[doc(alias = "grain", alias = "durable_object")]
+    pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {
+        ActorRef::new(key, |spec| self.on_demand(spec), |id| self.child(id))
+    }
+}
+
+impl Client {
+    /// Returns a handle to the actor with this key. See [`Supervisor::actor`].
+    pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {
+        ActorRef::new(key, |spec| self.on_demand(spec), |id| self.child(id))
+    }
+}
+
+impl ChildContext {
+    /// Returns a handle to an actor of this scope. See [`Supervisor::actor`].
+    pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {
+        ActorRef::new(key, |spec| self.on_demand(spec), |id| self.child(id))
+    }
+}
+
+impl<A> Clone for ActorRef<A> {
+    fn clone(&self) -> Self {
+        ActorRef { child: self.child.clone(), actor: PhantomData }
+    }
+}
+
+impl<A> fmt::Debug for ActorRef<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ActorRef").field(&self.child.id()).finish()
+    }
+}

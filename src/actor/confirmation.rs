@@ -1,0 +1,40 @@
+//! Lets calls and streams wait until a batch of handlers, and all before it, are committed (H4).
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+/// The waiting end. The default has nothing to wait for.
+#[derive(Clone, Default)]
+pub(super) struct Confirmation(Option<Arc<Semaphore>>);
+
+impl Confirmation {
+    /// Waits for the commit. Returns `false` if it has failed.
+    pub(super) async fn is_committed(&self) -> bool {
+        let Some(semaphore) = &self.0 else { return true };
+        semaphore.acquire().await.is_ok()
+    }
+}
+
+/// The batch's end. If it is dropped without confirming, the commit has failed.
+pub(super) struct Confirmer(Confirmation);
+
+impl Confirmer {
+    pub(super) fn new() -> Self {
+        Confirmer(Confirmation(Some(Arc::new(Semaphore::new(0)))))
+    }
+
+    pub(super) fn confirmation(&self) -> Confirmation {
+        self.0.clone()
+    }
+
+    pub(super) fn confirm(&mut self) {
+        self.0.0.take().inspect(|semaphore| semaphore.add_permits(1));
+    }
+}
+
+impl Drop for Confirmer {
+    fn drop(&mut self) {
+        self.0.0.iter().for_each(|semaphore| semaphore.close());
+    }
+}

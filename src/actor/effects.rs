@@ -1,0 +1,85 @@
+//! What handlers have asked for beside a change of the state, until it is committed or undone.
+
+use std::collections::BTreeMap;
+
+use super::streams::Subscribers;
+use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
+
+/// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails.
+pub(super) type AfterCommit = Box<dyn FnOnce(&mut Subscribers) + Send>;
+
+/// The effects of one handler, or of all that share a commit.
+#[derive(Default)]
+pub(super) struct Effects {
+    messages: Vec<Message>,
+    /// `None` cancels an alarm.
+    alarms: BTreeMap<String, Option<Message>>,
+    count: usize,
+    bytes: usize,
+    /// H2: why the handler fails, whatever it returns.
+    pub(super) error: Option<MessageError>,
+    pub(super) deletes: bool,
+    pub(super) done: Vec<Delivery>,
+    pub(super) after_commit: Vec<AfterCommit>,
+}
+
+impl Effects {
+    pub(super) fn send(&mut self, message: Result<Message, MessageError>) {
+        let message = self.admit(message.map(Some));
+        self.messages.extend(message.flatten());
+    }
+
+    pub(super) fn set_alarm(&mut self, name: &str, alarm: Result<Option<Message>, MessageError>) {
+        let alarm = self.admit(alarm);
+        self.alarms.extend(alarm.map(|alarm| (name.to_owned(), alarm)));
+    }
+
+    /// Counts a message or a cancellation, and returns it unless it is invalid or beyond the limits.
+    fn admit(&mut self, message: Result<Option<Message>, MessageError>) -> Option<Option<Message>> {
+        self.count += 1;
+        self.bytes += message.iter().flatten().map(Message::size).sum::<usize>();
+        let checked = if fits(self.count, self.bytes) { message } else { Err(MessageError::TooMany) };
+        checked.map_err(|error| self.error.get_or_insert(error)).ok()
+    }
+
+    /// Whether the store has to hear of them.
+    pub(super) fn need_commit(&self) -> bool {
+        self.count > 0 || self.deletes || !self.done.is_empty()
+    }
+
+    pub(super) fn set_any_alarm(&self) -> bool {
+        self.alarms.values().any(Option::is_some)
+    }
+
+    /// Whether they cancel or replace an alarm.
+    pub(super) fn cancel(&self, alarm: &str) -> bool {
+        self.deletes || self.alarms.contains_key(alarm)
+    }
+
+    /// H7: whether later effects fit into the same commit. A delete would cancel their alarms.
+    pub(super) fn can_take(&self, later: &Effects) -> bool {
+        !self.deletes && fits(self.count + later.count, self.bytes + later.bytes)
+    }
+
+    pub(super) fn append(&mut self, later: Effects) {
+        self.messages.extend(later.messages);
+        self.alarms.extend(later.alarms);
+        self.done.extend(later.done);
+        self.after_commit.extend(later.after_commit);
+        (self.count, self.bytes, self.deletes) = (self.count + later.count, self.bytes + later.bytes, later.deletes);
+    }
+
+    /// Moves the messages, alarms and acknowledgements into a commit.
+    pub(super) fn add_to(&mut self, commit: Commit) -> Commit {
+        let commit = self.done.drain(..).fold(commit, Commit::done);
+        let commit = self.messages.drain(..).fold(commit, Commit::push);
+        std::mem::take(&mut self.alarms).into_iter().fold(commit, |commit, (name, alarm)| match alarm {
+            Some(alarm) => commit.push(alarm),
+            None => commit.cancel_alarm(&name),
+        })
+    }
+}
+
+fn fits(count: usize, bytes: usize) -> bool {
+    count <= COMMIT_MESSAGES_MAX && bytes <= COMMIT_BYTES_MAX
+}

@@ -1,0 +1,116 @@
+//! The list of an actor's requests: what the compiler checks against it, and how a request finds its handler.
+
+use std::marker::PhantomData;
+use std::pin::Pin;
+
+use super::run::Run;
+use super::{Actor, Handle, HandleStream};
+use crate::{BoxError, Received, Request};
+
+/// Lists a request in [`Actor::Requests`] as one that is answered with a stream, by a [`HandleStream`].
+#[derive(Debug)]
+pub struct Streamed<R>(PhantomData<R>);
+
+/// A tuple of 1 to 24 requests for which the actor `A` has handlers. haulout implements it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a tuple of 1 to 24 requests",
+    note = "write `type Requests = (Deposit, Close);`, or with a comma after a single request: `(Deposit,)`"
+)]
+pub trait Requests<A: 'static> {
+    #[doc(hidden)]
+    const ROUTES: &'static [Route<A>];
+}
+
+/// Says that the requests of the actor `A` include `R`. haulout implements it, and the compiler infers the position `I`.
+#[diagnostic::on_unimplemented(
+    message = "the actor `{A}` does not handle `{R}`",
+    label = "not one of its requests",
+    note = "its requests are `{Self}`: add `{R}` to `type Requests` in `impl Actor for {A}`, and write a handler for it",
+    note = "a request that is listed as `Streamed<_>` is made with `subscribe`"
+)]
+pub trait Lists<A, R, I> {}
+
+/// What public traits mention, and users need not name.
+mod private {
+    use super::{BoxError, Pin, Received, Run};
+
+    pub(super) type Serve<A> =
+        for<'a> fn(&'a mut Run<A>, Received) -> Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send + 'a>>;
+
+    /// The name of a request, and the function that serves it.
+    pub struct Route<A>(pub(super) &'static str, pub(super) Serve<A>);
+
+    /// A position in a tuple.
+    pub struct At<const N: usize>;
+
+    /// An element of the tuple.
+    #[diagnostic::on_unimplemented(message = "`{Self}` is not a request that the actor `{A}` has a handler for")]
+    pub trait Listed<A> {
+        const ROUTE: Route<A>;
+    }
+}
+use private::{At, Listed, Route};
+
+impl<A: Handle<R>, R: Request> Listed<A> for R {
+    const ROUTE: Route<A> = Route(R::NAME, |run, received| Box::pin(run.serve::<R>(received)));
+}
+
+impl<A: HandleStream<R>, R: Request<Reply: Sync>> Listed<A> for Streamed<R> {
+    const ROUTE: Route<A> = Route(R::NAME, |run, received| Box::pin(run.serve_stream::<R>(received)));
+}
+
+macro_rules! tuples {
+    () => {};
+    ($first:ident $at:literal $($rest:ident $ats:literal)*) => {
+        #[doc(hidden)]
+        impl<A: 'static, $first: Listed<A>, $($rest: Listed<A>),*> Requests<A> for ($first, $($rest),*) {
+            const ROUTES: &'static [Route<A>] = &[$first::ROUTE, $($rest::ROUTE),*];
+        }
+        tuples!(@each [$first $($rest)*] $first $at $($rest $ats)*);
+        tuples!($($rest $ats)*);
+    };
+    (@each $all:tt $($one:ident $at:literal)*) => { $(tuples!(@one $all $one $at);)* };
+    (@one [$($all:ident)*] $one:ident $at:literal) => {
+        #[doc(hidden)]
+        #[diagnostic::do_not_recommend]
+        impl<A, $($all),*> Lists<A, $one, At<$at>> for ($($all,)*) {}
+    };
+}
+
+tuples!(
+    R1 1 R2 2 R3 3 R4 4 R5 5 R6 6 R7 7 R8 8 R9 9 R10 10 R11 11 R12 12 R13 13 R14 14 R15 15 R16 16 R17 17 R18 18 R19 19 R20 20 R21 21 R22 22
+    R23 23 R24 24
+);
+
+/// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns.
+pub(super) async fn route<A: Actor>(run: &mut Run<A>, received: Received) -> Result<(), BoxError> {
+    match A::Requests::ROUTES.iter().find(|Route(name, _)| *name == received.name()) {
+        Some(Route(_, serve)) => serve(run, received).await,
+        None => Ok(()),
+    }
+}
+
+/// Whether no two requests of an actor have the same name. The second would reach the handler of the first.
+pub(super) const fn are_names_unique<A: Actor>() -> bool {
+    let mut routes = A::Requests::ROUTES;
+    while let [first, rest @ ..] = routes {
+        let mut others = rest;
+        while let [other, later @ ..] = others {
+            if is_equal(first.0.as_bytes(), other.0.as_bytes()) {
+                return false;
+            }
+            others = later;
+        }
+        routes = rest;
+    }
+    true
+}
+
+const fn is_equal(mut one: &[u8], mut other: &[u8]) -> bool {
+    while let ([a, rest @ ..], [b, other_rest @ ..]) = (one, other)
+        && *a == *b
+    {
+        (one, other) = (rest, other_rest);
+    }
+    one.is_empty() && other.is_empty()
+}

@@ -1,0 +1,124 @@
+//! The streams of an actor. Each has a queue and a task, so that a slow subscriber holds up nobody else.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use super::confirmation::Confirmation;
+use crate::{ReplyTo, Request, SendItemError};
+
+/// The most items that wait for one subscriber.
+const QUEUED_MAX: usize = 4_096;
+
+/// The caller of a [stream handler](super::HandleStream), which has an example.
+pub struct Subscriber<R: Request> {
+    events: mpsc::UnboundedSender<Event<R::Reply>>,
+    room: Arc<Semaphore>,
+    stays_open: bool,
+}
+
+enum Event<T> {
+    Item(Arc<T>, OwnedSemaphorePermit),
+    Open,
+    Finish,
+    Fail(String),
+}
+
+impl<R: Request<Reply: Sync>> Subscriber<R> {
+    pub(super) fn new(reply: ReplyTo<R>, earlier: Confirmation) -> Self {
+        let (events, receiver) = mpsc::unbounded_channel();
+        tokio::spawn(forward(reply, earlier, receiver));
+        Subscriber { events, room: Arc::new(Semaphore::new(QUEUED_MAX)), stays_open: false }
+    }
+
+    /// Sends an item as soon as the earlier handlers are committed. It is not undone if this handler fails, so
+    /// [publish](super::ActorContext::publish) what this handler has changed.
+    ///
+    /// It waits only while 4,096 items are queued for the subscriber. The actor takes no other request meanwhile.
+    ///
+    /// # Errors
+    /// [`SendItemError::Closed`] if the subscriber is gone, or the actor is told to stop while this waits.
+    pub async fn send(&mut self, item: R::Reply) -> Result<(), SendItemError> {
+        let room = self.room.clone().acquire_owned().await.map_err(|_| SendItemError::Closed)?;
+        self.events.send(Event::Item(Arc::new(item), room)).map_err(|_| SendItemError::Closed)
+    }
+
+    /// Keeps the stream open after the handler, for the items that this and later handlers [publish](super::ActorContext::publish).
+    ///
+    /// The actor is not idle while it has a subscriber. If it moves or restarts, the subscriber gets an error and can subscribe again.
+    pub fn keep_open(&mut self) {
+        self.stays_open = true;
+    }
+
+    /// Ends or keeps the stream, when the result of its handler is committed.
+    pub(super) fn finish(self, result: Result<(), String>, all: &mut Subscribers) {
+        let stays_open = self.stays_open && result.is_ok();
+        let event = result.map_or_else(Event::Fail, |()| if stays_open { Event::Open } else { Event::Finish });
+        if self.events.send(event).is_ok()
+            && let Some(list) = all.of::<R>().filter(|_| stays_open)
+        {
+            // Before the list grows, so that this takes constant time on average.
+            if list.len() == list.capacity() {
+                list.retain(|other| !other.events.is_closed());
+            }
+            list.push(self);
+        }
+    }
+}
+
+/// Passes the events of a stream on at the subscriber's pace.
+async fn forward<R: Request<Reply: Sync>>(
+    reply: ReplyTo<R>,
+    earlier: Confirmation,
+    mut events: mpsc::UnboundedReceiver<Event<R::Reply>>,
+) {
+    let mut next = if earlier.is_committed().await { events.recv().await } else { None };
+    let mut stream = match next {
+        None => return,
+        Some(Event::Fail(error)) => return reply.refuse(error),
+        Some(_) => reply.stream(),
+    };
+    loop {
+        match next {
+            Some(Event::Item(item, _room)) => {
+                let Ok(()) = stream.send(item).await else { return };
+            }
+            Some(Event::Open) => {}
+            Some(Event::Finish) => return stream.finish(),
+            Some(Event::Fail(error)) => return stream.fail(error),
+            None => return,
+        }
+        next = tokio::select! {
+            biased;
+            next = events.recv() => next,
+            () = stream.closed() => None,
+        };
+    }
+}
+
+/// The streams that are kept open, by the name of their request.
+#[derive(Default)]
+pub(super) struct Subscribers(BTreeMap<&'static str, Box<dyn Any + Send>>);
+
+impl Subscribers {
+    fn of<R: Request<Reply: Sync>>(&mut self) -> Option<&mut Vec<Subscriber<R>>> {
+        self.0.entry(R::NAME).or_insert_with(|| Box::new(Vec::<Subscriber<R>>::new())).downcast_mut()
+    }
+
+    /// Queues an item for each subscriber, and drops those that are gone or too far behind.
+    pub(super) fn publish<R: Request<Reply: Sync>>(&mut self, item: R::Reply) {
+        let (item, Some(list)) = (Arc::new(item), self.of::<R>()) else { return };
+        list.retain(|Subscriber { events, room, .. }| {
+            room.clone().try_acquire_owned().is_ok_and(|room| events.send(Event::Item(item.clone(), room)).is_ok())
+        });
+    }
+}
+
+impl<R: Request> fmt::Debug for Subscriber<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subscriber").field("stays_open", &self.stays_open).finish_non_exhaustive()
+    }
+}

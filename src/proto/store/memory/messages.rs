@@ -1,0 +1,114 @@
+//! The messages and wake times of a store in memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::Transaction;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::TOKEN_EPOCH;
+use crate::proto::store::messages::{MessageId, MessageRow, OVERDUE_MAX, Wake};
+use crate::proto::store::transactions::{MessageTables, Result, Visit};
+use crate::spec::ChildId;
+
+/// The messages of one scope, with the same indexes as in a database.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryMessages {
+    rows: BTreeMap<MessageId, MessageRow>,
+    queues: BTreeSet<(ChildKey, u64, MessageId)>,
+    by_due: BTreeSet<(u64, MessageId)>,
+    alarms: BTreeMap<(ChildKey, String), MessageId>,
+    wakes: BTreeMap<ChildKey, Wake>,
+    by_wake: BTreeSet<(u64, ChildId)>,
+}
+
+impl MemoryMessages {
+    /// Returns all messages.
+    pub fn rows(&self) -> &BTreeMap<MessageId, MessageRow> {
+        &self.rows
+    }
+
+    /// Returns all wake rows.
+    pub fn wakes(&self) -> &BTreeMap<ChildKey, Wake> {
+        &self.wakes
+    }
+}
+
+fn alarm_of(row: &MessageRow) -> Option<(ChildKey, String)> {
+    row.content.alarm.as_ref().map(|name| (row.to.clone(), name.to_string()))
+}
+
+impl MessageTables for Transaction<'_> {
+    fn now(&mut self) -> u64 {
+        TOKEN_EPOCH + self.clock
+    }
+
+    fn message(&mut self, id: MessageId) -> Result<Option<MessageRow>> {
+        Ok(self.scope.messages.rows.get(&id).cloned())
+    }
+
+    fn set_message(&mut self, id: MessageId, row: Option<&MessageRow>) -> Result<()> {
+        let all = &mut self.scope.messages;
+        if let Some(old) = all.rows.remove(&id) {
+            alarm_of(&old).and_then(|alarm| all.alarms.remove(&alarm));
+            all.by_due.remove(&(old.due, id));
+            all.queues.remove(&(old.to, old.next_at, id));
+        }
+        if let Some(row) = row {
+            all.alarms.extend(alarm_of(row).map(|alarm| (alarm, id)));
+            all.by_due.insert((row.due, id));
+            all.queues.insert((row.to.clone(), row.next_at, id));
+            all.rows.insert(id, row.clone());
+        }
+        Ok(())
+    }
+
+    fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>> {
+        let from = self.scope.messages.alarms.range((key.clone(), name.unwrap_or_default().to_owned())..);
+        let named = from.take_while(|((to, other), _)| to == key && name.is_none_or(|name| name == other));
+        Ok(named.map(|(_, id)| *id).collect())
+    }
+
+    fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()> {
+        let all = &self.scope.messages;
+        let mut from = all.queues.range((key.clone(), from, MessageId::new(0, 0, 0))..);
+        from.all(|(to, _, id)| to == key && visit(all.rows[id].clone()));
+        Ok(())
+    }
+
+    fn by_due(
+        &mut self,
+        to: Option<&ChildKey>,
+        after: Option<(u64, MessageId)>,
+        visit: Visit<'_, MessageRow>,
+    ) -> Result<()> {
+        let all = &self.scope.messages;
+        let rows = all.by_due.range((after.map_or(Unbounded, Excluded), Unbounded)).map(|(_, id)| &all.rows[id]);
+        rows.filter(|row| to.is_none_or(|to| *to == row.to)).cloned().all(visit);
+        Ok(())
+    }
+
+    fn count_due(&mut self, by: u64) -> Result<(u64, Option<u64>)> {
+        let mut due = self.scope.messages.by_due.iter().map(|(due, _)| *due).take_while(|due| *due <= by);
+        Ok((due.clone().take(OVERDUE_MAX as usize).count() as u64, due.next()))
+    }
+
+    fn wake(&mut self, key: &ChildKey) -> Result<Option<Wake>> {
+        Ok(self.scope.messages.wakes.get(key).cloned())
+    }
+
+    fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()> {
+        let all = &mut self.scope.messages;
+        if let Some(old) = all.wakes.get(key) {
+            all.by_wake.remove(&(old.at, key.id().clone()));
+        }
+        all.by_wake.extend(wake.map(|wake| (wake.at, key.id().clone())));
+        super::set(&mut all.wakes, key.clone(), wake)
+    }
+
+    fn wakes(&mut self, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
+        let all = &self.scope.messages;
+        let keys = all.by_wake.iter().map(|(_, id)| ChildKey::new(id.clone()));
+        keys.map(|key| (key.clone(), all.wakes[&key].clone())).all(visit);
+        Ok(())
+    }
+}

@@ -1,0 +1,271 @@
+//! Durable messages as the store sees them: their rows, their limits, and the parts of the operations on them (A1 to A12).
+//!
+//! All times are those of the store's clock, in microseconds since 1970.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+
+use super::{Save, Saved};
+use crate::error::MessageError;
+use crate::proto::crdt::ChildKey;
+use crate::spec::Spec;
+
+/// The largest durable message, in bytes of its serialized request.
+pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
+/// The most messages, alarms and cancellations in one commit.
+pub const COMMIT_MESSAGES_MAX: usize = 10_000;
+/// The most bytes of messages and alarms in one commit, including the arguments of their on-demand receivers.
+pub const COMMIT_BYTES_MAX: usize = 16 << 20;
+/// A message is reported as overdue if it has not been acknowledged this long after its due time.
+pub const OVERDUE_AFTER: Duration = Duration::from_secs(30);
+
+/// The most messages in one fetch.
+pub const FETCH_MAX: usize = 256;
+/// A fetch ends at this size of its messages, and a claim at this size of its specs.
+pub const FETCH_BYTES_TARGET: usize = 64 << 10;
+/// Overdue messages are counted up to this number.
+pub const OVERDUE_MAX: u64 = 10_000;
+/// The latest time: the last second of the year 9999.
+pub const TIME_MAX: u64 = 253_402_300_799_000_000;
+
+/// Converts a duration to the unit of the store's clock.
+pub fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(TIME_MAX).min(TIME_MAX)
+}
+
+/// Converts a due time to that of the store. It rounds up, so that nothing is early.
+pub fn from_system_time(time: SystemTime) -> u64 {
+    micros(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().saturating_add(Duration::from_nanos(999)))
+}
+
+/// Reverses [`from_system_time`].
+pub fn to_system_time(time: u64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_micros(time.min(TIME_MAX))
+}
+
+/// The id of a durable message. It is the same in every attempt, so it serves as an idempotency key for effects outside the store.
+///
+/// It is printed and parsed as three numbers with hyphens. The ids of one sender rise.
+///
+/// # Example
+/// ```
+/// let id: haulout::messages::MessageId = "220534567000001-7-0".parse()?;
+/// assert_eq!(id.to_string(), "220534567000001-7-0");
+/// # Ok::<(), haulout::messages::MessageError>(())
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MessageId(pub(crate) [u8; 20]);
+
+impl MessageId {
+    /// A4: the sender's token, the number of its commit, and the position in that. It is public for the simulator.
+    #[doc(hidden)]
+    pub fn new(token: u64, number: u64, position: u32) -> Self {
+        let mut bytes = [0; 20];
+        bytes[..8].copy_from_slice(&token.to_be_bytes());
+        bytes[8..16].copy_from_slice(&number.to_be_bytes());
+        bytes[16..].copy_from_slice(&position.to_be_bytes());
+        MessageId(bytes)
+    }
+}
+
+impl fmt::Display for MessageId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let number = |bytes: &[u8]| bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
+        write!(f, "{}-{}-{}", number(&self.0[..8]), number(&self.0[8..16]), number(&self.0[16..]))
+    }
+}
+
+impl fmt::Debug for MessageId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl FromStr for MessageId {
+    type Err = MessageError;
+
+    fn from_str(text: &str) -> Result<Self, MessageError> {
+        let mut parts = text.trim().splitn(3, '-');
+        let mut next = || parts.next()?.parse::<u64>().ok();
+        let mut id = || Some(MessageId::new(next()?, next()?, next()?.try_into().ok()?));
+        id().ok_or(MessageError::Id)
+    }
+}
+
+/// What a message says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Content {
+    /// The name of the alarm, if it is one.
+    pub alarm: Option<Arc<str>>,
+    /// The name of the request.
+    pub name: Arc<str>,
+    /// The encoded request.
+    pub body: Bytes,
+}
+
+/// A message that a commit sends.
+#[derive(Clone, Debug)]
+pub struct Outgoing {
+    /// The receiver. For an alarm, it is the sender.
+    pub to: ChildKey,
+    /// The spec with which to start the receiver, if it is on demand.
+    pub spec: Option<Arc<Spec>>,
+    /// When it is due, or `None` for the time of the commit.
+    pub due: Option<u64>,
+    /// What it says.
+    pub content: Content,
+}
+
+/// A message in the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageRow {
+    /// Its id.
+    pub id: MessageId,
+    /// The receiver.
+    pub to: ChildKey,
+    /// What it says.
+    pub content: Content,
+    /// When it is due.
+    pub due: u64,
+    /// From when it may be fetched: its due time, or that of its next retry.
+    pub next_at: u64,
+    /// How often it was fetched.
+    pub attempts: u32,
+    /// The last failure that was reported.
+    pub error: Option<Arc<str>>,
+    /// The token and the number of the last fetch, unless that attempt was reported as failed.
+    pub fetched: Option<(u64, u64)>,
+}
+
+/// A8: when a child that has messages is to be woken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wake {
+    /// The time.
+    pub at: u64,
+    /// How often it was claimed since the child last handled its messages.
+    pub claims: u32,
+    /// The spec with which to start the child, if it is on demand.
+    pub spec: Option<Arc<Spec>>,
+}
+
+/// What a child changes together with its state.
+#[derive(Clone, Debug, Default)]
+pub struct Changes {
+    /// The messages that it has handled.
+    pub done: BTreeSet<MessageId>,
+    /// The alarms to remove. This includes those that `sends` replaces.
+    pub cancels: BTreeSet<Arc<str>>,
+    /// New messages and alarms. No alarm appears twice, and a commit that deletes the state has none.
+    pub sends: Vec<Outgoing>,
+}
+
+/// What a request of a run does with messages.
+#[derive(Clone, Debug, Default)]
+pub struct Exchange {
+    /// Whether it leaves the state alone, because it only fetches or reports failures.
+    pub keeps_state: bool,
+    /// What the child has asked for.
+    pub changes: Changes,
+    /// The messages that the child could not handle, each with its error.
+    pub failures: Vec<(MessageId, Arc<str>)>,
+    /// If it fetches, the messages to leave out, because the run holds them.
+    pub fetch: Option<BTreeSet<MessageId>>,
+}
+
+/// A1: a save that may change and fetch messages.
+#[derive(Clone, Debug)]
+pub struct Commit {
+    /// The save.
+    pub save: Save,
+    /// A2: the last number of this run that the store has confirmed.
+    pub confirmed: u64,
+    /// The spec of the run, if it is on demand and sends itself a message.
+    pub spec: Option<Arc<Spec>>,
+    /// What it does with messages. A repetition does the same.
+    pub exchange: Arc<Exchange>,
+}
+
+impl Commit {
+    /// Whether it deletes the state, and with that all alarms.
+    pub fn deletes(&self) -> bool {
+        self.save.state.is_none() && !self.exchange.keeps_state
+    }
+
+    /// Whether it reads or changes the messages to its own child.
+    pub fn touches_own(&self) -> bool {
+        let Exchange { changes, failures, fetch, .. } = &*self.exchange;
+        self.deletes()
+            || fetch.is_some()
+            || !(changes.done.is_empty() && changes.cancels.is_empty() && failures.is_empty())
+            || changes.sends.iter().any(|send| send.to == self.save.key)
+    }
+
+    /// Returns the messages that it sends, with their ids.
+    pub fn sends(&self) -> impl Iterator<Item = (MessageId, &Outgoing)> {
+        (0..).map(|at| MessageId::new(self.save.token, self.save.number, at)).zip(&self.exchange.changes.sends)
+    }
+}
+
+impl From<Save> for Commit {
+    fn from(save: Save) -> Self {
+        Commit { save, confirmed: 0, spec: None, exchange: Arc::default() }
+    }
+}
+
+/// What a commit tells its run about messages.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Fetched {
+    /// The messages that it has fetched, by due time and id.
+    pub messages: Vec<MessageRow>,
+    /// Whether another fetch may find more. `None` unless the commit [touches its own messages](Commit::touches_own).
+    pub has_more: Option<bool>,
+}
+
+/// The result of a commit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Committed {
+    /// Whether it is done.
+    pub saved: Saved,
+    /// What its run is told.
+    pub fetched: Fetched,
+    /// The wake time that it has set for its own child.
+    pub wake_at: Option<u64>,
+}
+
+impl From<Saved> for Committed {
+    fn from(saved: Saved) -> Self {
+        Committed { saved, fetched: Fetched::default(), wake_at: None }
+    }
+}
+
+/// The answer to a claim.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claimed {
+    /// The time.
+    pub now: u64,
+    /// The children to wake, earliest first, each with its postponed row.
+    pub wakes: Vec<(ChildKey, Wake)>,
+    /// The earliest wake time that is left.
+    pub next: Option<u64>,
+    /// If it was asked for, the number of overdue messages, and the due time of the oldest or else `now`.
+    pub overdue: Option<(u64, u64)>,
+}
+
+/// A message with the spec of its receiver.
+pub type Listed = (MessageRow, Option<Arc<Spec>>);
+
+/// What an operator does to messages. Each is answered with the number of messages that it has changed.
+#[derive(Clone, Debug)]
+pub enum Edit {
+    /// Ends the backoff of these messages and of their receivers, if they are due.
+    Retry(Vec<MessageId>),
+    /// Deletes these messages.
+    Delete(Vec<MessageId>),
+    /// Adds these messages, unless their id exists or their receiver has an alarm of that name.
+    Put(Vec<Listed>),
+}

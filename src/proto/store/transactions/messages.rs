@@ -1,0 +1,284 @@
+//! What commits, claims and the edits of operators do to messages and wake times.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Result, Slot, Tables, Transaction};
+use crate::proto::Rule;
+use crate::proto::base::backoff::Backoff;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::{
+    Claimed, Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageRow, OVERDUE_AFTER,
+    Outgoing, Wake, micros,
+};
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Saved};
+use crate::spec::Spec;
+
+/// A6: the delay before a message is tried again.
+const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(3_600) };
+/// A11: the delay before a child is woken again.
+const WAKE: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(30) };
+
+/// Is given rows until it returns `false`.
+pub type Visit<'a, T> = &'a mut dyn FnMut(T) -> bool;
+
+/// The tables for the messages of one scope, within one transaction.
+#[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
+pub trait MessageTables {
+    /// A9: returns the time of the transaction.
+    fn now(&mut self) -> u64;
+    /// Returns a message.
+    fn message(&mut self, id: MessageId) -> Result<Option<MessageRow>>;
+    /// Inserts, replaces or deletes a message.
+    fn set_message(&mut self, id: MessageId, row: Option<&MessageRow>) -> Result<()>;
+    /// Returns the alarm of a child with this name, or all its alarms.
+    fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>>;
+    /// Visits the messages to a child whose `next_at` is at least `from`, by that time and their id.
+    fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()>;
+    /// Visits the messages to a child or to all, by due time and id, after this position.
+    fn by_due(
+        &mut self,
+        to: Option<&ChildKey>,
+        after: Option<(u64, MessageId)>,
+        visit: Visit<'_, MessageRow>,
+    ) -> Result<()>;
+    /// Returns how many messages were due by this time, up to `OVERDUE_MAX`, and the earliest of their due times.
+    fn count_due(&mut self, by: u64) -> Result<(u64, Option<u64>)>;
+    /// Returns the wake row of a child.
+    fn wake(&mut self, key: &ChildKey) -> Result<Option<Wake>>;
+    /// Inserts, replaces or deletes the wake row of a child.
+    fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()>;
+    /// Visits the wake rows, by their time and the bytes of their child's id.
+    fn wakes(&mut self, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()>;
+}
+
+// Commits.
+impl<T: Tables> Transaction<'_, T> {
+    /// Makes all changes before any fetch, so a message can be sent and fetched in one transaction.
+    pub(super) fn commit_all(&mut self, commits: &[Commit]) -> Result<Answer> {
+        let applied = commits.iter().map(|commit| self.apply(commit)).collect::<Result<Vec<_>>>()?;
+        let result = |(commit, (saved, is_new)): (&Commit, (Saved, bool))| match saved {
+            Saved::Done if commit.touches_own() => self.finish(commit, is_new),
+            _ => Ok(saved.into()),
+        };
+        let results = commits.iter().zip(applied).map(result).collect::<Result<_>>()?;
+        Ok(Answer::Committed { now: self.tables.now(), results })
+    }
+
+    /// Returns the verdict on a commit, and whether it is new.
+    fn apply(&mut self, commit @ Commit { save, exchange, .. }: &Commit) -> Result<(Saved, bool)> {
+        let is_intact = |slot: &Slot| slot.number >= commit.confirmed;
+        let slot = self.slot_for(save)?.filter(|it| is_intact(it) || self.rules.lacks(Rule::CommitsNoticeRestores));
+        let Some(slot) = slot else {
+            if self.rules.lacks(Rule::MessagesAreFenced) {
+                self.change_messages(commit)?;
+            }
+            return Ok((Saved::Superseded, false));
+        };
+        if self.tables.is_busy(&save.key) {
+            return Ok((Saved::Busy, false));
+        }
+        let is_new = slot.number < save.number;
+        for id in exchange.changes.done.iter().filter(|_| is_new) {
+            if self.tables.message(*id)?.is_none() && !self.rules.lacks(Rule::AcksNeedTheirMessage) {
+                return Ok((Saved::Superseded, false));
+            }
+        }
+        self.tables.set_slot(&save.key, Slot { number: save.number, ..slot })?;
+        if !exchange.keeps_state {
+            self.write_state(save)?;
+        }
+        if is_new || self.rules.lacks(Rule::RepeatsChangeNoMessages) {
+            self.change_messages(commit)?;
+        }
+        Ok((Saved::Done, is_new))
+    }
+
+    fn change_messages(&mut self, commit @ Commit { save, exchange, .. }: &Commit) -> Result<()> {
+        let now = self.tables.now();
+        exchange.changes.done.iter().try_for_each(|id| self.tables.set_message(*id, None))?;
+        exchange.changes.cancels.iter().try_for_each(|name| self.cancel(&save.key, Some(name)).map(drop))?;
+        if commit.deletes() {
+            self.cancel(&save.key, None)?;
+        }
+        for (id, error) in &exchange.failures {
+            let Some(row) = self.tables.message(*id)? else { continue };
+            let (next_at, error) = (retry_at(now, &row), Some(error.clone()));
+            self.tables.set_message(*id, Some(&MessageRow { next_at, error, fetched: None, ..row }))?;
+        }
+        for (id, Outgoing { to, spec, due, content }) in commit.sends() {
+            let (to, content, due) = (to.clone(), content.clone(), due.unwrap_or(now));
+            let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
+            self.put(&row, spec.as_ref())?;
+        }
+        Ok(())
+    }
+
+    /// Removes one alarm of a child, or all. Returns whether there were any.
+    fn cancel(&mut self, key: &ChildKey, name: Option<&str>) -> Result<bool> {
+        if name.is_none() && self.rules.lacks(Rule::DeletesCancelAlarms) {
+            return Ok(false);
+        }
+        let ids = self.tables.alarms(key, name)?;
+        ids.iter().try_for_each(|id| self.tables.set_message(*id, None)).map(|()| !ids.is_empty())
+    }
+
+    /// Removes the alarms of a child whose state is deleted outside a commit.
+    pub(super) fn cancel_alarms(&mut self, key: &ChildKey) -> Result<()> {
+        if self.cancel(key, None)? { self.reset_wake(key, false, None).map(drop) } else { Ok(()) }
+    }
+
+    /// Writes a message, and lowers the wake time of its receiver. A sender's spec replaces no other, because it may be wrong.
+    fn put(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<()> {
+        self.tables.set_message(row.id, Some(row))?;
+        let wake = self.tables.wake(&row.to)?.unwrap_or(Wake { at: row.next_at, claims: 0, spec: None });
+        let at = if self.rules.lacks(Rule::SendsLowerWakes) { wake.at } else { wake.at.min(row.next_at) };
+        self.tables.set_wake(&row.to, Some(&Wake { at, spec: wake.spec.or_else(|| spec.cloned()), ..wake }))
+    }
+
+    fn finish(&mut self, Commit { save, spec, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
+        let (key, mark) = (&save.key, (save.token, save.number));
+        let (mut messages, mut has_more, mut wake_at) = (Vec::new(), true, None);
+        match &exchange.fetch {
+            Some(held) if is_new || self.rules.lacks(Rule::RepeatedFetchesAreEqual) => {
+                (messages, has_more) = self.fetch(key, mark, held)?;
+                wake_at = self.reset_wake(key, true, spec.as_ref())?.0;
+            }
+            Some(_) => self.tables.queue(key, 0, &mut |row| {
+                messages.extend((row.fetched == Some(mark)).then_some(row));
+                true
+            })?,
+            None if is_new => (wake_at, has_more) = self.reset_wake(key, false, spec.as_ref())?,
+            None => {}
+        }
+        messages.sort_by_key(|row| (row.due, row.id));
+        Ok(Committed { saved: Saved::Done, fetched: Fetched { messages, has_more: Some(has_more) }, wake_at })
+    }
+
+    /// A6, A7: takes the next due messages. Returns them, and whether there are more.
+    fn fetch(
+        &mut self,
+        key: &ChildKey,
+        mark: (u64, u64),
+        held: &BTreeSet<MessageId>,
+    ) -> Result<(Vec<MessageRow>, bool)> {
+        let (now, rules) = (self.tables.now(), self.rules);
+        let (mut rows, mut bytes, mut has_more) = (Vec::<MessageRow>::new(), 0, false);
+        let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
+        self.tables.queue(key, 0, &mut |row| {
+            if row.next_at > now && !(row.attempts == 0 && rules.lacks(Rule::OnlyDueAreFetched)) {
+                return false;
+            } else if held.contains(&row.id) && !rules.lacks(Rule::HeldAreNotFetched) {
+                return true;
+            }
+            let is_full = rows.len() >= FETCH_MAX || bytes >= FETCH_BYTES_TARGET;
+            has_more = is_full || rows.first().is_some_and(|first| is_alone(first) || is_alone(&row));
+            bytes += row.content.body.len();
+            rows.extend((!has_more).then_some(row));
+            !has_more
+        })?;
+        for row in &mut rows {
+            (row.attempts, row.fetched) = (row.attempts.saturating_add(1), Some(mark));
+            if row.attempts > 1 || rules.lacks(Rule::FirstAttemptsKeepTheirPlace) {
+                row.next_at = retry_at(now, row);
+            }
+            self.tables.set_message(row.id, Some(row))?;
+        }
+        Ok((rows, has_more))
+    }
+
+    /// A8: sets the wake time of a child from its messages. Returns it, and whether a message is due.
+    ///
+    /// A run goes on fetching by itself, so for due messages the time matters only if the run ends. Only a fetch postpones it then.
+    fn reset_wake(&mut self, key: &ChildKey, is_fetch: bool, spec: Option<&Arc<Spec>>) -> Result<(Option<u64>, bool)> {
+        let (now, old) = (self.tables.now(), self.tables.wake(key)?);
+        let has_due = self.first_from(key, 0)?.is_some_and(|at| at <= now);
+        let kept = old.as_ref().filter(|_| !is_fetch).map_or(u64::MAX, |old| old.at);
+        let is_covered = has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
+        let again = is_covered.then(|| kept.min(now + micros(WAKE.min)));
+        let at = again.into_iter().chain(self.first_from(key, now + 1)?).min();
+        let spec = spec.cloned().or_else(|| old?.spec);
+        self.tables.set_wake(key, at.map(|at| Wake { at, claims: 0, spec }).as_ref())?;
+        Ok((at, has_due))
+    }
+
+    fn first_from(&mut self, key: &ChildKey, from: u64) -> Result<Option<u64>> {
+        let mut first = None;
+        self.tables.queue(key, from, &mut |row| {
+            first = Some(row.next_at);
+            false
+        })?;
+        Ok(first)
+    }
+}
+
+/// Never before the due time, even if the clock was set back.
+fn retry_at(now: u64, row: &MessageRow) -> u64 {
+    row.due.max(now + micros(RETRY.nth(row.attempts.saturating_sub(1))))
+}
+
+// Claims and operators.
+impl<T: Tables> Transaction<'_, T> {
+    pub(super) fn claim(&mut self, count_max: usize, counts_overdue: bool) -> Result<Answer> {
+        let (now, mut wakes, mut bytes, mut next) = (self.tables.now(), Vec::new(), 0, None);
+        self.tables.wakes(&mut |(key, wake)| {
+            let fits = wake.at <= now && wakes.len() < count_max && bytes < FETCH_BYTES_TARGET;
+            bytes += wake.spec.as_ref().map_or(0, |spec| spec.args.len());
+            wakes.extend(fits.then_some((key, wake)));
+            fits
+        })?;
+        for (key, wake) in &mut wakes {
+            (wake.at, wake.claims) = (now + micros(WAKE.nth(wake.claims)), wake.claims.saturating_add(1));
+            self.tables.set_wake(key, Some(&*wake).filter(|_| !self.rules.lacks(Rule::ClaimsOnlyPostpone)))?;
+        }
+        self.tables.wakes(&mut |(_, wake)| {
+            next = Some(wake.at);
+            false
+        })?;
+        let overdue = counts_overdue.then(|| self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER))));
+        let overdue = overdue.transpose()?.map(|(count, oldest)| (count, oldest.unwrap_or(now)));
+        Ok(Answer::Claimed(Claimed { now, wakes, next, overdue }))
+    }
+
+    pub(super) fn list_messages(&mut self, to: Option<&ChildKey>, after: Option<(u64, MessageId)>) -> Result<Answer> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        self.tables.by_due(to, after, &mut |row| {
+            bytes += row.content.body.len();
+            rows.push(row);
+            rows.len() < LISTED_MAX && bytes <= ANSWER_BYTES_TARGET
+        })?;
+        let listed = |row: MessageRow| self.tables.wake(&row.to).map(|wake| (row, wake.and_then(|it| it.spec)));
+        let messages = rows.into_iter().map(listed).collect::<Result<_>>()?;
+        Ok(Answer::Messages { now: self.tables.now(), messages })
+    }
+
+    pub(super) fn edit_messages(&mut self, edit: &Edit) -> Result<Answer> {
+        let edited: Result<Vec<bool>> = match edit {
+            Edit::Retry(ids) => ids.iter().map(|id| self.retry_message(*id)).collect(),
+            Edit::Delete(ids) => ids.iter().map(|id| self.delete_message(*id)).collect(),
+            Edit::Put(rows) => rows.iter().map(|(row, spec)| self.import_message(row, spec.as_ref())).collect(),
+        };
+        Ok(Answer::Edited(edited?.into_iter().filter(|is_edited| *is_edited).count()))
+    }
+
+    fn retry_message(&mut self, id: MessageId) -> Result<bool> {
+        let now = self.tables.now();
+        let Some(row) = self.tables.message(id)?.filter(|row| row.due <= now) else { return Ok(false) };
+        self.put(&MessageRow { next_at: row.due, ..row }, None).map(|()| true)
+    }
+
+    fn delete_message(&mut self, id: MessageId) -> Result<bool> {
+        let Some(row) = self.tables.message(id)? else { return Ok(false) };
+        self.tables.set_message(id, None)?;
+        self.reset_wake(&row.to, false, None).map(|_| true)
+    }
+
+    fn import_message(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<bool> {
+        let same_name = row.content.alarm.as_ref().map(|name| self.tables.alarms(&row.to, Some(name))).transpose()?;
+        if self.tables.message(row.id)?.is_some() || same_name.is_some_and(|ids| !ids.is_empty()) {
+            return Ok(false);
+        }
+        self.put(&MessageRow { fetched: None, ..row.clone() }, spec).map(|()| true)
+    }
+}

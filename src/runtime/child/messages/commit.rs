@@ -1,0 +1,205 @@
+//! A save that also sends, cancels and acknowledges durable messages.
+
+use std::fmt;
+use std::future::IntoFuture;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use super::message::checked;
+use super::{Delivery, Message};
+use crate::error::{MessageError, SaveError};
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::store::mailbox::{Generation, Mailbox};
+use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Outgoing, to_system_time};
+use crate::runtime::child::context::ChildContext;
+use crate::runtime::child::saved_state::EncodedState;
+use crate::runtime::rpc::{ChildRef, Request};
+use crate::runtime::sync::BoxCall;
+use crate::runtime::system::clock::wall_ms;
+
+impl ChildContext {
+    /// Begins a [`save`](Self::save) that also sends, cancels and acknowledges [durable messages](crate::messages), all in one
+    /// transaction. The state is serialized at once. It costs one statement, shared with the other children of this node.
+    ///
+    /// # Errors
+    /// As for `save`, and [`SaveError::Message`] if a message is invalid or a limit is exceeded. Once anything is added to a commit, other
+    /// saves fail with [`SaveError::NotLoaded`] until it has succeeded or the run has loaded again. So return its error from the run.
+    ///
+    /// # Example
+    /// ```
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Credit { cents: u64 }
+    /// # impl haulout::Request for Credit { const NAME: &'static str = "credit"; type Reply = (); }
+    /// async fn pay(ctx: &haulout::ChildContext, balance: &mut u64, cents: u64) -> Result<(), haulout::SaveError> {
+    ///     *balance -= cents;
+    ///     ctx.commit(balance).send(&ctx.child("bob"), Credit { cents }).await
+    /// }
+    /// ```
+    #[doc(alias = "outbox", alias = "transaction")]
+    pub fn commit<S: Serialize + ?Sized>(&self, state: &S) -> Commit {
+        Commit::new(self, self.encode(state).map(Some))
+    }
+
+    /// Like [`commit`](Self::commit), with a state from [`encode`](Self::encode). `None` deletes the saved state and cancels all alarms,
+    /// including those of this commit.
+    ///
+    /// # Example
+    /// ```
+    /// async fn expire(ctx: &haulout::ChildContext, alarm: haulout::messages::Delivery) -> Result<(), haulout::SaveError> {
+    ///     ctx.commit_encoded(None).done(alarm).await
+    /// }
+    /// ```
+    pub fn commit_encoded(&self, state: Option<EncodedState>) -> Commit {
+        Commit::new(self, Ok(state))
+    }
+
+    /// Returns the time of the store's clock, which alone decides when a message is due. It costs no statement, is accurate to a round
+    /// trip, and follows a step of that clock within about a second.
+    ///
+    /// Without [durable messages](crate::ScopeBuilder::durable_messages) it is the time of this machine. It may also be before the run
+    /// has loaded.
+    ///
+    /// # Example
+    /// ```
+    /// # fn example(ctx: haulout::ChildContext) {
+    /// let in_an_hour = ctx.now() + std::time::Duration::from_secs(3_600);
+    /// # }
+    /// ```
+    pub fn now(&self) -> SystemTime {
+        to_system_time(
+            self.store_use().and_then(|store| store.now()).unwrap_or_else(|| wall_ms().saturating_mul(1_000)),
+        )
+    }
+}
+
+/// A transaction that has not started, from [`ChildContext::commit`]. Await it, which also reports an error of any step.
+///
+/// It takes up to 10,000 messages, alarms and cancellations, and 16 MiB of them.
+#[must_use = "nothing happens until it is awaited"]
+pub struct Commit {
+    ctx: ChildContext,
+    /// Whether it is the open commit of the mailbox.
+    is_open: bool,
+    parts: Result<Parts, SaveError>,
+}
+
+#[derive(Default)]
+struct Parts {
+    generation: Generation,
+    state: Option<Bytes>,
+    changes: Changes,
+    alarms: OrdMap<Arc<str>, Outgoing>,
+    count: usize,
+    bytes: usize,
+}
+
+impl Parts {
+    fn count(&mut self, bytes: usize) -> Result<(), MessageError> {
+        (self.count, self.bytes) = (self.count + 1, self.bytes + bytes);
+        (self.count <= COMMIT_MESSAGES_MAX && self.bytes <= COMMIT_BYTES_MAX).then_some(()).ok_or(MessageError::TooMany)
+    }
+}
+
+impl Commit {
+    fn new(ctx: &ChildContext, state: Result<Option<EncodedState>, SaveError>) -> Self {
+        let parts = |generation| Ok(Parts { generation, state: state?.map(|it| it.0), ..Parts::default() });
+        Commit { ctx: ctx.clone(), is_open: false, parts: ctx.check_save().and_then(parts) }
+    }
+
+    /// Sends a child of this scope a message of up to 64 KiB. If the handle is [on demand](ChildContext::on_demand), the message starts
+    /// the child. Otherwise it waits until a child with that id runs.
+    pub fn send<R: Request>(self, to: &ChildRef, request: R) -> Self {
+        self.push_with(|| Message::to(to, request))
+    }
+
+    /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled.
+    #[doc(alias = "schedule", alias = "delay")]
+    pub fn send_at<R: Request>(self, to: &ChildRef, due: SystemTime, request: R) -> Self {
+        self.push_with(|| Ok(Message::to(to, request)?.at(due)))
+    }
+
+    /// Sends this child a message at `due`, or at once if that has passed. It replaces an alarm with the same name, of 1 to 255 bytes. If
+    /// the child is on demand, the alarm starts it.
+    #[doc(alias = "reminder", alias = "timer", alias = "cron")]
+    pub fn alarm<R: Request>(self, name: &str, due: SystemTime, request: R) -> Self {
+        self.push_with(|| Message::alarm(name, due, request))
+    }
+
+    /// Cancels the alarm with this name, if there is one. The inbox does not return it afterwards, even if it is already due.
+    pub fn cancel_alarm(self, name: &str) -> Self {
+        self.change(|parts, _| {
+            parts.alarms.remove(name);
+            parts.changes.cancels.extend(checked(name).ok());
+            Ok(parts.count(0)?)
+        })
+    }
+
+    /// Acknowledges a message, which deletes it.
+    #[doc(alias = "ack")]
+    pub fn done(self, delivery: Delivery) -> Self {
+        self.change(|parts, ctx| {
+            let id = ctx.store_use().and_then(|store| delivery.into_id(store, parts.generation));
+            parts.changes.done.insert(id.ok_or(SaveError::NotLoaded)?);
+            Ok(())
+        })
+    }
+
+    /// Adds a message or an alarm that is already serialized.
+    pub fn push(self, message: Message) -> Self {
+        self.push_with(|| Ok(message))
+    }
+
+    fn push_with(self, message: impl FnOnce() -> Result<Message, MessageError>) -> Self {
+        self.change(|parts, ctx| {
+            let message = message()?;
+            parts.count(message.size())?;
+            let message = message.sent_by(&ctx.target())?;
+            parts.changes.cancels.extend(message.content.alarm.clone());
+            match message.content.alarm.clone() {
+                Some(name) => _ = parts.alarms.insert(name, message),
+                None => parts.changes.sends.push(message),
+            }
+            Ok(())
+        })
+    }
+
+    /// A5: the commit is opened even if it has already failed.
+    fn change(self, change: impl FnOnce(&mut Parts, &ChildContext) -> Result<(), SaveError>) -> Self {
+        let Commit { ctx, is_open, parts } = self;
+        let opened = ctx.store_use().filter(|_| !is_open).map_or(Ok(()), |store| {
+            store.with_mailbox(Mailbox::open_commit).unwrap_or_else(|| {
+                store.forget_load();
+                Err(MessageError::Disabled.into())
+            })
+        });
+        let parts = parts.and_then(|mut parts| opened.and_then(|()| change(&mut parts, &ctx)).map(|()| parts));
+        Commit { ctx, is_open: true, parts }
+    }
+}
+
+impl IntoFuture for Commit {
+    type Output = Result<(), SaveError>;
+    type IntoFuture = BoxCall<Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        let Commit { ctx, is_open, parts } = self;
+        let parts = parts.map(|Parts { generation, state, mut changes, alarms, .. }| {
+            let Some(store) = ctx.store_use().filter(|_| is_open) else { return (state, None) };
+            changes.sends.extend(alarms.into_values().filter(|_| state.is_some()));
+            store.with_mailbox(|mailbox| mailbox.await_commit(generation, &changes, state.is_none()));
+            (state, Some(Box::new((generation, changes))))
+        });
+        Box::pin(async move {
+            let (state, changes) = parts?;
+            ctx.replace_saved(state, changes).await
+        })
+    }
+}
+
+impl fmt::Debug for Commit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Commit").field("of", self.ctx.id()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,88 @@
+//! A durable message or an alarm that is not committed yet.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use crate::error::MessageError;
+use crate::proto::crdt::ChildKey;
+use crate::proto::rpc::Target;
+use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, Outgoing, from_system_time};
+use crate::runtime::rpc::ChildRef;
+use crate::runtime::rpc::request::{self, Request};
+use crate::spec::{NAME_BYTES_MAX, Spec};
+
+/// A serialized message or alarm, for [`Commit::push`](super::Commit::push). Use it to check a message before changing any state.
+///
+/// # Example
+/// ```
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Credit { cents: u64 }
+/// # impl haulout::Request for Credit { const NAME: &'static str = "credit"; type Reply = (); }
+/// # async fn example(ctx: haulout::ChildContext, mut cents: u64) -> Result<(), haulout::BoxError> {
+/// let credit = haulout::messages::Message::to(&ctx.child("bob"), Credit { cents: 5 })?;
+/// cents -= 5;
+/// ctx.commit(&cents).push(credit).await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+#[must_use = "nothing is sent until it is committed"]
+pub struct Message {
+    /// `None` for an alarm.
+    to: Option<Target>,
+    spec: Option<Arc<Spec>>,
+    due: Option<u64>,
+    content: Content,
+}
+
+impl Message {
+    /// Creates a message that is due when it is committed.
+    ///
+    /// # Errors
+    /// [`MessageError`] if the handle is invalid, or the request can't be serialized or exceeds 64 KiB.
+    pub fn to<R: Request>(child: &ChildRef, request: R) -> Result<Message, MessageError> {
+        let (to, spec) = child.address()?;
+        Ok(Message { to: Some(to), spec, due: None, content: content(None, &request)? })
+    }
+
+    /// Creates an [alarm](super::Commit::alarm) for the child that commits it.
+    ///
+    /// # Errors
+    /// [`MessageError`] unless the name has 1 to 255 bytes, or if the request can't be serialized or exceeds 64 KiB.
+    pub fn alarm<R: Request>(name: &str, due: SystemTime, request: R) -> Result<Message, MessageError> {
+        Ok(Message { to: None, spec: None, due: None, content: content(Some(checked(name)?), &request)? }.at(due))
+    }
+
+    /// Sets the due time, rounded up to a microsecond and limited to the years 1970 to 9999.
+    pub fn at(self, due: SystemTime) -> Message {
+        Message { due: Some(from_system_time(due)), ..self }
+    }
+
+    /// Returns how many bytes it counts towards [the limit of a commit](crate::messages::COMMIT_BYTES_MAX).
+    pub fn size(&self) -> usize {
+        self.content.body.len() + self.spec.as_ref().map_or(0, |spec| spec.args.len())
+    }
+
+    pub(super) fn sent_by(self, sender: &Target) -> Result<Outgoing, MessageError> {
+        let Message { to, spec, due, content } = self;
+        let to = Some(to.as_ref().unwrap_or(sender)).filter(|to| to.scope() == sender.scope());
+        Ok(Outgoing { to: ChildKey::new(to.ok_or(MessageError::OtherScope)?.id().clone()), spec, due, content })
+    }
+}
+
+fn content<R: Request>(alarm: Option<Arc<str>>, request: &R) -> Result<Content, MessageError> {
+    let body = request::write(request).map_err(|why| MessageError::Unwritable(why.into()))?;
+    if body.len() > MESSAGE_BYTES_MAX {
+        return Err(MessageError::TooLarge { len: body.len(), max: MESSAGE_BYTES_MAX });
+    }
+    Ok(Content { alarm, name: checked(R::NAME)?, body })
+}
+
+pub(super) fn checked(name: &str) -> Result<Arc<str>, MessageError> {
+    (1..=NAME_BYTES_MAX).contains(&name.len()).then(|| name.into()).ok_or(MessageError::Name { len: name.len() })
+}
+
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Message").field("name", &self.content.name).field("size", &self.size()).finish_non_exhaustive()
+    }
+}

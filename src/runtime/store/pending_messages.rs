@@ -1,0 +1,216 @@
+//! An operator's access to durable messages: listing, retrying, deleting, exporting and importing them without a node.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+
+use super::saved_states::{TIMEOUT, unexpected_answer};
+use super::{ScopeName, Store, export};
+use crate::error::StoreError;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::{
+    Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageRow, OVERDUE_AFTER, TIME_MAX, to_system_time,
+};
+use crate::proto::store::{Answer, Operation};
+use crate::runtime::codec::values;
+use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
+
+/// The first byte of [`PendingMessage::to_bytes`]. Users keep exports, so every later version must read this one.
+const FORMAT: u8 = 1;
+/// That format: the id, the alarm, the name, the request, the due and the retry time, the attempts, the error and the spec.
+type Exported<'a> =
+    (u8, [u8; 20], Option<&'a str>, &'a str, &'a [u8], u64, u64, u32, Option<&'a str>, Option<Arc<Spec>>);
+/// How many messages one transaction changes. Commits for their receivers wait meanwhile.
+const BATCH_MAX: usize = 256;
+
+/// The durable messages and alarms of one scope that are not acknowledged yet, from [`Store::messages`].
+///
+/// Each request times out after 60 s. All methods return [`StoreError`] if the database fails, and [`StoreError::Permission`] if it lacks
+/// the tables for messages.
+#[derive(Clone, Debug)]
+pub struct PendingMessages {
+    store: Store,
+    scope: Arc<ScopeName>,
+}
+
+/// A durable message or an alarm in the store.
+#[derive(Clone)]
+pub struct PendingMessage {
+    row: MessageRow,
+    spec: Option<Arc<Spec>>,
+    /// The store's time when it was listed.
+    now: u64,
+}
+
+impl Store {
+    /// Returns the pending messages of a scope, for an operator. It needs no node. An unknown cluster or scope has none.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(store: haulout::Store) -> Result<(), haulout::StoreError> {
+    /// let messages = store.messages("shop", "bank");
+    /// for message in messages.page(None, None).await?.iter().filter(|message| message.overdue().is_some()) {
+    ///     println!("{} to {}: {:?}", message.name(), message.to(), message.error());
+    ///     messages.retry([message.id()]).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn messages(&self, cluster: &str, scope: &str) -> PendingMessages {
+        PendingMessages { store: self.clone(), scope: export::name(cluster, scope) }
+    }
+}
+
+impl PendingMessages {
+    /// Returns the next messages to one child or to all, earliest due time first: from the beginning, or after this message.
+    ///
+    /// A page has up to 1,000 messages, and ends early after 8 MiB. An empty one is the last. Different pages are not read at one moment.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`].
+    #[doc(alias = "list", alias = "export")]
+    pub async fn page(
+        &self,
+        to: Option<&ChildId>,
+        after: Option<&PendingMessage>,
+    ) -> Result<Vec<PendingMessage>, StoreError> {
+        let (to, after) = (to.cloned().map(ChildKey::new), after.map(|it| (it.row.due, it.row.id)));
+        let answer = self.store.run(&self.scope, Operation::ListMessages { to, after }, TIMEOUT).await?;
+        let Answer::Messages { now, messages } = answer else { return Err(unexpected_answer()) };
+        Ok(messages.into_iter().map(|(row, spec)| PendingMessage { row, spec, now }).collect())
+    }
+
+    /// Ends the backoff of these messages, so that they are tried again within a second. Returns how many of them exist and are due.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`]. Some may have been retried, and it is safe to try again.
+    pub async fn retry(&self, ids: impl IntoIterator<Item = MessageId>) -> Result<usize, StoreError> {
+        self.edit(Vec::from_iter(BTreeSet::from_iter(ids)), Edit::Retry).await
+    }
+
+    /// Deletes these messages for good, and returns how many existed. What their senders have saved, such as a debit, stays.
+    ///
+    /// A run that has already fetched one is restarted when it acknowledges it, so the message has no effect on saved state.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`]. Some may have been deleted, and it is safe to try again.
+    pub async fn delete(&self, ids: impl IntoIterator<Item = MessageId>) -> Result<usize, StoreError> {
+        self.edit(Vec::from_iter(BTreeSet::from_iter(ids)), Edit::Delete).await
+    }
+
+    /// Adds exported messages, and returns how many were new. It leaves out one whose id exists, or whose receiver has an alarm of that
+    /// name. Live nodes deliver them at once, so import the states first.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`]. Some may have been added. Try again only if no node has run since, or they are delivered twice.
+    #[doc(alias = "import")]
+    pub async fn put(&self, messages: Vec<PendingMessage>) -> Result<usize, StoreError> {
+        self.edit(messages.into_iter().map(|it| (it.row, it.spec)).collect(), Edit::Put).await
+    }
+
+    async fn edit<T: Clone>(&self, all: Vec<T>, edit: fn(Vec<T>) -> Edit) -> Result<usize, StoreError> {
+        let mut total = 0;
+        for batch in all.chunks(BATCH_MAX) {
+            let answer = self.store.run(&self.scope, Operation::EditMessages(edit(batch.to_vec())), TIMEOUT).await?;
+            let Answer::Edited(count) = answer else { return Err(unexpected_answer()) };
+            total += count;
+        }
+        Ok(total)
+    }
+}
+
+impl PendingMessage {
+    /// Returns its id.
+    pub fn id(&self) -> MessageId {
+        self.row.id
+    }
+
+    /// Returns its receiver.
+    pub fn to(&self) -> &ChildId {
+        self.row.to.id()
+    }
+
+    /// Returns the [name](crate::Request::NAME) of its request.
+    pub fn name(&self) -> &str {
+        &self.row.content.name
+    }
+
+    /// Returns the name of the alarm, or `None` for another message.
+    pub fn alarm(&self) -> Option<&str> {
+        self.row.content.alarm.as_deref()
+    }
+
+    /// Returns when it is due.
+    pub fn due(&self) -> SystemTime {
+        to_system_time(self.row.due)
+    }
+
+    /// Returns how late it was by the store's clock when it was listed, if that is 30 s or more.
+    pub fn overdue(&self) -> Option<Duration> {
+        Some(Duration::from_micros(self.now.saturating_sub(self.row.due))).filter(|late| *late >= OVERDUE_AFTER)
+    }
+
+    /// Returns how often its receiver has fetched it. If an overdue message has 0, the receiver is not running or is not reading.
+    pub fn attempts(&self) -> u32 {
+        self.row.attempts
+    }
+
+    /// Returns when its backoff ends, if it has one.
+    pub fn retry_at(&self) -> Option<SystemTime> {
+        (self.row.next_at > self.row.due).then(|| to_system_time(self.row.next_at))
+    }
+
+    /// Returns the last error that its receiver has reported. An attempt that ends the run reports none.
+    pub fn error(&self) -> Option<&str> {
+        self.row.error.as_deref()
+    }
+
+    /// Deserializes the request, or returns `None` if it is not a `T`. `serde_json::Value` reads any that JSON can represent.
+    pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
+        values::read(&self.row.content.body).ok()
+    }
+
+    /// Encodes everything but the receiver's id. Later versions of haulout can read it.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let MessageRow { id, ref content, due, next_at, attempts, .. } = self.row;
+        let exported: Exported<'_> = (
+            FORMAT,
+            id.0,
+            self.alarm(),
+            self.name(),
+            &content.body,
+            due,
+            next_at,
+            attempts,
+            self.error(),
+            self.spec.clone(),
+        );
+        postcard::to_stdvec(&exported).unwrap_or_default()
+    }
+
+    /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
+    pub fn from_bytes(to: ChildId, bytes: &[u8]) -> Option<PendingMessage> {
+        let (exported, rest) = postcard::take_from_bytes::<Exported<'_>>(bytes).ok()?;
+        let (FORMAT, id, alarm, name, body, due, next_at, attempts, error, spec) = exported else { return None };
+        let is_valid = rest.is_empty()
+            && alarm.into_iter().chain([name]).all(|name| (1..=NAME_BYTES_MAX).contains(&name.len()))
+            && body.len().max(error.map_or(0, str::len)) <= MESSAGE_BYTES_MAX
+            && (due..=TIME_MAX).contains(&next_at)
+            && spec.as_ref().is_none_or(|spec| !spec.is_too_large());
+        let content = Content { alarm: alarm.map(Arc::from), name: name.into(), body: Bytes::copy_from_slice(body) };
+        let (id, to, error) = (MessageId(id), ChildKey::new(to), error.map(Arc::from));
+        let row = MessageRow { id, to, content, due, next_at, attempts, error, fetched: None };
+        is_valid.then_some(PendingMessage { row, spec, now: 0 })
+    }
+}
+
+impl fmt::Debug for PendingMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("PendingMessage");
+        fields.field("id", &self.id()).field("to", self.to()).field("name", &self.name());
+        fields.field("attempts", &self.attempts()).field("error", &self.error()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,100 @@
+//! Saves that change and fetch messages. Their SQL is in `sql/addition-2-commits.sql`.
+
+use std::collections::BTreeMap;
+
+use tokio_postgres::Row;
+
+use super::messages::{AFTER_MESSAGE, call, contents, message, message_ids, specs};
+use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed};
+use crate::proto::store::messages::{Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageRow};
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, Saved};
+use crate::runtime::store::columns::{self, ordered};
+
+// The verdicts of commits that are done.
+const NEW: i64 = 1;
+const REPEATED: i64 = 2;
+
+pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
+    let rows = send(caller, commits).await?;
+    let (first, inline) = rows.split_first().ok_or_else(malformed)?;
+    let verdicts: Vec<i64> = array(first, AFTER_MESSAGE + 1, commits.len())?;
+    let numbers =
+        |column| get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + column).map(Option::unwrap_or_default);
+    let (times, with_more, unread) = (numbers(2)?, numbers(4)?, numbers(5)?);
+    let has_due = get::<Option<Vec<bool>>>(first, AFTER_MESSAGE + 3)?.unwrap_or_default();
+    let unread = commits.iter().enumerate().filter_map(|(at, commit)| match verdicts[at] {
+        REPEATED => commit.exchange.fetch.as_ref().map(|_| (commit, FETCH_MAX as i64)),
+        _ => Some((commit, unread.get(at)?.filter(|count| *count > 0)?)),
+    });
+    let (unread, mut fetched) = (Vec::from_iter(unread), BTreeMap::<_, Vec<MessageRow>>::new());
+    for row in read_fetched(caller, unread).await?.iter().chain(inline) {
+        let row = message(row)?;
+        fetched.entry(row.to.clone()).or_default().push(row);
+    }
+    let result = |(at, commit): (usize, &Commit)| {
+        let has_more = match verdicts[at] {
+            BUSY => return Ok(Saved::Busy.into()),
+            SUPERSEDED => return Ok(Saved::Superseded.into()),
+            NEW if commit.exchange.fetch.is_some() => with_more.contains(&Some(at as i64 + 1)),
+            NEW => has_due.get(at) == Some(&true),
+            REPEATED => true,
+            _ => return Err(malformed()),
+        };
+        let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
+        messages.sort_by_key(|row| (row.due, row.id));
+        let fetched = Fetched { messages, has_more: commit.touches_own().then_some(has_more) };
+        Ok(Committed { saved: Saved::Done, fetched, wake_at: times.get(at).and_then(|at| at.map(columns::time)) })
+    };
+    let results = commits.iter().enumerate().map(result).collect::<Result<_>>()?;
+    Ok(Answer::Committed { now: columns::time(get(first, AFTER_MESSAGE)?), results })
+}
+
+/// Returns the items of all commits, each with the position of its commit from 1.
+fn numbered<'a, I: IntoIterator>(commits: &'a [Commit], items: impl Fn(&'a Commit) -> I) -> (Vec<i64>, Vec<I::Item>) {
+    (1..).zip(commits).flat_map(|(at, commit)| items(commit).into_iter().map(move |item| (at, item))).unzip()
+}
+
+async fn send(caller: &Caller<'_>, commits: &[Commit]) -> Result<Vec<Row>> {
+    let (each, own_specs) = (|| commits.iter(), specs(commits.iter().map(|it| &it.spec))?);
+    let (tokens, numbers, confirmed): (Vec<_>, Vec<_>, Vec<_>) =
+        each().map(|it| (ordered(it.save.token), ordered(it.save.number), ordered(it.confirmed))).collect();
+    let (keeps, touches, fetches): (Vec<_>, Vec<_>, Vec<_>) =
+        each().map(|it| (it.exchange.keeps_state, it.touches_own(), it.exchange.fetch.is_some())).collect();
+    let (own, states) = (ids(each().map(|it| &it.save.key)), Vec::from_iter(each().map(|it| it.save.state.as_deref())));
+    let kinds =
+        Vec::from_iter(each().map(|it| Some(it.save.state.as_ref().and(it.save.kind.as_ref())?.as_str().as_bytes())));
+    let held = message_ids(each().flat_map(|it| &it.exchange.fetch).flatten());
+
+    let (done_of, done) = numbered(commits, |it| message_ids(&it.exchange.changes.done));
+    let (cancel_of, cancel_names) = numbered(commits, |it| {
+        it.exchange.changes.cancels.iter().map(|name| Some(name.as_bytes())).chain(it.deletes().then_some(None))
+    });
+    let cancel_targets = Vec::from_iter(cancel_of.iter().map(|at| own[*at as usize - 1]));
+    let (failed_of, failures) = numbered(commits, |it| &it.exchange.failures);
+    let (failed, errors): (Vec<_>, Vec<_>) = failures.iter().map(|(id, error)| (&id.0[..], error.as_bytes())).unzip();
+
+    let (sent_of, sends) = numbered(commits, Commit::sends);
+    let (sent, each) = (message_ids(sends.iter().map(|(id, _)| id)), || sends.iter().map(|(_, send)| *send));
+    let (targets, dues) = (ids(each().map(|it| &it.to)), Vec::from_iter(each().map(|it| it.due.map(ordered))));
+    let ((alarms, names, bodies), specs) = (contents(each().map(|it| &it.content)), specs(each().map(|it| &it.spec))?);
+
+    let arguments: [&[&dyn Parameter]; 4] = [
+        &[&own, &tokens, &numbers, &confirmed, &keeps, &states, &kinds],
+        &[&touches, &fetches, &own_specs, &held, &(FETCH_MAX as i64), &(FETCH_BYTES_TARGET as i64)],
+        &[&done_of, &done, &cancel_of, &cancel_targets, &cancel_names, &failed_of, &failed, &errors],
+        &[&sent_of, &sent, &targets, &alarms, &names, &bodies, &dues, &specs],
+    ];
+    call(caller, "commit_messages", &arguments.concat()).await
+}
+
+/// Reads the messages of fetches that are repeated or large, up to a count for each.
+async fn read_fetched(caller: &Caller<'_>, fetches: Vec<(&Commit, i64)>) -> Result<Vec<Row>> {
+    if fetches.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (tokens, numbers, counts): (Vec<_>, Vec<_>, Vec<_>) =
+        fetches.iter().map(|(it, count)| (ordered(it.save.token), ordered(it.save.number), *count)).collect();
+    let targets = ids(fetches.iter().map(|(it, _)| &it.save.key));
+    call(caller, "read_fetched", &[&targets, &tokens, &numbers, &counts]).await
+}

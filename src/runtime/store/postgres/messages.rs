@@ -1,0 +1,107 @@
+//! Claims, and what operators do to messages. Their SQL is in `sql/addition-2-tables.sql` and `sql/addition-2-operators.sql`.
+
+use std::sync::Arc;
+
+use tokio_postgres::Row;
+
+use super::install::Addition;
+use super::statement::{Caller, Parameter, array, get, ids, malformed};
+use crate::error::StoreError;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::{
+    Claimed, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Wake, micros,
+};
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
+use crate::runtime::store::columns::{self, RowDecoder, ordered};
+use crate::spec::Spec;
+
+/// The first column after those of a message.
+pub(super) const AFTER_MESSAGE: usize = 12;
+
+/// Calls a function for messages. If only those are missing, the error says how to add them.
+pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
+    match caller.call(function, arguments).await {
+        Err(StoreError::Replaced) => {
+            caller.call("enter", &[]).await?;
+            Err(StoreError::Permission("to create the tables for durable messages".into()))
+        }
+        result => result.inspect(|_| caller.schema.note_usable(Addition::Messages)),
+    }
+}
+
+/// Reads the message with which a row begins.
+pub(super) fn message(row: &Row) -> Result<MessageRow> {
+    columns::message(|at| get(row, at), |at| get(row, at))
+}
+
+/// The columns for the names of the alarms, the names of the requests, and the requests.
+type Contents<'a> = (Vec<Option<&'a [u8]>>, Vec<&'a [u8]>, Vec<&'a [u8]>);
+
+pub(super) fn contents<'a>(all: impl Iterator<Item = &'a Content>) -> Contents<'a> {
+    all.map(|it| (it.alarm.as_deref().map(str::as_bytes), it.name.as_bytes(), &it.body[..])).collect()
+}
+
+pub(super) fn specs<'a>(all: impl Iterator<Item = &'a Option<Arc<Spec>>>) -> Result<Vec<Option<Vec<u8>>>> {
+    all.map(|spec| spec.as_deref().map(columns::spec_column).transpose()).collect()
+}
+
+pub(super) fn message_ids<'a>(all: impl IntoIterator<Item = &'a MessageId>) -> Vec<&'a [u8]> {
+    all.into_iter().map(|id| &id.0[..]).collect()
+}
+
+pub(super) async fn claim(caller: &Caller<'_>, count_max: usize, counts_overdue: bool) -> Result<Answer> {
+    let [after, overdue_max] = [micros(OVERDUE_AFTER), if counts_overdue { OVERDUE_MAX } else { 0 }].map(ordered);
+    let arguments: [&dyn Parameter; 4] = [&(count_max as i64), &(FETCH_BYTES_TARGET as i64), &after, &overdue_max];
+    let row = &call(caller, "claim_wakes", &arguments).await?.pop().ok_or_else(malformed)?;
+    let (targets, mut decoder) = (get::<Vec<&[u8]>>(row, 4)?, RowDecoder::default());
+    let (times, claims) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
+    let wake = |(n, spec): (usize, Option<&[u8]>)| {
+        let spec = spec.and_then(|spec| decoder.spec(spec));
+        Ok((columns::key(targets[n])?, Wake { at: columns::time(times[n]), claims: columns::tries(claims[n]), spec }))
+    };
+    Ok(Answer::Claimed(Claimed {
+        now: columns::time(get(row, 0)?),
+        wakes: array(row, 7, targets.len())?.into_iter().enumerate().map(wake).collect::<Result<_>>()?,
+        next: get::<Option<i64>>(row, 1)?.map(columns::time),
+        overdue: counts_overdue.then_some((columns::counter(get(row, 2)?, "a count")?, columns::time(get(row, 3)?))),
+    }))
+}
+
+pub(super) async fn list(
+    caller: &Caller<'_>,
+    to: Option<&ChildKey>,
+    after: Option<(u64, MessageId)>,
+) -> Result<Answer> {
+    let to = to.map_or(&[][..], |key| key.id().as_bytes());
+    let (due, id) = after.as_ref().map_or((-1, &[][..]), |(due, id)| (ordered(*due), &id.0[..]));
+    let rows =
+        call(caller, "list_messages", &[&to, &due, &id, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)]).await?;
+    let (first, mut decoder) = (rows.first().ok_or_else(malformed)?, RowDecoder::default());
+    let listed =
+        |row| Ok((message(row)?, get::<Option<&[u8]>>(row, AFTER_MESSAGE + 1)?.and_then(|it| decoder.spec(it))));
+    let is_empty = get::<Option<i32>>(first, 0)?.is_none();
+    let messages = rows.iter().filter(|_| !is_empty).map(listed).collect::<Result<_>>()?;
+    Ok(Answer::Messages { now: columns::time(get(first, AFTER_MESSAGE)?), messages })
+}
+
+pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {
+    let rows = match edit {
+        Edit::Retry(ids) => call(caller, "retry_messages", &[&message_ids(ids)]).await?,
+        Edit::Delete(ids) => call(caller, "delete_messages", &[&message_ids(ids)]).await?,
+        Edit::Put(all) => put(caller, all).await?,
+    };
+    let count: i64 = get(rows.first().ok_or_else(malformed)?, 0)?;
+    usize::try_from(count).map(Answer::Edited).map_err(|_| malformed())
+}
+
+async fn put(caller: &Caller<'_>, all: &[Listed]) -> Result<Vec<Row>> {
+    let (rows, specs) = (|| all.iter().map(|(row, _)| row), specs(all.iter().map(|(_, spec)| spec))?);
+    let (ids, targets) = (message_ids(rows().map(|row| &row.id)), ids(rows().map(|row| &row.to)));
+    let (alarms, names, bodies) = contents(rows().map(|row| &row.content));
+    let (dues, times, attempts): (Vec<_>, Vec<_>, Vec<_>) =
+        rows().map(|row| (ordered(row.due), ordered(row.next_at), i64::from(row.attempts))).collect();
+    let errors = Vec::from_iter(rows().map(|row| row.error.as_deref().map(str::as_bytes)));
+    call(caller, "put_messages", &[&ids, &targets, &alarms, &names, &bodies, &dues, &times, &attempts, &errors, &specs])
+        .await
+}

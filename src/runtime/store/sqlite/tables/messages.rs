@@ -1,0 +1,115 @@
+//! The statements for durable messages and wake times.
+
+use rusqlite::{Params, Row, params};
+
+use super::{ScopeTables, bytes, classify, get, unless_missing};
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::LISTED_MAX;
+use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX, Wake};
+use crate::proto::store::transactions::{MessageTables, Result, Visit};
+use crate::runtime::store::columns::{self, RowDecoder, ordered};
+
+fn optional<'a>(row: &'a Row<'_>, column: usize) -> Result<Option<&'a [u8]>> {
+    row.get_ref(column).map_err(classify)?.as_bytes_or_null().map_err(columns::corrupt)
+}
+
+fn message(row: &Row<'_>) -> Result<MessageRow> {
+    columns::message(|at| optional(row, at), |at| get(row, at))
+}
+
+fn wake(row: &Row<'_>) -> Result<Wake> {
+    let spec = optional(row, 4)?.and_then(|spec| RowDecoder::default().spec(spec));
+    Ok(Wake { at: columns::time(get(row, 2)?), claims: columns::tries(get(row, 3)?), spec })
+}
+
+impl ScopeTables<'_> {
+    fn visit_messages(&self, sql: &str, params: impl Params, visit: Visit<'_, MessageRow>) -> Result<()> {
+        self.all(sql, params, |row| Ok(visit(message(row)?).then_some(()))).map(drop)
+    }
+}
+
+impl MessageTables for ScopeTables<'_> {
+    fn now(&mut self) -> u64 {
+        self.now
+    }
+
+    fn message(&mut self, id: MessageId) -> Result<Option<MessageRow>> {
+        self.one("SELECT * FROM haulout_messages WHERE scope = ? AND id = ?", (self.scope, id.0), message)
+    }
+
+    fn set_message(&mut self, id: MessageId, row: Option<&MessageRow>) -> Result<()> {
+        let Some(MessageRow {
+            to, content: Content { alarm, name, body }, due, next_at, attempts, error, fetched, ..
+        }) = row
+        else {
+            return self.execute("DELETE FROM haulout_messages WHERE scope = ? AND id = ?", (self.scope, id.0));
+        };
+        let sql = "INSERT INTO haulout_messages VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12) ON CONFLICT (scope, id) \
+                   DO UPDATE SET next_at = ?8, attempts = ?9, error = ?10, fetch_token = ?11, fetch_number = ?12";
+        let ((scope, to), name, [due, next_at]) = (self.of(to), name.as_bytes(), [*due, *next_at].map(ordered));
+        let [alarm, error] = [alarm, error].map(|text| text.as_deref().map(str::as_bytes));
+        let (token, number) = fetched.map(|(token, number)| (ordered(token), ordered(number))).unzip();
+        self.execute(
+            sql,
+            params![scope, id.0, to, alarm, name, &body[..], due, next_at, attempts, error, token, number],
+        )
+    }
+
+    fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>> {
+        let sql = "SELECT id FROM haulout_messages WHERE scope = ? AND target = ? AND alarm BETWEEN ? AND ?";
+        // No UTF-8 has the byte 255.
+        let ((scope, to), (first, last)) =
+            (self.of(key), name.map_or((&[][..], &[255][..]), |it| (it.as_bytes(), it.as_bytes())));
+        unless_missing(self.all(sql, (scope, to, first, last), |row| columns::message_id(bytes(row, 0)?).map(Some)))
+    }
+
+    fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()> {
+        let sql = "SELECT * FROM haulout_messages WHERE scope = ? AND target = ? AND next_at >= ? ORDER BY next_at, id";
+        self.visit_messages(sql, (self.scope, key.id().as_bytes(), ordered(from)), visit)
+    }
+
+    fn by_due(
+        &mut self,
+        to: Option<&ChildKey>,
+        after: Option<(u64, MessageId)>,
+        visit: Visit<'_, MessageRow>,
+    ) -> Result<()> {
+        let (due, id) = after.map_or((-1, [0; 20]), |(due, id)| (ordered(due), id.0));
+        let all = "SELECT * FROM haulout_messages WHERE scope = ? AND (due, id) > (?, ?) ORDER BY due, id";
+        let of_one = "SELECT * FROM haulout_messages INDEXED BY haulout_messages_queue \
+                      WHERE scope = ? AND (due, id) > (?, ?) AND target = ? ORDER BY due, id LIMIT ?";
+        match to {
+            None => self.visit_messages(all, (self.scope, due, id), visit),
+            Some(to) => {
+                self.visit_messages(of_one, (self.scope, due, id, to.id().as_bytes(), LISTED_MAX as i64), visit)
+            }
+        }
+    }
+
+    fn count_due(&mut self, by: u64) -> Result<(u64, Option<u64>)> {
+        let sql = "SELECT count(*), min(due) FROM (SELECT due FROM haulout_messages WHERE scope = ? AND due <= ? ORDER BY due LIMIT ?)";
+        let decode = |row: &Row<'_>| Ok((get::<u32>(row, 0)?.into(), get::<Option<i64>>(row, 1)?.map(columns::time)));
+        self.one(sql, [self.scope, ordered(by), ordered(OVERDUE_MAX)], decode).map(Option::unwrap_or_default)
+    }
+
+    fn wake(&mut self, key: &ChildKey) -> Result<Option<Wake>> {
+        self.one("SELECT * FROM haulout_wakes WHERE scope = ? AND target = ?", self.of(key), wake)
+    }
+
+    fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()> {
+        let Some(Wake { at, claims, spec }) = wake else {
+            return self.execute("DELETE FROM haulout_wakes WHERE scope = ? AND target = ?", self.of(key));
+        };
+        let ((scope, to), spec) = (self.of(key), spec.as_deref().map(columns::spec_column).transpose()?);
+        self.execute(
+            "INSERT OR REPLACE INTO haulout_wakes VALUES (?, ?, ?, ?, ?)",
+            (scope, to, ordered(*at), claims, spec),
+        )
+    }
+
+    fn wakes(&mut self, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
+        let sql = "SELECT * FROM haulout_wakes WHERE scope = ? ORDER BY at, target";
+        self.all(sql, [self.scope], |row| Ok(visit((columns::key(bytes(row, 1)?)?, wake(row)?)).then_some(())))
+            .map(drop)
+    }
+}
