@@ -6,6 +6,7 @@ pub mod convergence;
 pub mod history;
 pub mod journal;
 pub mod knowledge;
+pub(crate) mod message_log;
 pub mod minimise;
 pub mod reference_model;
 pub mod scope_view;

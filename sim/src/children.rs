@@ -356,6 +356,11 @@ impl SimulatedRun {
         self.due
     }
 
+    /// Makes a run that has started panic now.
+    pub(crate) fn panic(&mut self, now: Time) {
+        (self.phase, self.due) = (Phase::Running(Outcome::Panic("panicked".into())), Some(now));
+    }
+
     /// Signals the run to stop. A second signal can only make it end earlier.
     pub(crate) fn stop(&mut self, now: Time, shutdown: Shutdown) {
         if let Some(save) = &self.last_save {

@@ -20,7 +20,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use haulout::proto::packet::Codec;
-use haulout::proto::{ChildEvent, ConnId, InstanceId, Node, Output, Reply, RunId, ScopeId, Stats, StreamEvent, Time};
+use haulout::proto::{
+    ChildEvent, Command, ConnId, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, Stats, StreamEvent, Time,
+};
 use haulout::{Event, Key, MemberInfo, Security, Shutdown, Standing, StopReason};
 
 pub use admission::FIRST_RELEASE;
@@ -41,8 +43,8 @@ use workload::commands::LOOK;
 pub use workload::commands::Request;
 pub(crate) use workload::init_calls::InitCall;
 pub(crate) use workload::operator::{Change, Inspection, Planned};
+pub(crate) use workload::rpc::{ACCOUNT, Demand, ON_DEMAND_MAX_LABEL};
 pub use workload::rpc::{Ask, StreamPlan, Subscription};
-pub(crate) use workload::rpc::{Demand, ON_DEMAND_MAX_LABEL};
 pub use workload::watches::Watch;
 
 use crate::NodeIdx;
@@ -51,6 +53,7 @@ use crate::base::random::{Random, Range};
 use crate::base::trace::{At, Digest, Trace};
 use crate::checker::history::History;
 use crate::checker::journal::Journal;
+use crate::checker::message_log::MessageLog;
 use crate::children::Children;
 use crate::network::Network;
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
@@ -118,6 +121,8 @@ pub struct Cluster {
     asks: Vec<Ask>,
     asks_heard: usize,
     on_demand: workload::rpc::OnDemand,
+    accounts: workload::rpc::Accounts,
+    pub(crate) messages: MessageLog,
     subscriptions: BTreeMap<usize, Subscription>,
     watches: Vec<Watch>,
     init_calls: Vec<InitCall>,
@@ -251,6 +256,8 @@ impl Cluster {
             asks: Vec::new(),
             asks_heard: 0,
             on_demand: workload::rpc::OnDemand::default(),
+            accounts: workload::rpc::Accounts::default(),
+            messages: MessageLog::default(),
             subscriptions: BTreeMap::new(),
             watches: Vec::new(),
             init_calls: Vec::new(),
@@ -536,15 +543,21 @@ impl Cluster {
                 }
                 self.call_step(at, boot, due);
             }
-            Input::Command(request, command) => {
-                if request != LOOK {
-                    self.trace.show(now, at, "command", &(request, &command));
-                }
-                process.node.command(local, request, *command);
-            }
+            Input::Command(request, command) => self.take_command(at, request, *command),
             Input::Cancel(request) => process.node.cancel(request),
         }
         self.drain(at);
+    }
+
+    fn take_command(&mut self, at: NodeIdx, request: RequestId, command: Command) {
+        if request != LOOK {
+            self.trace.show(self.now, at, "command", &(request, &command));
+        }
+        let joins = matches!(&command, Command::JoinScopeWithStore(setup, _) if setup.name == self.options.scope);
+        self.with_node(at, |node, local| node.command(local, request, command));
+        if joins {
+            self.begin_messages(at);
+        }
     }
 
     /// Advances a run by the step that is due, if any.
@@ -658,7 +671,7 @@ impl Cluster {
             }
             Output::Standing(standing) => self.slots[at.0].standing = standing,
             Output::Left => self.trace.show(now, at, "left", &()),
-            other => self.follow_store(at, boot, other),
+            other => self.follow_accounts(at, boot, other),
         }
     }
 

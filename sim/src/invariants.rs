@@ -11,6 +11,7 @@ mod children;
 mod command_index;
 mod commands;
 mod facts;
+mod messages;
 mod nodes;
 mod on_demand;
 mod operators;

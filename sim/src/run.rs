@@ -184,7 +184,8 @@ impl<'a> Runner<'a> {
             self.cluster.children().plan_kind_among(kind, runs);
         }
         let has_asks = self.scenario.events.iter().any(|timed| matches!(timed.act, Act::Ask { .. }));
-        let has_demand = self.scenario.events.iter().any(|timed| timed.act.is_on_demand());
+        let has_demand =
+            self.scenario.has_messages() || self.scenario.events.iter().any(|timed| timed.act.is_on_demand());
         if has_asks || has_demand {
             self.cluster.let_children_reply();
         }
@@ -208,6 +209,10 @@ impl<'a> Runner<'a> {
         }
         let from = self.cluster.now();
         if has_demand {
+            self.let_demand_end();
+        }
+        if self.scenario.has_messages() {
+            self.cluster.await_messages(self.bounds.healing);
             self.let_demand_end();
         }
         self.converge()?;
@@ -234,7 +239,9 @@ impl<'a> Runner<'a> {
         const ENDED_WITHIN: Duration = Duration::from_secs(45);
         let cluster = &mut self.cluster;
         let streams = cluster.subscriptions().values().map(|it| it.plan.lifetime).max();
-        let idle = cluster.demands().values().filter_map(|it| cluster.idle_timeout_of(&it.spec)).max();
+        let specs =
+            cluster.demands().values().map(|it| &it.spec).chain(cluster.messages.sent.iter().flat_map(|it| &it.spec));
+        let idle = specs.filter_map(|spec| cluster.idle_timeout_of(spec)).max();
         let calls = cluster.asks().iter().map(|ask| ask.until.since(cluster.now())).max();
         let failing = cluster.demands().values().any(|it| it.fails).then_some(ENDED_WITHIN);
         cluster.run_for([streams, idle, calls, failing].into_iter().flatten().sum());
@@ -267,6 +274,10 @@ impl<'a> Runner<'a> {
             self.cluster.children().plan_kind(kind, children::Plan::default());
         }
         self.cluster.set_save_interval(None);
+        if self.scenario.has_messages() {
+            self.cluster.correct_store_clock();
+            self.cluster.end_older_processes();
+        }
         self.steps.finish_adding_store(&mut self.cluster);
         self.bring_back();
         self.let_leavers_leave();

@@ -4,6 +4,7 @@
 //! write out the scenario that its seed generated. That keeps a failure reproducible when the generator changes: copy the file into
 //! `regressions/`, and it is a regression test.
 
+mod account_step;
 mod act;
 mod action;
 mod build;
@@ -22,6 +23,7 @@ use haulout::proto::{Fanout, Rule, Rules, Site, nearest};
 use haulout::{Config, Outcome, Security};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use account_step::{AccountStep, MessagePlan};
 pub use act::{Act, Direction, How, LinkName, SpecPlan, Timed, Wrong};
 pub(crate) use action::{Action, CALL_TIMEOUT};
 pub use faults::FaultKind;

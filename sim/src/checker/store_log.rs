@@ -186,8 +186,8 @@ pub struct StoreLog {
     pub(crate) foundings: Vec<Founding>,
     pub(crate) faults: Vec<StoreFault>,
     pub(crate) restores: Vec<Restore>,
-    /// When the store's clock was first set back.
-    pub(crate) clock_set_back: Option<Time>,
+    /// When the store's clock was set back.
+    pub(crate) clock_steps_back: Vec<Time>,
 }
 
 impl StoreLog {

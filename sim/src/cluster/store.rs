@@ -1,10 +1,11 @@
 //! The store of a simulated cluster: which nodes use it, and what they do with their outputs for it.
 //!
 //! `database` carries out requests, `transport` takes them there and back, `authority` follows the leases of exclusive runs, and
-//! `saved_state` makes children load and save.
+//! `saved_state` makes children load and save. `messages` records what happens to durable messages.
 
 mod authority;
 mod database;
+mod messages;
 mod saved_state;
 mod transport;
 
@@ -174,7 +175,7 @@ impl Cluster {
             StoreInput::Result(scope, ticket, result) => {
                 self.trace.numbered(self.now, at, "store answer", ticket, &result);
                 if let Some(process) = &mut self.slots[at.0].process {
-                    if matches!(result, Ok(Answer::Saved(_) | Answer::Done)) {
+                    if matches!(result, Ok(Answer::Saved(_) | Answer::Committed { .. } | Answer::Done)) {
                         self.stores.log.last_commits.insert((scope, process.instance), self.now);
                     }
                     process.node.handle_store(process.local(self.now), scope, ticket, result);

@@ -32,13 +32,13 @@ struct Demands<'a> {
     failing: BTreeSet<&'a ChildId>,
 }
 
-/// Runs a check, unless there were no on-demand calls in this scope.
+/// Runs a check, unless there were no on-demand calls or durable messages in this scope.
 fn check<'a>(
     evidence: &Evidence<'a>,
     check: impl FnOnce(&Demands<'a>, &mut Cases) -> Result<(), Violation>,
 ) -> Checked {
     let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
-    if evidence.view.scope == cluster.scope() && !cluster.demands().is_empty() {
+    if evidence.view.scope == cluster.scope() && !(cluster.demands().is_empty() && cluster.messages.sent.is_empty()) {
         check(&Demands::of(cluster), &mut cases)?;
     }
     Ok(cases)

@@ -8,7 +8,7 @@ use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
 use super::on_demand::{calls, runs, streams};
 use super::store::{backfill, durability, exclusive, half_working, liveness, saved_state};
-use super::{Checked, Evidence, Invariant, operators};
+use super::{Checked, Evidence, Invariant, messages, operators};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
 /// An invariant, and the form of its check that also counts cases. [`Invariant`] is released, so it can't gain a field.
@@ -555,7 +555,8 @@ pub(super) const ROWS: &[Row] = &[
         "store",
         "store-rests",
         liveness::store_rests,
-        "an idle node sends only its renewals to the store: one a second with the default lease",
+        "an idle node sends only its renewals to the store: one a second with the default lease, and one claim a second with durable \
+         messages",
     ),
     row!(
         Liveness,
@@ -589,4 +590,93 @@ pub(super) const ROWS: &[Row] = &[
     row!(Safety, "operators", "drains-name-what-stays", operators::drains_name_what_stays, "a drained node lists exactly the children that still run on it, as unable to move"),
     row!(Safety, "operators", "explanations-are-true", operators::explanations_are_true, "a child that may move runs on the candidate that is called its owner, and on none without one"),
     row!(Safety, "operators", "restarts-run-again", operators::restarts_run_again, "a restart is refused, or gives one new run of the same version"),
+    row!(
+        Safety,
+        "messages",
+        "money-is-conserved",
+        messages::money_is_conserved,
+        "no transaction of a node changes the sum of all balances and pending credits, unless a user deletes an account",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "messages-count-once",
+        messages::messages_count_once,
+        "a message is stored once, and is consumed by exactly the transaction that saves its effect",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "nothing-is-early",
+        messages::nothing_is_early,
+        "no message is fetched before the store's clock shows its due time",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "cancels-are-final",
+        messages::cancels_are_final,
+        "an alarm that was cancelled, replaced or deleted with its state reaches no run that can still save",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "messages-keep-order",
+        messages::messages_keep_order,
+        "messages without a due time take effect in the order of their sender, unless the earlier one has failed or was fetched \
+         twice, or the store's clock was set back",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "poison-is-isolated",
+        messages::poison_is_isolated,
+        "a message that has ended a run is fetched alone from then on",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "wakes-are-kept",
+        messages::wakes_are_kept,
+        "the receiver of every stored message has a wake time: at its next attempt, or within 30 s",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "messages-prevent-idle",
+        messages::messages_prevent_idle,
+        "no run is stopped as idle while it has a message to acknowledge",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "knocks-are-bounded",
+        messages::knocks_are_bounded,
+        "no node has more than 512 open knocks",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "knocks-are-understood",
+        messages::knocks_are_understood,
+        "no knock is sent to a node of a release without durable messages",
+    )
+    .of_nodes(),
+    row!(
+        Liveness,
+        "messages",
+        "messages-arrive",
+        messages::messages_arrive,
+        "after healing, every due message is acknowledged if its receiver exists or is on demand",
+    )
+    .of_nodes(),
 ];

@@ -1,9 +1,10 @@
-//! Applies the events for on-demand children and of operators.
+//! Applies the events for on-demand children, for accounts and of operators.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::ChildId;
+use haulout::proto::store::messages::Edit;
 use haulout::proto::{Command, InstanceId};
 
 use crate::NodeIdx;
@@ -27,8 +28,9 @@ impl Actions {
     ) -> Option<Duration> {
         let scope = cluster.scope();
         match action {
-            Action::Call { id, on, every, within, spec } => {
+            Action::Call { id, on, every, within, spec, steps } => {
                 if let Some(node) = cluster.named(on.get(nth)?) {
+                    cluster.add_steps_to_next_call(node, steps);
                     cluster.ask_on_demand(node, spec.spec(id).ok()?, within.unwrap_or(CALL_TIMEOUT));
                 }
                 return (nth + 1 < on.len()).then_some(*every);
@@ -40,6 +42,13 @@ impl Actions {
             Action::Delete { id, on } => {
                 _ = cluster.send(cluster.named(on)?, Command::Delete { scope, id: ChildId::new(id).ok()? });
             }
+            Action::Instruct { id, on, steps } => {
+                let node = cluster.named(on)?;
+                cluster.add_steps_to_next_call(node, steps);
+                cluster.ask(node, scope, &ChildId::new(id).ok()?, CALL_TIMEOUT);
+            }
+            Action::RetryMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Retry),
+            Action::DeleteMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Delete),
             Action::Restart { id } => {
                 let id = ChildId::new(id).ok()?;
                 let node = cluster.journal().of(&id).find(|run| run.scope == scope && run.is_alive())?.node;

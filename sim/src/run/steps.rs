@@ -147,6 +147,7 @@ pub(super) fn add(
     }
     if let Some(store) = scenario.store() {
         options.labels.retain(|label, _| !NodePlan::is_store_label(label));
+        scenario.messages_since(plan).into_iter().for_each(|since| cluster.use_messages_on(&plan.name, since));
         if cluster.now() >= Time::ZERO + scenario.store_host().map_or(Duration::ZERO, |host| host.at) {
             cluster.use_store_on(&plan.name, plan.store(store).unwrap_or_default());
         }

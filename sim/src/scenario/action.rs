@@ -1,4 +1,4 @@
-//! The events for on-demand children and of operators.
+//! The events for on-demand children, for accounts and of operators.
 //!
 //! [`Act`] is released and exhaustive, so it can't gain a variant. In memory, such an event is therefore an [`Act::Errands`] without
 //! users, whose spec carries it. Files show it under its own name.
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Act, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
+use super::{AccountStep, Act, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
 use crate::cluster::ON_DEMAND_MAX_LABEL;
 
 /// The entry of a node selector that holds an action.
@@ -31,7 +31,16 @@ pub(crate) enum Action {
         within: Option<Duration>,
         #[serde(default)]
         spec: SpecPlan,
+        /// What the child does for each call, if it is an account.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        steps: Vec<AccountStep>,
     },
+    /// A user calls an account that is not on demand.
+    Instruct { id: String, on: String, steps: Vec<AccountStep> },
+    /// An operator ends the backoff of all messages to a child.
+    RetryMessages { to: String },
+    /// An operator deletes all messages to a child.
+    DeleteMessages { to: String },
     /// A user subscribes to an on-demand child, and drops the stream after `lasting`. See [`StreamPlan`](crate::StreamPlan).
     Subscribe {
         id: String,
@@ -74,7 +83,18 @@ pub(crate) enum Action {
 
 impl Action {
     /// The values of `do`.
-    pub(super) const NAMES: [&str; 7] = ["call", "subscribe", "delete", "restart", "drain", "plan", "inspect"];
+    pub(super) const NAMES: [&str; 10] = [
+        "call",
+        "subscribe",
+        "delete",
+        "restart",
+        "drain",
+        "plan",
+        "inspect",
+        "instruct",
+        "retry-messages",
+        "delete-messages",
+    ];
 
     pub(crate) fn at(self, at: Duration) -> Timed {
         Timed::new(at, self.into())
@@ -85,7 +105,8 @@ impl Action {
         match self {
             Action::Call { id, on, spec, .. } => (Some(id), on.iter().collect(), Some(spec)),
             Action::Subscribe { id, on, spec, .. } => (Some(id), vec![on], Some(spec)),
-            Action::Delete { id, on } => (Some(id), vec![on], None),
+            Action::Delete { id, on } | Action::Instruct { id, on, .. } => (Some(id), vec![on], None),
+            Action::RetryMessages { .. } | Action::DeleteMessages { .. } => (None, Vec::new(), None),
             Action::Restart { id } => (Some(id), Vec::new(), None),
             Action::Drain { node: on, .. } | Action::Inspect { on } => (None, vec![on], None),
             Action::Plan { on, with, like, without } => {
@@ -94,7 +115,16 @@ impl Action {
         }
     }
 
+    /// Returns what it asks of an account.
+    pub(super) fn steps(&self) -> &[AccountStep] {
+        match self {
+            Action::Call { steps, .. } | Action::Instruct { steps, .. } => steps,
+            _ => &[],
+        }
+    }
+
     pub(super) fn check(&self) -> Result<(), ScenarioError> {
+        self.steps().iter().try_for_each(AccountStep::check)?;
         match (self, self.parts()) {
             (Action::Plan { with, like, without, .. }, _)
                 if with.is_some() == without.is_some() || like.is_some() && with.is_none() =>

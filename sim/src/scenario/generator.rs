@@ -6,6 +6,7 @@
 
 mod fault_patterns;
 mod long_runs;
+mod messages;
 mod network;
 mod nodes;
 pub(crate) mod on_demand;

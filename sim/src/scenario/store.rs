@@ -15,11 +15,13 @@ pub const STORE_HOST: &str = "@store";
 pub(super) const LEASE_LABEL: &str = "@lease";
 /// The label of a node that has no store (`none`), has another one than the rest (`other`), or starts before it has connected (`lazy`).
 pub(super) const STORE_LABEL: &str = "@store";
+/// The label with the time from which new processes use durable messages: on the store for all nodes, and on a node for that one.
+pub(super) const MESSAGES_LABEL: &str = "@messages";
 
 impl NodePlan {
     /// Whether a label configures the simulation, and is not passed to the node.
     pub(crate) fn is_store_label(label: &str) -> bool {
-        [LEASE_LABEL, STORE_LABEL].contains(&label)
+        [LEASE_LABEL, STORE_LABEL, MESSAGES_LABEL].contains(&label)
     }
 
     /// Returns the store of this node, given that of the others.
@@ -82,7 +84,29 @@ impl Scenario {
         self.cluster.nodes.iter().filter_map(of).max().unwrap_or_default()
     }
 
+    /// Whether the main scope uses durable messages.
+    pub(crate) fn has_messages(&self) -> bool {
+        self.store_host().is_some_and(|store| store.labels.contains_key(MESSAGES_LABEL))
+    }
+
+    /// Returns from when the new processes of a node use durable messages.
+    pub(crate) fn messages_since(&self, node: &NodePlan) -> Option<Duration> {
+        let usual = self.store_host()?.labels.get(MESSAGES_LABEL)?;
+        span::parse(node.labels.get(MESSAGES_LABEL).unwrap_or(usual)).ok()
+    }
+
+    fn check_messages(&self) -> Result<(), ScenarioError> {
+        let labels = || self.cluster.nodes.iter().filter_map(|node| node.labels.get(MESSAGES_LABEL));
+        labels().try_for_each(|since| span::parse(since).map(drop)).map_err(ScenarioError)?;
+        let mut actions = self.events.iter().filter_map(|timed| timed.act.action());
+        if !self.has_messages() && (labels().next().is_some() || actions.any(|action| !action.steps().is_empty())) {
+            return Err(ScenarioError(format!("durable messages need the label {MESSAGES_LABEL} on {STORE_HOST}")));
+        }
+        Ok(())
+    }
+
     pub(super) fn check_store(&self) -> Result<(), ScenarioError> {
+        self.check_messages()?;
         if self.store_host().is_none() {
             return Ok(());
         }

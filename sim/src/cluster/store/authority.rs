@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// Whether the code of the run at this index of the journal may execute.
-    pub(super) fn is_authorised(&self, entry: usize) -> bool {
+    pub(in crate::cluster) fn is_authorised(&self, entry: usize) -> bool {
         let run = &self.journal.runs()[entry];
         let lease = self.stores.leases.0.get(&(run.instance, run.scope));
         !run.spec.is_exclusive() || lease.is_some_and(|lease| lease.runs.contains_key(&entry) && self.now < lease.until)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::memory::{MemoryScope, MemoryStore};
-use haulout::proto::store::{Answer, Grant, Operation};
+use haulout::proto::store::{Answer, Grant, Operation, TOKEN_EPOCH};
 use haulout::proto::{InstanceId, ScopeId, Time};
 
 use crate::checker::store_log::{Effect, Issue, NEVER, Restore, RowChange, SessionLog, StoreFault};
@@ -20,6 +20,7 @@ pub(super) struct Databases {
     pub(super) main: Option<u64>,
     by_id: BTreeMap<u64, MemoryStore>,
     clock_offset_us: i64,
+    clock_offset_us_max: i64,
     /// The index of the fault that keeps the rows locked.
     locked: Option<usize>,
 }
@@ -58,9 +59,24 @@ impl Cluster {
     pub fn step_store_clock(&mut self, by_ms: i64) {
         let offset = &mut self.stores.databases.clock_offset_us;
         *offset = offset.saturating_add(by_ms.saturating_mul(1_000));
-        if by_ms < 0 {
-            self.stores.log.clock_set_back.get_or_insert(self.now);
-        }
+        self.stores.databases.clock_offset_us_max = self.stores.databases.clock_offset_us_max.max(*offset);
+        self.stores.log.clock_steps_back.extend((by_ms < 0).then_some(self.now));
+    }
+
+    /// Returns what the clock of the database shows, in microseconds since 1970.
+    pub(super) fn store_clock(&self) -> u64 {
+        let clock = CLOCK_AT_ZERO + self.now.as_nanos() / 1_000;
+        TOKEN_EPOCH + clock.saturating_add_signed(self.stores.databases.clock_offset_us)
+    }
+
+    /// Returns by how much that clock is behind its most advanced setting.
+    pub(super) fn store_clock_lag_us(&self) -> u64 {
+        self.stores.databases.clock_offset_us_max.abs_diff(self.stores.databases.clock_offset_us)
+    }
+
+    /// Undoes the steps that have set that clock back.
+    pub(crate) fn correct_store_clock(&mut self) {
+        self.stores.databases.clock_offset_us = self.stores.databases.clock_offset_us_max;
     }
 
     /// Sets whether transactions of users have locked the rows with the locks and states of all children.
@@ -79,6 +95,19 @@ impl Cluster {
         self.stores.databases.by_id.entry(id).or_default().scope(scope)
     }
 
+    /// Returns the tables of the main scope in the store of the cluster.
+    pub(super) fn main_tables(&mut self) -> &MemoryScope {
+        self.tables(self.stores.databases.main.unwrap_or_default(), self.scope())
+    }
+
+    /// Carries out an operation on those tables, whatever the faults.
+    pub(super) fn execute_for_operator(&mut self, operation: &Operation) {
+        let (scope, clock, databases) = (self.scope(), self.store_clock() - TOKEN_EPOCH, &mut self.stores.databases);
+        if let Some(store) = databases.main.and_then(|id| databases.by_id.get_mut(&id)) {
+            store.execute(scope, (clock, self.options.sabotage), operation);
+        }
+    }
+
     /// Carries out a request that an instance has sent at `sent`.
     pub(super) fn execute(
         &mut self,
@@ -93,8 +122,7 @@ impl Cluster {
         let token_of = |tables: &MemoryScope, key| tables.slots.get(key).map(|(slot, _)| slot.token);
         let loads = if let Operation::Load { loads, .. } = operation { &loads[..] } else { &[] };
         let tokens_before: Vec<_> = loads.iter().map(|load| token_of(tables, &load.key)).collect();
-        let databases = &mut self.stores.databases;
-        let clock = (CLOCK_AT_ZERO + self.now.as_nanos() / 1_000).saturating_add_signed(databases.clock_offset_us);
+        let (clock, databases) = (self.store_clock() - TOKEN_EPOCH, &mut self.stores.databases);
         let store = databases.by_id.entry(id).or_default();
         store.id = id;
         let answer = store.execute(scope, (clock, self.options.sabotage), operation);

@@ -7,6 +7,7 @@ use haulout::proto::store::Operation;
 use haulout::proto::{ChildEvent, RunId, Time};
 use haulout::{LoadError, SaveError, Shutdown, StopReason};
 
+use super::messages::saves_of;
 use super::{StoreEvent, StoreInput, Stores};
 use crate::NodeIdx;
 use crate::base::random::{Random, Range};
@@ -115,7 +116,7 @@ impl Cluster {
     }
 
     /// Changes how a run stops, and schedules its end.
-    pub(super) fn change_stop(
+    pub(in crate::cluster) fn change_stop(
         &mut self,
         (at, boot, run): (NodeIdx, u32, RunId),
         change: impl FnOnce(&mut SimulatedRun, Time),
@@ -194,7 +195,7 @@ impl Cluster {
 
     /// Notes that a request is repeated on its way. Its node can't know that, so an error says nothing about the saves in it.
     pub(super) fn note_repeated(&mut self, operation: &Operation) {
-        let Operation::Save(saves) = operation else { return };
+        let saves = saves_of(operation);
         let is_in_it = |saver: &&mut Saver| saves.iter().any(|save| Some(save.token) == saver.token);
         self.stores.savers.runs.values_mut().filter(is_in_it).for_each(|saver| saver.repeated = saver.pending);
     }

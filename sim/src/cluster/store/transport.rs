@@ -8,6 +8,7 @@ use haulout::StoreError;
 use haulout::proto::store::{Answer, Loaded, Operation, PROGRESS_INTERVAL, StoreRequest};
 use haulout::proto::{InstanceId, Time};
 
+use super::messages::saves_of;
 use super::{StoreEvent, StoreInput};
 use crate::base::random::Random;
 use crate::checker::store_log::{Effect, NEVER, StoreFault};
@@ -72,8 +73,8 @@ impl StorePath {
 }
 
 fn is_for_states(operation: &Operation) -> bool {
-    use Operation::{Erase, Forget, Load, Probe, Save};
-    matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. })
+    use Operation::{Claim, Commit, Erase, Forget, Load, Probe, Save};
+    matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Claim { .. })
 }
 
 /// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.
@@ -104,7 +105,7 @@ impl Message {
     /// Returns the size of the states in it.
     fn bytes(&self) -> usize {
         match (&self.request.operation, &self.result) {
-            (Operation::Save(saves), None) => saves.iter().flat_map(|save| &save.state).map(|it| it.len()).sum(),
+            (operation, None) => saves_of(operation).into_iter().flat_map(|save| &save.state).map(|it| it.len()).sum(),
             (_, Some(Ok(Answer::Loaded(loads)))) => {
                 let bytes = |it: &Loaded| if let Loaded::State(_, Some(state)) = it { state.len() } else { 0 };
                 loads.iter().map(bytes).sum()
@@ -185,7 +186,10 @@ impl Cluster {
     pub(super) fn send_to_store(&mut self, node: NodeIdx, boot: u32, request: StoreRequest) {
         let Some(instance) = self.instance(node) else { return };
         self.trace.numbered(self.now, node, "store request", request.ticket, &request.operation);
-        if !matches!(request.operation, Operation::Load { .. } | Operation::Save(_) | Operation::Forget(_)) {
+        if !matches!(
+            request.operation,
+            Operation::Load { .. } | Operation::Save(_) | Operation::Commit(_) | Operation::Forget(_)
+        ) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
         }
         self.dispatch(Message { node, boot, sender: (instance, self.now), request: Rc::new(request), result: None });
@@ -263,7 +267,8 @@ impl Cluster {
                 ));
             }
             None => {
-                let answer = self.execute(sender, request.scope, &request.operation);
+                let execute = |cluster: &mut Self| cluster.execute(sender, request.scope, &request.operation);
+                let answer = self.record_messages((request.scope, sender.1), &request.operation, execute);
                 self.trace.numbered(self.now, node, "store commit", request.ticket, &());
                 self.dispatch(Message { node, boot, sender, request, result: Some(Ok(answer)) });
             }

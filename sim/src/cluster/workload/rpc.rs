@@ -1,5 +1,7 @@
 //! Calls to children and their replies. Each node runs the real [`rpc`](haulout::proto::rpc) state machine over simulated connections.
 
+mod accounts;
+mod knocks;
 mod on_demand;
 mod subscriptions;
 
@@ -16,6 +18,8 @@ use haulout::proto::{
 };
 use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavailable, Undelivered};
 
+pub(crate) use accounts::ACCOUNT;
+pub(in crate::cluster) use accounts::Accounts;
 pub(crate) use on_demand::{Demand, ON_DEMAND_MAX_LABEL, OnDemand};
 pub use subscriptions::{StreamPlan, Subscription};
 
@@ -97,6 +101,8 @@ pub(in crate::cluster) enum Due {
     SendItems(usize),
     TakeItem(usize),
     Unsubscribe(usize),
+    Knock(usize, Option<Arc<Spec>>, Duration),
+    Knocked(usize, Box<Result<(), CallError>>),
 }
 
 /// The state of one process for all calls.
@@ -104,6 +110,8 @@ pub(in crate::cluster) struct RpcState {
     calls: Calls<usize, Waits>,
     lines: BTreeMap<ConnId, (Ciphers, Incoming)>,
     numbers: BTreeMap<usize, CallNo>,
+    /// The open knocks, by their number.
+    knocks: BTreeMap<usize, Target>,
     /// The children for which users of this process hold a handle.
     held: BTreeSet<Target>,
     seeks: BTreeMap<RequestId, Target>,
@@ -134,6 +142,7 @@ impl RpcState {
             calls: Calls::new(instance, rules).choking_at(CHOKED_BYTES),
             lines: BTreeMap::new(),
             numbers: BTreeMap::new(),
+            knocks: BTreeMap::new(),
             held: BTreeSet::new(),
             seeks: BTreeMap::new(),
             sought: 0,
@@ -233,6 +242,9 @@ impl Cluster {
             CallOutput::Wake(Waits::Subscriber(number)) => self.queue.push(now, due(Due::TakeItem(number))),
             CallOutput::Wake(Waits::Run(to)) => self.queue.push(now, due(Due::Work(to))),
             CallOutput::Wake(Waits::Sender(conn)) => self.send_calls(at, conn),
+            CallOutput::Ended { caller: caller @ knocks::FIRST_KNOCK.., result } => {
+                self.queue.push(now, due(Due::Knocked(caller, Box::new(result.map(drop)))));
+            }
             CallOutput::Ended { caller, result } => {
                 // A stream opens without a body.
                 let opened_by = self.asks[caller].taken.first().filter(|_| self.subscriptions.contains_key(&caller));
@@ -318,6 +330,7 @@ impl Cluster {
     pub(in crate::cluster) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
             Output::Calls { conn, peer, capabilities, ciphers, .. } => {
+                let capabilities = self.capabilities_of(peer, capabilities);
                 self.with_calls(at, |rpc_state, local, _| {
                     rpc_state.lines.insert(conn, (ciphers, Incoming::default()));
                     match conn.is_accepted() {
@@ -356,7 +369,7 @@ impl Cluster {
     }
 
     fn receive_call_frame(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
-        let mut is_broken = false;
+        let (mut is_broken, mut has_knock) = (false, false);
         self.with_calls(at, |rpc_state, local, check_mark| {
             let Some((ciphers, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
             let (mut opened, mut questions, mut answers) = (Vec::new(), Vec::new(), Vec::new());
@@ -365,11 +378,15 @@ impl Cluster {
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
             is_broken = read.is_err();
+            has_knock = questions.iter().any(|it| matches!(it, Question::Ask { request, .. } if request.is_knock()));
             questions
                 .into_iter()
                 .for_each(|question| rpc_state.calls.handle_question(local, conn, question, check_mark));
             answers.into_iter().for_each(|answer| rpc_state.calls.handle_answer(local, conn, answer));
         });
+        if has_knock {
+            self.note_knock_received(at);
+        }
         if is_broken {
             self.end_calls_on(at, boot, conn);
         }
@@ -432,6 +449,8 @@ impl Cluster {
             Due::SendItems(number) => self.send_items(at, number),
             Due::TakeItem(number) => self.take_item(at, boot, number),
             Due::Unsubscribe(number) => self.unsubscribe(at, number),
+            Due::Knock(number, start, within) => self.send_knock((at, boot), number, Request::knock(start), within),
+            Due::Knocked(number, result) => self.end_knock(at, number, *result),
             Due::SeekAgain(request) => {
                 let process = self.slots[at.0].process.as_mut();
                 let sought =
@@ -521,6 +540,9 @@ impl Cluster {
 
     /// Lets a run take its next request, unless it is busy.
     fn work(&mut self, at: NodeIdx, boot: u32, to: Target) {
+        if !self.serve_account(at, boot, &to) {
+            return;
+        }
         let Some(process) = &self.slots[at.0].process else { return };
         let (mut taken, allowed_until, reply_bytes) = (None, process.node.requests_allowed_until(), self.reply_bytes);
         let mut stream = None;
@@ -546,6 +568,7 @@ impl Cluster {
         if let Some((number, entry, lasting)) = taken {
             self.trace.show(self.now, at, "took", &(number, entry));
             self.asks[number].taken.push((self.now, entry));
+            self.follow_steps(entry, number);
             stream.into_iter().for_each(|back| self.open_stream(at, number, back));
             if stream.is_some() || !self.call_from_run(entry) {
                 self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
@@ -570,6 +593,7 @@ impl Cluster {
             }
             rpc_state.calls.set_kind(&to, &spec.kind);
         });
+        self.open_account(entry, run);
         self.begin_idle_timer((at, boot, run), &to, &spec);
         self.work(at, boot, to);
     }
@@ -593,6 +617,7 @@ impl Cluster {
     }
 
     fn close_inbox(&mut self, at: NodeIdx, entry: usize, has_ended: bool) {
+        self.close_account(entry, has_ended);
         let run = &self.journal.runs()[entry];
         let to = Target::new(run.scope, run.id.clone());
         // An on-demand run finishes its request before it stops, so that any failed call is the fault of the library.

@@ -6,8 +6,13 @@ use haulout_sim::scenario::Profile;
 use crate::command::args::Mix;
 
 /// The rules that each profile tries. Every rule is in exactly one list.
-pub(super) const PROFILES: [(Mix, &[Rule]); 4] =
-    [(Mix::Plain(Profile::Swarm), SWARM), (Mix::Store, STORE), (Mix::OnDemand, ON_DEMAND), (Mix::Plans, PLANS)];
+pub(super) const PROFILES: [(Mix, &[Rule]); 5] = [
+    (Mix::Plain(Profile::Swarm), SWARM),
+    (Mix::Store, STORE),
+    (Mix::OnDemand, ON_DEMAND),
+    (Mix::Plans, PLANS),
+    (Mix::Messages, MESSAGES),
+];
 
 /// Rules that any cluster needs.
 const SWARM: &[Rule] = &[
@@ -216,6 +221,29 @@ const ON_DEMAND: &[Rule] = &[
 
 /// Rules for what operators do.
 const PLANS: &[Rule] = &[Rule::PlansKeepStayingChildren, Rule::DrainedNodesAreNotAwaited, Rule::RestartNeedsOwner];
+
+/// Rules for durable messages and alarms.
+const MESSAGES: &[Rule] = &[
+    Rule::MessagesAreFenced,
+    Rule::RepeatsChangeNoMessages,
+    Rule::CommitsNoticeRestores,
+    Rule::AcksNeedTheirMessage,
+    Rule::HeldAreNotFetched,
+    Rule::CancelsReachFetched,
+    Rule::LoadsVoidDeliveries,
+    Rule::OpenCommitsBlockSaves,
+    Rule::RepeatedFetchesAreEqual,
+    Rule::FirstAttemptsKeepTheirPlace,
+    Rule::InterruptedAreFetchedAlone,
+    Rule::OnlyDueAreFetched,
+    Rule::SendsLowerWakes,
+    Rule::ClaimsOnlyPostpone,
+    Rule::WakesCoverFetched,
+    Rule::DeletesCancelAlarms,
+    Rule::KnocksAreBounded,
+    Rule::KnocksNeedCapability,
+    Rule::MessagesPreventIdle,
+];
 
 #[cfg(test)]
 mod tests {

@@ -16,11 +16,14 @@ use crate::checker::verdict::Violation;
 use crate::invariants::commands::desired_state;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Checks the on-demand runs against the calls, and the others against the commands.
+/// Checks the on-demand runs against the calls and durable messages, and the others against the commands.
 pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Checked {
     let mut cases = check(evidence, |all, cases| {
         let mut calls: BTreeMap<_, Vec<_>> = BTreeMap::new();
         all.calls().for_each(|(_, ask, demand)| calls.entry(&ask.to.1).or_default().push((ask.asked, &demand.spec)));
+        for sent in &all.cluster.messages.sent {
+            calls.entry(&sent.to).or_default().extend(sent.spec.iter().map(|spec| (sent.at, spec)));
+        }
         for (_, run) in all.runs() {
             cases.judged += 1;
             if !calls.get(&run.id).into_iter().flatten().any(|(at, spec)| *at <= run.began && **spec == run.spec) {

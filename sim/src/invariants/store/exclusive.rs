@@ -79,7 +79,7 @@ pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
         for (earlier, later) in authorised.iter().zip(authorised.iter().skip(1)) {
             let knows_earlier =
                 later.grant.is_some_and(|it| it.instance == earlier.run.instance && earlier.run.began <= it.sent);
-            let has_lost_counter = log.clock_set_back.is_some_and(|at| at <= later.granted()) && !knows_earlier;
+            let has_lost_counter = log.clock_steps_back.iter().any(|at| *at <= later.granted()) && !knows_earlier;
             let is_restored = log.may_be_lost(earlier.granted().min(later.granted()), later.period.from);
             // After a restore, only the store's clock and the floor of the node keep tokens rising.
             let is_excused = has_lost_counter && log.may_be_lost(Time::ZERO, later.granted())

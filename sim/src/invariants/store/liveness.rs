@@ -144,7 +144,8 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
         let sent = requests.into_iter().flatten().filter(|at| cluster.now().since(**at) < rest).count();
         let rate = 1.0 + f64::from(cluster.drift_ppm(node)) / 1e6;
         let renewals = rest.mul_f64(rate).div_duration_f64((lease / 10).min(Duration::from_secs(1)));
-        if cases.judges(false) && sent > renewals as usize + 1 {
+        let claims = if cluster.uses_messages(instance) { rest.mul_f64(rate).as_secs() as usize + 1 } else { 0 };
+        if cases.judges(false) && sent > renewals as usize + 1 + claims {
             let detail = format!("it sent {sent} requests in {rest:?}, with a lease of {lease:?}");
             return Err(Violation::liveness("store-rests", cluster.now(), detail).on(node));
         }

@@ -14,9 +14,9 @@ use crate::network::Link;
 use crate::scenario::{Act, Action, KindPlan, NodePlan, RunPlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
 /// The kind of most children, and a second type that shares some ids with it.
-const KINDS: [&str; 2] = ["room", "cart"];
+pub(super) const KINDS: [&str; 2] = ["room", "cart"];
 /// The time that a cluster without faults gets to form before the first call.
-const FORMED: Duration = Duration::from_secs(3);
+pub(super) const FORMED: Duration = Duration::from_secs(3);
 
 /// What happens to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,19 +75,7 @@ impl Draw {
     /// ```
     pub fn on_demand_scenario(&self) -> Scenario {
         let setup = self.on_demand_setup();
-        let mut scenario = match setup.faults {
-            Faults::All if setup.has_store => self.beside_calls(&setup).store_scenario(),
-            Faults::All => self.beside_calls(&setup).scenario(),
-            Faults::None | Faults::Deploy => self.without_faults(&setup),
-        };
-        let run = RunPlan { start_delay: Range::millis(0, 5), stop_delay: Range::millis(0, 20), ..RunPlan::default() };
-        scenario.kinds.extend(KINDS.map(|kind| (kind.into(), KindPlan { for_ever: true, runs: vec![run.clone()] })));
-        for node in scenario.cluster.nodes.iter_mut().filter(|node| node.name != STORE_HOST) {
-            node.labels.extend(setup.max.map(|max| (ON_DEMAND_MAX_LABEL.into(), max.to_string())));
-            if !node.kinds.is_empty() {
-                node.kinds.extend(KINDS.map(String::from));
-            }
-        }
+        let mut scenario = self.cluster_for_calls(&setup);
         let users = Users { setup: &setup, nodes: scenario.nodes(), random: self.stream("on demand: calls") };
         scenario.events.extend(users.events(self.duration));
         scenario.events.sort_by_key(|timed| timed.at);
@@ -97,12 +85,7 @@ impl Draw {
     /// Like [`options`](Self::options), for the [`on_demand_scenario`](Self::on_demand_scenario).
     pub fn on_demand_options(&self) -> Vec<(String, String)> {
         let setup = self.on_demand_setup();
-        let (faults_of, faults) = match setup.faults {
-            Faults::All if setup.has_store => ("store", self.beside_calls(&setup).store_faults()),
-            Faults::All => ("swarm", self.beside_calls(&setup).faults()),
-            Faults::Deploy => ("deploy", BTreeMap::from([("loss".into(), setup.loss)])),
-            Faults::None => ("nothing", BTreeMap::from([("loss".into(), setup.loss)])),
-        };
+        let (faults_of, faults) = self.faults_for_calls(&setup);
         let own = [
             ("faults_of", faults_of.into()),
             ("ids", setup.ids.to_string()),
@@ -142,6 +125,34 @@ impl Draw {
             has_chains: random.chance(0.25),
             has_two_kinds: random.chance(0.25),
             has_deletes: random.chance(0.4) && has_store,
+        }
+    }
+
+    /// Returns the cluster with its faults and kinds.
+    pub(super) fn cluster_for_calls(&self, setup: &Setup) -> Scenario {
+        let mut scenario = match setup.faults {
+            Faults::All if setup.has_store => self.beside_calls(setup).store_scenario(),
+            Faults::All => self.beside_calls(setup).scenario(),
+            Faults::None | Faults::Deploy => self.without_faults(setup),
+        };
+        let run = RunPlan { start_delay: Range::millis(0, 5), stop_delay: Range::millis(0, 20), ..RunPlan::default() };
+        scenario.kinds.extend(KINDS.map(|kind| (kind.into(), KindPlan { for_ever: true, runs: vec![run.clone()] })));
+        for node in scenario.cluster.nodes.iter_mut().filter(|node| node.name != STORE_HOST) {
+            node.labels.extend(setup.max.map(|max| (ON_DEMAND_MAX_LABEL.into(), max.to_string())));
+            if !node.kinds.is_empty() {
+                node.kinds.extend(KINDS.map(String::from));
+            }
+        }
+        scenario
+    }
+
+    /// Returns where those faults come from, and their numbers.
+    pub(super) fn faults_for_calls(&self, setup: &Setup) -> (&'static str, BTreeMap<String, f64>) {
+        match setup.faults {
+            Faults::All if setup.has_store => ("store", self.beside_calls(setup).store_faults()),
+            Faults::All => ("swarm", self.beside_calls(setup).faults()),
+            Faults::Deploy => ("deploy", BTreeMap::from([("loss".into(), setup.loss)])),
+            Faults::None => ("nothing", BTreeMap::from([("loss".into(), setup.loss)])),
         }
     }
 
@@ -238,7 +249,7 @@ impl Users<'_> {
         };
         if !(setup.has_streams && random.chance(0.07)) {
             let every = Duration::from_micros(if count > 1 { random.below(600) as u64 } else { 0 });
-            return Action::Call { id, on: vec![on; count], every, within: None, spec };
+            return Action::Call { id, on: vec![on; count], every, within: None, spec, steps: Vec::new() };
         }
         Action::Subscribe {
             items: random.below(60),

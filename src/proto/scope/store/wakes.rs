@@ -142,10 +142,7 @@ impl Wakes {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), messages, late_secs = late.as_secs()],
-                warn!(
-                    scope = &*scope,
-                    messages, late_secs, "durable messages are overdue; list them with haulout store messages"
-                )
+                warn!(scope = &*scope, messages, late_secs, "durable messages are overdue; see haulout messages list")
             );
         }
     }

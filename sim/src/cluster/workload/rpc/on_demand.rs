@@ -247,6 +247,7 @@ impl Cluster {
             _ => {}
         }
         for (to, epoch) in closed {
+            self.note_idle_account(at, &to);
             self.with_node(at, |node, local| node.stop_idle(local, to.scope(), to.id(), epoch));
         }
     }

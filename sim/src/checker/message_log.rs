@@ -1,0 +1,117 @@
+//! What an observer could record about durable messages: what accounts have sent and received, and what each transaction has changed.
+//!
+//! A message is named by its index in [`MessageLog::sent`], which is also its body.
+
+use std::sync::Arc;
+
+use haulout::proto::Time;
+use haulout::proto::store::messages::MessageRow;
+use haulout::{ChildId, Spec};
+use serde::{Deserialize, Serialize};
+
+use crate::NodeIdx;
+
+/// The saved state of an account. All accounts start at zero, and may be overdrawn.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Books {
+    pub(crate) cents: i64,
+    /// The messages that have changed it, in that order.
+    pub(crate) applied: Vec<usize>,
+}
+
+impl Books {
+    /// Tells the state of an account from that of other children.
+    const PREFIX: &[u8] = b"account:";
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        postcard::to_extend(self, Self::PREFIX.to_vec()).expect("numbers can be serialized")
+    }
+
+    pub(crate) fn decode(state: &[u8]) -> Option<Books> {
+        postcard::from_bytes(state.strip_prefix(Self::PREFIX)?).ok()
+    }
+}
+
+/// Returns the index of a stored message.
+pub(crate) fn index_of(row: &MessageRow) -> usize {
+    u64::from_le_bytes(*row.content.body.first_chunk().expect("an index")) as usize
+}
+
+/// A message or alarm that an account has added to a commit. That commit may never be made.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    pub(crate) at: Time,
+    pub(crate) from: ChildId,
+    pub(crate) to: ChildId,
+    /// The spec of the receiver, if that is on demand.
+    pub(crate) spec: Option<Arc<Spec>>,
+    pub(crate) cents: i64,
+    pub(crate) alarm: Option<Arc<str>>,
+    /// By the store's clock.
+    pub(crate) due: Option<u64>,
+    pub(crate) fate: Fate,
+}
+
+/// What has happened to a message.
+#[derive(Debug, Default)]
+pub(crate) struct Fate {
+    /// The requests that have fetched it. A repeated one counts once.
+    pub(crate) fetches: Vec<Fetch>,
+    pub(crate) deliveries: Vec<Delivery>,
+    /// When its handler first failed, and when it first ended a run.
+    pub(crate) failed: Option<Time>,
+    pub(crate) ended_run: Option<Time>,
+    /// When the store last confirmed a request that cancels it.
+    pub(crate) cancelled: Option<Time>,
+}
+
+/// A request that has fetched a message.
+#[derive(Debug)]
+pub(crate) struct Fetch {
+    pub(crate) at: Time,
+    /// Its token and number.
+    pub(crate) request: (u64, u64),
+    pub(crate) store_clock: u64,
+    pub(crate) is_alone: bool,
+}
+
+/// A message has reached its handler.
+#[derive(Debug)]
+pub(crate) struct Delivery {
+    pub(crate) at: Time,
+    /// Whether the run had lost its token, and so could commit nothing.
+    pub(crate) is_superseded: bool,
+}
+
+/// A transaction that may have changed accounts or messages.
+#[derive(Debug, Default)]
+pub(crate) struct Transaction {
+    pub(crate) at: Time,
+    /// The stored messages before and after it, in ascending order.
+    pub(crate) pending: [Vec<usize>; 2],
+    /// The states that it was to save, before and after it.
+    pub(crate) books: Vec<[Books; 2]>,
+    /// The messages that may go without a trace in a state: cancelled alarms, and those that a delete acknowledges.
+    pub(crate) released: Vec<usize>,
+    /// A message whose receiver would afterwards not be woken in time.
+    pub(crate) without_wake: Option<usize>,
+    /// Whether its runs could not notice a restore, because an old load was replayed or a token was issued twice.
+    pub(crate) is_restore_hidden: bool,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct MessageLog {
+    pub(crate) sent: Vec<Sent>,
+    pub(crate) transactions: Vec<Transaction>,
+    /// The tokens of the loads that were sent before a restore and carried out after it.
+    pub(crate) late_loads: Vec<u64>,
+    /// Each knock, with the number of knocks that its node then had open.
+    pub(crate) knocks: Vec<(Time, NodeIdx, usize)>,
+    /// Each knock that has arrived from another node, and whether the process knew durable messages.
+    pub(crate) knocks_received: Vec<(Time, NodeIdx, bool)>,
+    /// Each account that was found idle, with the number of messages that it had taken and not acknowledged.
+    pub(crate) idle_stops: Vec<(Time, ChildId, usize)>,
+    /// The messages that were left when the time for their delivery was over.
+    pub(crate) undelivered: Option<Vec<usize>>,
+}

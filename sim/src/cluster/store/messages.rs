@@ -1,0 +1,191 @@
+//! Records what the database does to accounts and their messages, and edits messages as an operator would.
+
+use std::time::Duration;
+
+use haulout::ChildId;
+use haulout::proto::crdt::ChildKey;
+use haulout::proto::store::messages::{Commit, Edit, MessageId, MessageRow, micros};
+use haulout::proto::store::{Answer, Basis, Erased, Operation, Save, Saved};
+use haulout::proto::{ScopeId, Time};
+
+use crate::checker::message_log::{Books, Fetch, Transaction, index_of};
+use crate::cluster::Cluster;
+
+/// The longest time between two claims of a child.
+const WAKE_MAX: Duration = Duration::from_secs(30);
+/// The end of a run does not wait for messages that are due later than this.
+const HORIZON: Duration = Duration::from_secs(86_400);
+
+/// Returns the saves of a request, with or without messages.
+pub(super) fn saves_of(operation: &Operation) -> Vec<&Save> {
+    match operation {
+        Operation::Save(saves) => saves.iter().collect(),
+        Operation::Commit(commits) => commits.iter().map(|commit| &commit.save).collect(),
+        _ => Vec::new(),
+    }
+}
+
+impl Cluster {
+    /// Returns the stored messages, and the states that a request saves.
+    fn read_accounts(&mut self, operation: &Operation) -> (Vec<usize>, Vec<Books>) {
+        let tables = self.main_tables();
+        let mut pending: Vec<usize> = tables.messages.rows().values().map(index_of).collect();
+        pending.sort_unstable();
+        let books = |save: &Save| Books::decode(tables.slots.get(&save.key)?.1.as_ref()?);
+        (pending, saves_of(operation).into_iter().map(|save| books(save).unwrap_or_default()).collect())
+    }
+
+    /// Carries out a request that was sent at `sent` with `execute`, and records what it does to accounts.
+    pub(super) fn record_messages(
+        &mut self,
+        (scope, sent): (ScopeId, Time),
+        operation: &Operation,
+        execute: impl FnOnce(&mut Self) -> Answer,
+    ) -> Answer {
+        use Operation::{Claim, Commit, Erase, Forget, Load, Save};
+        if self.messages.sent.is_empty() || scope != self.scope() {
+            return execute(self);
+        }
+        if let Load { loads, .. } = operation
+            && self.stores.log.restores.iter().any(|restore| sent <= restore.at)
+        {
+            let token = |basis| if let Basis::Token { token, .. } = basis { Some(token) } else { None };
+            self.messages.late_loads.extend(loads.iter().filter_map(|load| token(load.basis)));
+        }
+        if !matches!(operation, Commit(_) | Save(_) | Erase { .. } | Forget(_) | Claim { .. }) {
+            return execute(self);
+        }
+        let (before, answer, after) = (self.read_accounts(operation), execute(self), self.read_accounts(operation));
+        let transaction = Transaction {
+            at: self.now,
+            released: self.record_answer(&before.0, operation, &answer),
+            pending: [before.0, after.0],
+            books: before.1.into_iter().zip(after.1).map(Into::into).collect(),
+            without_wake: self.message_without_wake(),
+            is_restore_hidden: saves_of(operation).iter().any(|save| self.is_restore_hidden(save.token)),
+        };
+        self.messages.transactions.push(transaction);
+        answer
+    }
+
+    fn is_restore_hidden(&self, token: u64) -> bool {
+        let log = &self.stores.log;
+        self.messages.late_loads.contains(&token)
+            || !log.restores.is_empty() && log.issues.iter().filter(|issue| issue.token == token).count() > 1
+    }
+
+    /// Records the fetches and cancellations that the store has confirmed. Returns the messages that may go without a trace.
+    fn record_answer(&mut self, pending: &[usize], operation: &Operation, answer: &Answer) -> Vec<usize> {
+        let mut released = Vec::new();
+        match (operation, answer) {
+            (Operation::Commit(commits), Answer::Committed { results, .. }) => {
+                for (commit, result) in commits.iter().zip(results).filter(|(_, it)| it.saved == Saved::Done) {
+                    self.record_fetch(&commit.save, &result.fetched.messages);
+                    released.extend(self.record_changes(pending, commit));
+                }
+            }
+            (Operation::Save(saves), Answer::Saved(results)) => {
+                for (save, _) in saves.iter().zip(results).filter(|(_, saved)| **saved == Saved::Done) {
+                    released.extend(self.record_cancels(pending, &save.key, |_, _| save.state.is_none()));
+                }
+            }
+            (Operation::Erase { slots, .. }, Answer::Erased(results)) => {
+                for ((key, _), _) in slots.iter().zip(results).filter(|(_, erased)| **erased == Erased::Done) {
+                    released.extend(self.record_cancels(pending, key, |_, _| true));
+                }
+            }
+            _ => {}
+        }
+        released
+    }
+
+    fn record_changes(&mut self, pending: &[usize], commit: &Commit) -> Vec<usize> {
+        let changes = &commit.exchange.changes;
+        // A repeated commit finds its own alarms.
+        let is_own = |index: usize| changes.sends.iter().any(|it| it.content.body[..] == (index as u64).to_le_bytes());
+        let cancels = |index, name: &str| commit.deletes() || changes.cancels.contains(name) && !is_own(index);
+        let mut released = self.record_cancels(pending, &commit.save.key, cancels);
+        let is_handled = |index: &&usize| {
+            let sent = &self.messages.sent[**index];
+            commit.deletes() && sent.to == *commit.save.key.id() && !sent.fate.deliveries.is_empty()
+        };
+        released.extend(pending.iter().filter(is_handled));
+        released
+    }
+
+    fn record_cancels(
+        &mut self,
+        pending: &[usize],
+        of: &ChildKey,
+        cancels: impl Fn(usize, &str) -> bool,
+    ) -> Vec<usize> {
+        let sent = &mut self.messages.sent;
+        let is_named = |&index: &usize| {
+            sent[index].to == *of.id() && sent[index].alarm.as_ref().is_some_and(|it| cancels(index, it))
+        };
+        let cancelled: Vec<usize> = pending.iter().copied().filter(is_named).collect();
+        cancelled.iter().for_each(|index| sent[*index].fate.cancelled = Some(self.now));
+        cancelled
+    }
+
+    fn record_fetch(&mut self, save: &Save, rows: &[MessageRow]) {
+        let (request, store_clock) = ((save.token, save.number), self.store_clock());
+        for row in rows {
+            let fetches = &mut self.messages.sent[index_of(row)].fate.fetches;
+            if fetches.iter().all(|fetch| fetch.request != request) {
+                fetches.push(Fetch { at: self.now, request, store_clock, is_alone: rows.len() == 1 });
+            }
+        }
+    }
+
+    fn message_without_wake(&mut self) -> Option<usize> {
+        let latest = self.store_clock() + self.store_clock_lag_us() + micros(WAKE_MAX);
+        let messages = &self.main_tables().messages;
+        let is_late =
+            |row: &&MessageRow| messages.wakes().get(&row.to).is_none_or(|it| it.at > row.next_at.max(latest));
+        messages.rows().values().find(is_late).map(index_of)
+    }
+
+    /// Returns the token with which a child of the main scope can save.
+    pub(in crate::cluster) fn stored_token(&mut self, id: &ChildId) -> Option<u64> {
+        self.main_tables().slots.get(&ChildKey::new(id.clone())).map(|(slot, _)| slot.token)
+    }
+
+    /// Retries or deletes all messages to a child.
+    pub(crate) fn edit_messages(&mut self, to: &ChildId, edit: fn(Vec<MessageId>) -> Edit) {
+        let rows = self.main_tables().messages.rows().values();
+        let ids = rows.filter(|row| row.to.id() == to).map(|row| row.id).collect();
+        self.execute_for_operator(&Operation::EditMessages(edit(ids)));
+    }
+
+    /// Returns the messages that are due within the horizon: those that have a receiver, and the others.
+    fn upcoming_messages(&mut self) -> (Vec<MessageRow>, Vec<MessageRow>) {
+        let until = self.store_clock() + micros(HORIZON);
+        let tables = self.main_tables();
+        let exists = |row: &MessageRow| tables.rows.get(&row.to).is_some_and(|it| !it.record.is_ended());
+        let rows = tables.messages.rows().values().filter(|row| row.due <= until);
+        let (mut awaited, mut others): (Vec<_>, Vec<_>) = rows.cloned().partition(exists);
+        awaited.extend(others.extract_if(.., |row| self.messages.sent[index_of(row)].spec.is_some()));
+        (awaited, others)
+    }
+
+    /// Runs a healed cluster until its messages are delivered, and records those that are not. `healing` is the time that its nodes may
+    /// need. Messages to children that do not exist are then deleted, because a cluster with due messages is never idle.
+    pub(crate) fn await_messages(&mut self, healing: Duration) {
+        /// Ends the wait for a message that is tried again and again.
+        const ATTEMPTS_MAX: u32 = 20;
+        let from = self.store_clock();
+        loop {
+            let ((awaited, others), now) = (self.upcoming_messages(), self.store_clock());
+            let is_late = |row: &&MessageRow| {
+                now > row.next_at.max(from) + micros(healing + WAKE_MAX) || row.attempts > ATTEMPTS_MAX
+            };
+            let late: Vec<usize> = awaited.iter().filter(is_late).map(index_of).collect();
+            if awaited.is_empty() || !late.is_empty() {
+                self.messages.undelivered = Some(late);
+                return others.iter().for_each(|row| self.edit_messages(row.to.id(), Edit::Delete));
+            }
+            self.run_for(Duration::from_millis(500));
+        }
+    }
+}

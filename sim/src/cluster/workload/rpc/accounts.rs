@@ -1,0 +1,184 @@
+//! Accounts: children that move money in durable messages, and set alarms. This connects them with their node and their inbox.
+
+mod account;
+mod handlers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use haulout::proto::rpc::Target;
+use haulout::proto::store::mailbox::Mailbox;
+use haulout::proto::store::messages::Fetched;
+use haulout::proto::{ChildEvent, InstanceId, Output, RunId, Time};
+
+use super::{Due, WORK};
+use crate::NodeIdx;
+use crate::checker::message_log::Books;
+use crate::cluster::{Cluster, Scheduled};
+use crate::scenario::{AccountStep, MessagePlan};
+use account::Account;
+
+/// A child of the main scope whose arguments begin with this is an account.
+pub(crate) const ACCOUNT: &str = "account";
+
+/// Which processes use durable messages, and the accounts that run there.
+#[derive(Default)]
+pub(in crate::cluster) struct Accounts {
+    /// From when the new processes of each node know durable messages.
+    since: BTreeMap<String, Time>,
+    /// The instances that started before that, and so behave like 0.1.2.
+    pub(super) older: BTreeSet<InstanceId>,
+    users: BTreeSet<InstanceId>,
+    /// What the store's clock showed at the local time zero of each instance, by its own estimate.
+    clocks: BTreeMap<InstanceId, u64>,
+    /// By the index of the run in the journal.
+    runs: BTreeMap<usize, Account>,
+    /// By the index of the call.
+    steps: BTreeMap<usize, Vec<AccountStep>>,
+    /// By the index of the message.
+    plans: Vec<MessagePlan>,
+}
+
+impl Cluster {
+    /// Turns durable messages on in the processes of a node that start from this time on.
+    pub(crate) fn use_messages_on(&mut self, name: &str, since: Duration) {
+        self.accounts.since.insert(name.into(), Time::ZERO + since);
+    }
+
+    pub(crate) fn uses_messages(&self, instance: InstanceId) -> bool {
+        self.accounts.users.contains(&instance)
+    }
+
+    /// Kills the processes that do not know durable messages. All later ones do.
+    pub(crate) fn end_older_processes(&mut self) {
+        self.accounts.since.values_mut().for_each(|since| *since = Time::ZERO);
+        for node in self.nodes() {
+            if self.instance(node).is_some_and(|instance| self.accounts.older.contains(&instance)) {
+                self.crash(node);
+            }
+        }
+    }
+
+    /// Lets the account that takes the next call take these steps.
+    pub(crate) fn add_steps_to_next_call(&mut self, node: NodeIdx, steps: &[AccountStep]) {
+        if !steps.is_empty() && self.instance(node).is_some() {
+            self.accounts.steps.insert(self.asks.len(), steps.to_vec());
+        }
+    }
+
+    /// Turns durable messages on in the main scope of a node that has just joined it with a store.
+    pub(in crate::cluster) fn begin_messages(&mut self, at: NodeIdx) {
+        let Some((since, instance)) = self.accounts.since.get(self.name(at)).zip(self.instance(at)) else { return };
+        if self.now < *since {
+            self.accounts.older.insert(instance);
+        } else if self.lease_of(instance).is_some() {
+            let scope = self.scope();
+            self.accounts.users.insert(instance);
+            self.with_node(at, |node, _| node.use_messages(scope));
+        }
+    }
+
+    /// Gives a run that has started its mailbox, if it is an account.
+    pub(super) fn open_account(&mut self, entry: usize, id: RunId) {
+        let run = &self.journal.runs()[entry];
+        if self.uses_messages(run.instance)
+            && run.scope == self.scope()
+            && run.spec.args.starts_with(ACCOUNT.as_bytes())
+        {
+            self.accounts
+                .runs
+                .insert(entry, Account::new(id, Mailbox::new(self.options.sabotage, &run.spec, run.epoch)));
+        }
+    }
+
+    /// Lets an account commit once more after its stop signal, or forgets one that has ended.
+    pub(super) fn close_account(&mut self, entry: usize, has_ended: bool) {
+        if has_ended {
+            self.accounts.runs.remove(&entry);
+        } else if self.accounts.runs.contains_key(&entry) {
+            self.continue_account(entry, self.now);
+        }
+    }
+
+    /// Records what an account holds when its inbox is closed as idle.
+    pub(super) fn note_idle_account(&mut self, at: NodeIdx, to: &Target) {
+        let reader = self.slots[at.0].process.as_ref().and_then(|process| process.rpc_state.as_ref()?.runs.get(to));
+        if let Some(account) = reader.and_then(|reader| self.accounts.runs.get(&reader.entry)) {
+            self.messages.idle_stops.push((self.now, to.id().clone(), account.draft.credits.len()));
+        }
+    }
+
+    fn continue_account(&mut self, entry: usize, when: Time) {
+        let run = &self.journal.runs()[entry];
+        let work = Due::Work(Target::new(run.scope, run.id.clone()));
+        self.queue.push(when, Scheduled::Call(run.node, self.slots[run.node.0].boots, work));
+    }
+
+    /// Lets an account make its next request and take its next message. Returns whether the run may take a call instead.
+    pub(super) fn serve_account(&mut self, at: NodeIdx, boot: u32, to: &Target) -> bool {
+        let reader = self.slots[at.0].process.as_ref().and_then(|process| process.rpc_state.as_ref()?.runs.get(to));
+        match reader.map(|reader| reader.entry).filter(|entry| self.accounts.runs.contains_key(entry)) {
+            Some(entry) => self.is_authorised(entry) && self.poll_account((at, boot, entry), to).is_some(),
+            None => true,
+        }
+    }
+
+    /// Returns `None` unless the account waits for a call.
+    fn poll_account(&mut self, (at, boot, entry): (NodeIdx, u32, usize), to: &Target) -> Option<()> {
+        let (now, process) = (self.now, self.slots[at.0].process.as_mut()?);
+        let (local, allowed_until) = (process.local(now), process.node.requests_allowed_until());
+        let (account, state) = (self.accounts.runs.get_mut(&entry)?, process.rpc_state.as_mut()?);
+        let (reader, run) = (state.runs.get(to)?, account.run);
+        let mut send = |event: Option<ChildEvent>| event.map(|event| process.node.handle_child(local, run, event));
+        send(account.poll_request(now, reader.stops));
+        if reader.stops || reader.busy.is_some() || !account.is_reading(now) {
+            return None;
+        } else if local >= allowed_until {
+            return Some(());
+        }
+        state.calls.check_mailbox(local, to, reader.mark, &mut account.mailbox).then_some(())?;
+        send(account.poll_fetch());
+        let prefers_call = state.calls.inbox_len(to) > Some(0) && state.random.chance(0.5);
+        if prefers_call {
+            // The call may have been withdrawn.
+            self.continue_account(entry, now);
+            return Some(());
+        }
+        let Some(message) = account.mailbox.take() else { return Some(()) };
+        let until = now + state.random.duration(WORK);
+        account.busy_until = until;
+        self.handle_message(boot, entry, message);
+        self.continue_account(entry, until);
+        None
+    }
+
+    /// Takes the steps of a call that a run has taken, if that is an account.
+    pub(super) fn follow_steps(&mut self, entry: usize, call: usize) {
+        if let Some(steps) = self.accounts.steps.remove(&call).filter(|_| self.accounts.runs.contains_key(&entry)) {
+            self.take_steps(entry, &steps);
+        }
+    }
+
+    /// Carries out an output that concerns durable messages or an account. Any other is passed on to the store.
+    pub(in crate::cluster) fn follow_accounts(&mut self, at: NodeIdx, boot: u32, output: Output) {
+        let entry = match &output {
+            Output::Loaded { run, .. } | Output::Saved { run, .. } | Output::Committed { run, .. } => {
+                self.entry_of(at, *run)
+            }
+            _ => None,
+        };
+        let mut next = self.now;
+        match (output, entry.and_then(|entry| self.accounts.runs.get_mut(&entry))) {
+            (Output::Knock { scope, id, start, timeout }, _) => self.knock(at, Target::new(scope, id), start, timeout),
+            (Output::StoreClock { origin, .. }, _) => self.accounts.clocks.extend(self.instance(at).zip(Some(origin))),
+            (Output::Loaded { result, .. }, Some(account)) => {
+                let books = |state: Option<&[u8]>| state.and_then(Books::decode).unwrap_or_default();
+                next = account.handle_loaded(self.now, result.map(|(token, state)| (token, books(state.as_deref()))));
+            }
+            (Output::Saved { result, .. }, Some(it)) => it.handle_saved(self.now, result.map(|()| Fetched::default())),
+            (Output::Committed { result, .. }, Some(account)) => account.handle_saved(self.now, result),
+            (other, _) => return self.follow_store(at, boot, other),
+        }
+        entry.into_iter().for_each(|entry| self.continue_account(entry, next));
+    }
+}

@@ -1,0 +1,123 @@
+//! What an account does with a call or a durable message.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use haulout::proto::Time;
+use haulout::proto::crdt::ChildKey;
+use haulout::proto::store::mailbox::Generation;
+use haulout::proto::store::messages::{Content, MessageRow, Outgoing, micros};
+use haulout::{ChildId, Spec};
+
+use super::account::{Account, Credit, Intent};
+use crate::checker::message_log::{Delivery, Fate, Sent, index_of};
+use crate::children::{SimulatedRun, word};
+use crate::cluster::Cluster;
+use crate::scenario::{AccountStep, MessagePlan, span};
+
+/// When the balance of a deleted account returns to it.
+const REFUND_AFTER: Duration = Duration::from_secs(2);
+
+/// The receiver of a message, with its spec if it is on demand.
+type Receiver = (ChildId, Option<Arc<Spec>>);
+
+impl Cluster {
+    fn account(&mut self, entry: usize) -> &mut Account {
+        self.accounts.runs.get_mut(&entry).expect("the run is an account")
+    }
+
+    /// Passes a message to the handler of the run with this index in the journal.
+    pub(super) fn handle_message(&mut self, boot: u32, entry: usize, (generation, row): (Generation, MessageRow)) {
+        let (index, at, now) = (index_of(&row), self.journal.runs()[entry].node, self.now);
+        self.trace.show(now, at, "delivery", &(entry, index, row.id));
+        let is_superseded = self.stored_token(row.to.id()) != self.account(entry).token;
+        let (Sent { cents, fate, .. }, plan) = (&mut self.messages.sent[index], &self.accounts.plans[index]);
+        fate.deliveries.push(Delivery { at: now, is_superseded });
+        let fails = plan.fails.unwrap_or(0);
+        if fate.deliveries.len() <= fails {
+            fate.failed.get_or_insert(now);
+            self.account(entry).mailbox.fail(generation, row.id, "failed".into());
+        } else if fate.deliveries.len() <= fails + plan.crashes.unwrap_or(0) {
+            fate.ended_run.get_or_insert(now);
+            self.account(entry).end();
+            let run = self.account(entry).run;
+            self.change_stop((at, boot, run), SimulatedRun::panic);
+        } else {
+            let (credit, steps) = (Credit { generation, id: row.id, index, cents: *cents }, plan.then.clone());
+            self.account(entry).apply(credit);
+            self.take_steps(entry, &steps);
+        }
+    }
+
+    /// Takes the steps of a handler up to the first that ends the draft, and schedules the commit.
+    pub(super) fn take_steps(&mut self, entry: usize, steps: &[AccountStep]) {
+        let intent = steps.iter().map(|step| self.take_step(entry, step)).find(|intent| *intent != Intent::Save);
+        let batch = word(&self.journal.runs()[entry].spec, "batch:").and_then(|text| span::parse(text).ok());
+        let due = self.now + batch.unwrap_or_default();
+        let draft = &mut self.account(entry).draft;
+        draft.intent = intent.unwrap_or_default();
+        if draft.due.is_none() {
+            draft.due = Some(due);
+            self.continue_account(entry, due);
+        }
+    }
+
+    fn take_step(&mut self, entry: usize, step: &AccountStep) -> Intent {
+        let run = &self.journal.runs()[entry];
+        let own = (run.id.clone(), Some(run.spec.clone()).filter(|spec| spec.is_on_demand()));
+        match step {
+            AccountStep::Send(plan) => plan.names().iter().for_each(|id| {
+                let spec = plan.spec.as_ref().and_then(|spec| spec.spec(id).ok()?.into_on_demand().ok());
+                let to = (ChildId::new(id).expect("the scenario was checked"), spec.map(Arc::new));
+                // Amounts differ, so that two errors do not cancel out.
+                self.add_message(entry, to, (None, 1 + self.messages.sent.len() as i64), plan);
+            }),
+            AccountStep::Alarm(plan) => plan.names().into_iter().for_each(|name| {
+                self.cancel_alarm(entry, &name);
+                self.add_message(entry, own.clone(), (Some(name.into()), 0), plan);
+            }),
+            AccountStep::Cancel(name) => self.cancel_alarm(entry, name),
+            AccountStep::Delete => {
+                let cents = self.account(entry).books.cents;
+                if cents != 0 {
+                    let refund = MessagePlan { after: Some(REFUND_AFTER), ..MessagePlan::default() };
+                    self.add_message(entry, own, (None, cents), &refund);
+                }
+                return Intent::Delete;
+            }
+            AccountStep::DropCommit => return Intent::Drop,
+            AccountStep::Reload => return Intent::Reload,
+        }
+        Intent::Save
+    }
+
+    fn cancel_alarm(&mut self, entry: usize, name: &str) {
+        let changes = &mut self.account(entry).draft.changes;
+        changes.sends.retain(|send| send.content.alarm.as_deref() != Some(name));
+        changes.cancels.insert(name.into());
+    }
+
+    fn add_message(
+        &mut self,
+        entry: usize,
+        (to, spec): Receiver,
+        (alarm, cents): (Option<Arc<str>>, i64),
+        plan: &MessagePlan,
+    ) {
+        let run = &self.journal.runs()[entry];
+        let Some(process) = &self.slots[run.node.0].process else { return };
+        let origin = self.accounts.clocks.get(&run.instance).expect("a run that has loaded knows the store's clock");
+        let now = origin + micros(process.local(self.now).since(Time::ZERO));
+        let due = plan.after.or(alarm.as_ref().map(|_| Duration::ZERO)).map(|after| now + micros(after));
+        let (from, body) = (run.id.clone(), (self.messages.sent.len() as u64).to_le_bytes().to_vec().into());
+        let content = Content { alarm: alarm.clone(), name: "credit".into(), body };
+        // The node adds the spec of a child that sends to itself.
+        let outgoing =
+            Outgoing { to: ChildKey::new(to.clone()), spec: spec.clone().filter(|_| to != from), due, content };
+        self.messages.sent.push(Sent { at: self.now, from, to, spec, cents, alarm, due, fate: Fate::default() });
+        self.accounts.plans.push(plan.clone());
+        let account = self.account(entry);
+        account.books.cents -= cents;
+        account.draft.changes.sends.push(outgoing);
+    }
+}

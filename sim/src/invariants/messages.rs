@@ -1,0 +1,195 @@
+//! Durable messages and alarms. A restore returns to an earlier consistent state, so each transaction is checked against the state that
+//! it has found.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use haulout::proto::Time;
+
+use super::{Cases, Checked, Evidence};
+use crate::base::trace::At;
+use crate::checker::message_log::{Books, MessageLog, Transaction};
+use crate::checker::store_log::StoreLog;
+use crate::checker::verdict::Violation;
+
+/// The most open knocks of a node.
+const KNOCKS_MAX: usize = 512;
+
+fn logs<'a>(evidence: &Evidence<'a>) -> (&'a MessageLog, &'a StoreLog, Cases) {
+    (&evidence.view.cluster.messages, evidence.view.cluster.store_log(), Cases::default())
+}
+
+fn describe(log: &MessageLog, index: usize) -> String {
+    let sent = &log.sent[index];
+    let what = sent.alarm.as_ref().map_or_else(|| format!("from {}", sent.from), |name| format!("the alarm {name}"));
+    format!("message {index} ({what}, sent at {})", At(sent.at))
+}
+
+fn violation(name: &'static str, at: Time, log: &MessageLog, index: usize, what: impl Display) -> Checked {
+    Err(Violation::safety(name, at, format!("{} {what}", describe(log, index))).of(&log.sent[index].to))
+}
+
+/// Returns the messages whose effect a transaction has saved, in the order in which each account has handled them.
+fn applied(transaction: &Transaction) -> Vec<usize> {
+    let new = |[before, after]: &[Books; 2]| {
+        let common = before.applied.iter().zip(&after.applied).take_while(|(one, other)| one == other).count();
+        after.applied[common..].to_vec()
+    };
+    transaction.books.iter().flat_map(new).collect()
+}
+
+/// Returns the items of one sorted list that the other lacks.
+fn difference(one: &[usize], other: &[usize]) -> Vec<usize> {
+    one.iter().copied().filter(|index| other.binary_search(index).is_err()).collect()
+}
+
+pub(super) fn money_is_conserved(evidence: &Evidence<'_>) -> Checked {
+    let (log, _, mut cases) = logs(evidence);
+    for Transaction { at, pending, books, is_restore_hidden, .. } in &log.transactions {
+        let [before, after] = [0, 1].map(|side| {
+            let credits = pending[side].iter().map(|index| log.sent[*index].cents);
+            credits.chain(books.iter().map(|books| books[side].cents)).sum::<i64>()
+        });
+        if cases.judges(*is_restore_hidden) && before != after {
+            let detail = format!("a transaction has changed the sum of balances and credits by {}", after - before);
+            return Err(Violation::safety("money-is-conserved", *at, detail));
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
+    let ((log, store, mut cases), mut stored) = (logs(evidence), BTreeMap::new());
+    for transaction @ Transaction { at, pending: [before, after], released, .. } in &log.transactions {
+        let broken = |index, what| violation("messages-count-once", *at, log, index, what);
+        let mut removed = difference(before, after);
+        for index in applied(transaction) {
+            let was_removed = removed.extract_if(.., |other| *other == index).count() == 1;
+            if cases.judges(transaction.is_restore_hidden) && !was_removed {
+                return broken(index, "has changed a state in a transaction that did not consume it, or twice");
+            }
+        }
+        if let Some(lost) = removed.iter().find(|index| !released.contains(index) && !transaction.is_restore_hidden) {
+            return broken(*lost, "was removed without changing a state");
+        }
+        for index in difference(after, before) {
+            if stored.insert(index, *at).is_some_and(|first| !store.may_be_lost(first, first)) {
+                return broken(index, "was stored a second time");
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn nothing_is_early(evidence: &Evidence<'_>) -> Checked {
+    let (log, _, mut cases) = logs(evidence);
+    for (index, sent) in log.sent.iter().enumerate() {
+        let Some(due) = sent.due else { continue };
+        if let Some(fetch) = sent.fate.fetches.iter().find(|fetch| cases.judges(false) && fetch.store_clock < due) {
+            let what = format!("was fetched {} µs before it was due", due - fetch.store_clock);
+            return violation("nothing-is-early", fetch.at, log, index, what);
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn cancels_are_final(evidence: &Evidence<'_>) -> Checked {
+    let (log, store, mut cases) = logs(evidence);
+    for (index, sent) in log.sent.iter().enumerate() {
+        let Some(cancelled) = sent.fate.cancelled else { continue };
+        if cases.judges(store.may_be_lost(cancelled, cancelled))
+            && let Some(late) = sent.fate.deliveries.iter().find(|it| it.at > cancelled && !it.is_superseded)
+        {
+            let what = format!("was delivered, although it was cancelled at {}", At(cancelled));
+            return violation("cancels-are-final", late.at, log, index, what);
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn messages_keep_order(evidence: &Evidence<'_>) -> Checked {
+    let (log, store, mut cases) = logs(evidence);
+    for transaction @ Transaction { at, pending: [before, _], .. } in &log.transactions {
+        let applied = applied(transaction);
+        for (place, &index) in applied.iter().enumerate().filter(|(_, index)| log.sent[**index].due.is_none()) {
+            let later = &log.sent[index];
+            for &other in before.iter().take_while(|other| **other < index) {
+                let earlier = &log.sent[other];
+                if earlier.due.is_some() || (&earlier.from, &earlier.to) != (&later.from, &later.to) {
+                    continue;
+                }
+                let is_excused = earlier.fate.failed.is_some_and(|failed| failed <= *at)
+                    || earlier.fate.fetches.get(1).is_some_and(|second| second.at < *at)
+                    || store.clock_steps_back.iter().any(|step| (earlier.at..=*at).contains(step))
+                    || store.may_be_lost(earlier.at, *at);
+                if cases.judges(is_excused) && !applied[..place].contains(&other) {
+                    let what = format!("has overtaken {}", describe(log, other));
+                    return violation("messages-keep-order", *at, log, index, what);
+                }
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
+    let (log, store, mut cases) = logs(evidence);
+    for (index, sent) in log.sent.iter().enumerate() {
+        for fetch in sent.fate.fetches.iter().filter(|fetch| sent.fate.ended_run.is_some_and(|at| at < fetch.at)) {
+            if cases.judges(sent.fate.failed.is_some() || store.may_be_lost(sent.at, fetch.at)) && !fetch.is_alone {
+                return violation(
+                    "poison-is-isolated",
+                    fetch.at,
+                    log,
+                    index,
+                    "has ended a run, and shares a fetch again",
+                );
+            }
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn wakes_are_kept(evidence: &Evidence<'_>) -> Checked {
+    let (log, ..) = logs(evidence);
+    match log.transactions.iter().find_map(|it| Some((it.at, it.without_wake?))) {
+        Some((at, index)) => violation("wakes-are-kept", at, log, index, "would not wake its receiver in time"),
+        None => Ok(Cases::judged(log.transactions.len())),
+    }
+}
+
+pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
+    let stops = &logs(evidence).0.idle_stops;
+    let Some((at, id, held)) = stops.iter().find(|(.., held)| *held > 0) else { return Ok(Cases::judged(stops.len())) };
+    Err(Violation::safety("messages-prevent-idle", *at, format!("it was stopped as idle with {held} messages")).of(id))
+}
+
+pub(super) fn knocks_are_bounded(evidence: &Evidence<'_>) -> Checked {
+    let knocks = &logs(evidence).0.knocks;
+    match knocks.iter().find(|(.., open)| *open > KNOCKS_MAX) {
+        Some((at, node, open)) => {
+            Err(Violation::safety("knocks-are-bounded", *at, format!("{open} are open")).on(*node))
+        }
+        None => Ok(Cases::judged(knocks.len())),
+    }
+}
+
+pub(super) fn knocks_are_understood(evidence: &Evidence<'_>) -> Checked {
+    let knocks = &logs(evidence).0.knocks_received;
+    match knocks.iter().find(|(.., is_known)| !is_known) {
+        Some((at, node, _)) => {
+            Err(Violation::safety("knocks-are-understood", *at, "an older node got a knock").on(*node))
+        }
+        None => Ok(Cases::judged(knocks.len())),
+    }
+}
+
+pub(super) fn messages_arrive(evidence: &Evidence<'_>) -> Checked {
+    let (log, _, cases) = logs(evidence);
+    let Some(undelivered) = &log.undelivered else { return Ok(cases) };
+    let Some(&index) = undelivered.first() else {
+        return Ok(Cases::judged(log.sent.iter().filter(|sent| !sent.fate.deliveries.is_empty()).count()));
+    };
+    let detail = format!("{} is due, and was not acknowledged after healing", describe(log, index));
+    Err(Violation::liveness("messages-arrive", evidence.view.cluster.now(), detail).of(&log.sent[index].to))
+}

@@ -1,0 +1,190 @@
+//! Generates a random scenario with accounts that send durable messages and set alarms. The cluster and its faults are those of a scenario
+//! with on-demand children and a store.
+
+use std::time::Duration;
+
+use super::on_demand::{FORMED, Faults, KINDS, Setup};
+use super::store::{exclusive_option, pick};
+use super::{Draw, round};
+use crate::base::random::{Random, Range};
+use crate::cluster::ACCOUNT;
+use crate::scenario::store::MESSAGES_LABEL;
+use crate::scenario::{AccountStep, Act, Action, MessagePlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
+
+/// An alarm with this delay outlasts the run.
+const NEXT_MONTH: Duration = Duration::from_secs(30 * 86_400);
+/// How many messages may follow from each other.
+const DEPTH_MAX: usize = 2;
+
+impl Draw {
+    /// Generates a scenario with durable messages and alarms. It ignores `profile`. `children` is the number of accounts.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use haulout_sim::scenario::Draw;
+    ///
+    /// Draw { duration: Duration::from_secs(10), ..Draw::seeded(7) }.messages_scenario().run().assert_passed();
+    /// ```
+    pub fn messages_scenario(&self) -> Scenario {
+        let setup = self.messages_setup();
+        let mut scenario = self.cluster_for_calls(&setup);
+        set_messages_label(&mut scenario, STORE_HOST, Duration::ZERO);
+        if setup.faults == Faults::All {
+            self.add_faults_of_messages(&mut scenario);
+        }
+        let mut random = self.stream("messages: users");
+        let accounts = (0..setup.ids).map(|number| account(&setup, &mut random, number)).collect();
+        scenario.events.extend(Users { setup: &setup, accounts, random }.events(self.duration));
+        scenario.events.sort_by_key(|timed| timed.at);
+        scenario
+    }
+
+    /// Like [`options`](Self::options), for the [`messages_scenario`](Self::messages_scenario).
+    pub fn messages_options(&self) -> Vec<(String, String)> {
+        let setup = self.messages_setup();
+        let (faults_of, faults) = self.faults_for_calls(&setup);
+        let own = [
+            ("faults_of", faults_of.into()),
+            ("accounts", setup.ids.to_string()),
+            ("idle_timeout", span::format(setup.idle_timeout)),
+            ("on_demand_max", setup.max.map_or("none".into(), |max| max.to_string())),
+            ("failing", setup.has_failing.to_string()),
+            ("deletes", setup.has_deletes.to_string()),
+        ];
+        let options = Draw::options_of(&self.messages_scenario(), "messages", &faults);
+        options.into_iter().chain(own.map(|(name, value)| (name.into(), value))).collect()
+    }
+
+    fn messages_setup(&self) -> Setup {
+        let (usual, random) = (self.on_demand_setup(), &mut self.stream("messages"));
+        Setup {
+            ids: self.children.unwrap_or(pick(random, &[2, 5, 20])).max(1),
+            faults: if random.chance(0.6) { Faults::All } else { usual.faults },
+            has_store: true,
+            has_failing: random.chance(0.5),
+            has_deletes: random.chance(0.5),
+            ..usual
+        }
+    }
+
+    /// In some seeds, a node is of an older release until it is restarted, and the store's clock is stepped.
+    fn add_faults_of_messages(&self, scenario: &mut Scenario) {
+        let (mut random, during) = (self.stream("messages: faults"), Range::new(Duration::ZERO, self.duration));
+        if random.chance(0.25) {
+            let at = round(random.duration(during)).min(self.duration);
+            set_messages_label(scenario, "node-0", at);
+            scenario.events.push(Timed::new(at, Act::leave("node-0", Duration::from_millis(100))));
+        }
+        for _ in 0..pick(&mut random, &[0, 0, 3]) {
+            let by_ms = pick(&mut random, &[-20_000, -1_000, -20, 1_000, 20_000]);
+            let at = round(random.duration(during)).min(self.duration);
+            scenario.events.push(Timed::new(at, Act::SetWallClock { node: STORE_HOST.into(), by_ms }));
+        }
+    }
+}
+
+fn set_messages_label(scenario: &mut Scenario, host: &str, since: Duration) {
+    for host in scenario.cluster.nodes.iter_mut().filter(|node| node.name == host) {
+        host.labels.insert(MESSAGES_LABEL.into(), span::format(since));
+    }
+}
+
+#[derive(Clone)]
+struct Account {
+    id: String,
+    spec: SpecPlan,
+    is_on_demand: bool,
+}
+
+fn account(setup: &Setup, random: &mut Random, number: usize) -> Account {
+    let is_on_demand = random.chance(0.7);
+    let idle = if is_on_demand { format!("idle:{} ", span::format(setup.idle_timeout)) } else { String::new() };
+    let spec = SpecPlan {
+        kind: KINDS[usize::from(!is_on_demand)].into(),
+        args: format!("{ACCOUNT} batch:{}ms {idle}", pick(random, &[0, 0, 10, 200])),
+        node_selector: random.chance(0.3).then(exclusive_option).into_iter().collect(),
+        ..SpecPlan::default()
+    };
+    Account { id: format!("account-{number}"), spec, is_on_demand }
+}
+
+/// Generates the calls to accounts, and what operators do.
+struct Users<'a> {
+    setup: &'a Setup,
+    accounts: Vec<Account>,
+    random: Random,
+}
+
+impl Users<'_> {
+    fn events(mut self, duration: Duration) -> Vec<Timed> {
+        let (mut events, mut at) = (Vec::new(), FORMED.min(duration / 2));
+        for Account { id, spec, .. } in self.accounts.clone().into_iter().filter(|account| !account.is_on_demand) {
+            // A fault may defeat the first start.
+            for at in [at, duration / 2] {
+                events.push(Timed::new(
+                    at,
+                    Act::Start { id: id.clone(), on: self.node(), replicated: 0, spec: spec.clone() },
+                ));
+            }
+        }
+        while at < duration {
+            events.push(self.action().at(at));
+            let pause = pick(&mut self.random, &[5, 100, 100, 1_500]);
+            at += round(self.random.duration(Range::millis(1, pause)));
+        }
+        events
+    }
+
+    fn node(&mut self) -> String {
+        format!("node-{}", self.random.below(self.setup.nodes))
+    }
+
+    fn action(&mut self) -> Action {
+        let (Account { id, spec, is_on_demand }, on) = (pick(&mut self.random, &self.accounts), self.node());
+        let mut steps = self.steps(0);
+        match self.random.below(40) {
+            0 if self.setup.has_deletes && is_on_demand => return Action::Delete { id, on },
+            1 if self.setup.has_deletes => return Action::DeleteMessages { to: id },
+            2 => return Action::RetryMessages { to: id },
+            3 | 4 => steps.push(AccountStep::DropCommit),
+            5..8 => steps.push(AccountStep::Reload),
+            _ => {}
+        }
+        match is_on_demand {
+            true => Action::Call { id, on: vec![on], every: Duration::ZERO, within: None, spec, steps },
+            false => Action::Instruct { id, on, steps },
+        }
+    }
+
+    fn steps(&mut self, depth: usize) -> Vec<AccountStep> {
+        let Account { id, spec, is_on_demand } = pick(&mut self.random, &self.accounts);
+        // Alarms with one due time share a fetch, so the handler of one may cancel another that is already fetched.
+        let soon = Duration::from_millis(pick(&mut self.random, &[0, 5, 300, 2_000, 10_000]));
+        let count = pick(&mut self.random, &[1, 1, 2, 4]);
+        let step = |_| {
+            let name = format!("alarm-{}", self.random.below(3));
+            match self.random.below(20) {
+                0 if self.setup.has_deletes => AccountStep::Delete,
+                1 | 2 => AccountStep::Cancel(name),
+                3 => AccountStep::Alarm(self.message(name, Some(NEXT_MONTH), depth)),
+                4..9 => AccountStep::Alarm(self.message(name, Some(soon), depth)),
+                choice => {
+                    let message = self.message(id.clone(), (choice > 17).then_some(soon), depth);
+                    AccountStep::Send(MessagePlan { spec: is_on_demand.then(|| spec.clone()), ..message })
+                }
+            }
+        };
+        (0..count).map(step).collect()
+    }
+
+    fn message(&mut self, to: String, after: Option<Duration>, depth: usize) -> MessagePlan {
+        let then = if depth < DEPTH_MAX && self.random.chance(0.25) { self.steps(depth + 1) } else { Vec::new() };
+        let (plan, times) =
+            (MessagePlan { to, after, then, ..MessagePlan::default() }, Some(self.random.between(1, 3)));
+        match self.random.below(100) {
+            0..5 if self.setup.has_failing => MessagePlan { fails: times, ..plan },
+            5 if self.setup.has_failing => MessagePlan { crashes: times, ..plan },
+            _ => plan,
+        }
+    }
+}
