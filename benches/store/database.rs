@@ -73,6 +73,11 @@ impl Database {
         Ok(self.client.batch_execute(&sql).await?)
     }
 
+    /// Runs SQL as one transaction, with the schema in place of each `@`.
+    pub(crate) async fn execute(&self, sql: &str) -> Result<(), BoxError> {
+        Ok(self.client.batch_execute(&sql.replace('@', &format!("{}.", self.schema))).await?)
+    }
+
     pub(crate) async fn drop_schema(&self) -> Result<(), BoxError> {
         Ok(self.client.batch_execute(&format!("DROP SCHEMA {} CASCADE", self.schema)).await?)
     }

@@ -49,18 +49,36 @@ async fn relay(listener: TcpListener, server: (String, u16), statements: Arc<Ato
     }
 }
 
+/// A store whose statements are counted.
+pub(crate) struct Relay {
+    pub(crate) store: Store,
+    statements: Arc<AtomicU64>,
+    _task: JoinSet<std::io::Result<()>>,
+}
+
+impl Relay {
+    pub(crate) async fn start(database: &Database) -> Result<Relay, BoxError> {
+        let (listener, statements) = (TcpListener::bind("127.0.0.1:0").await?, Arc::<AtomicU64>::default());
+        let settings = database.settings(&("127.0.0.1".into(), listener.local_addr()?.port()));
+        let task = JoinSet::from_iter([relay(listener, database.server.clone(), statements.clone())]);
+        Ok(Relay { store: Store::connect(settings).await?, statements, _task: task })
+    }
+
+    /// Returns the number of statements since the last call.
+    pub(crate) fn take_count(&self) -> u64 {
+        self.statements.swap(0, Ordering::Relaxed)
+    }
+}
+
 async fn count(database: &Database, children: usize) -> Result<Row, BoxError> {
-    let (listener, statements) = (TcpListener::bind("127.0.0.1:0").await?, Arc::<AtomicU64>::default());
-    let settings = database.settings(&("127.0.0.1".into(), listener.local_addr()?.port()));
-    let _relay = JoinSet::from_iter([relay(listener, database.server.clone(), statements.clone())]);
-    let mut markers = Markers::new();
-    let scope = nodes::scope(&format!("idle-{children}"), None, Some(Store::connect(settings).await?)).await?;
+    let (relay, mut markers) = (Relay::start(database).await?, Markers::new());
+    let scope = nodes::scope(&format!("idle-{children}"), None, Some(relay.store.clone())).await?;
     let supervisor = nodes::join(markers.register(scope)).await?;
     apply_set(&supervisor, &mut markers, children).await?;
     sleep(SETTLING).await;
-    statements.store(0, Ordering::Relaxed);
+    relay.take_count();
     sleep(WINDOW).await;
-    let counted = statements.load(Ordering::Relaxed);
+    let counted = relay.take_count();
     supervisor.node().leave().await?;
     Ok(Row {
         label: format!("statements when idle, {children} children"),

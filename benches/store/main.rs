@@ -3,6 +3,7 @@
 //! Each result is measured beside a bare statement on the same server, or beside the same work without a store. The two take turns, so that
 //! other load on the machine affects them equally.
 
+mod actors;
 mod counter;
 mod database;
 mod first_calls;
@@ -19,7 +20,7 @@ use haulout::BoxError;
 use crate::database::Database;
 use crate::table::Row;
 
-/// Measures saves, durable starts and exclusive children on PostgreSQL.
+/// Measures saves, durable starts, exclusive children and actors on PostgreSQL.
 #[derive(Debug, Parser)]
 struct Options {
     /// A database in which the benchmark may create and drop a schema. Default: HAULOUT_TEST_POSTGRES.
@@ -28,6 +29,9 @@ struct Options {
     /// The parts to run, separated by commas. Default: all.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
+    /// Runs the parts about actors, from `pending` on.
+    #[arg(long, conflicts_with = "only")]
+    actors: bool,
     /// How often each measurement is repeated. The median is reported.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     passes: u16,
@@ -42,7 +46,7 @@ struct Options {
     bench: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, ValueEnum)]
 enum Part {
     Save,
     Saves,
@@ -53,6 +57,13 @@ enum Part {
     Move,
     Failover,
     Idle,
+    Pending,
+    Actor,
+    Callers,
+    Delivery,
+    Transfers,
+    Alarm,
+    Backlog,
 }
 
 async fn measure(part: Part, database: &Database, options: &Options) -> Result<Vec<Row>, BoxError> {
@@ -67,6 +78,13 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Move => moves::planned(database, passes).await,
         Part::Failover => moves::failover(database, passes).await,
         Part::Idle => idle::statements(database, options.children).await,
+        Part::Pending => actors::alarms::pending(database).await,
+        Part::Actor => actors::one_caller(database, passes).await,
+        Part::Callers => actors::many_callers(database, passes).await,
+        Part::Delivery => actors::delivery(database, passes).await,
+        Part::Transfers => actors::transfers(database, passes).await,
+        Part::Alarm => actors::alarms::lateness(database, passes).await,
+        Part::Backlog => actors::alarms::beside_backlog(database).await,
     }
 }
 
@@ -80,7 +98,8 @@ async fn main() -> Result<(), BoxError> {
     let url = options.url.clone().or_else(from_environment).ok_or("pass --url, or run this under .ci/postgres")?;
     let database = Database::connect(&url).await?;
     table::print_heading();
-    for part in Part::value_variants().iter().filter(|part| options.only.is_empty() || options.only.contains(part)) {
+    let parts = Part::value_variants().iter().filter(|part| !options.actors || **part >= Part::Pending);
+    for part in parts.filter(|part| options.only.is_empty() || options.only.contains(part)) {
         database.create_schema().await?;
         let rows = measure(*part, &database, &options).await;
         database.drop_schema().await?;
