@@ -18,7 +18,7 @@ pub use children::{ChildFilter, ChildSummary, Condition, FoundChildren};
 pub use explanation::{Candidate, Explanation, Verdict};
 pub use history::{HistoryEntry, HistoryEvent};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
-pub use status::{Counts, MemberStatus, NodeReport, Problem, Report, ScopeStatus};
+pub use status::{Counts, MemberStatus, NodeReport, OverdueMessages, Problem, Report, ScopeStatus};
 
 #[cfg(feature = "runtime")]
 pub use crate::runtime::admin::{ChildDescription, History};

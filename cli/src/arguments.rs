@@ -5,15 +5,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use haulout::admin::Condition;
+use haulout::messages::MessageId;
 
 const EXIT_CODES: &str = "\
 Exit codes:
   0  fine
   1  something needs attention: a problem, or a child that can't run or move
   2  wrong command line, configuration or input
-  3  no such child, node or state
+  3  no such child, node, state or message
   4  no answer; a change may have been made
   5  refused; nothing was changed";
 
@@ -91,6 +92,9 @@ pub(crate) enum Command {
     /// Reads or deletes the saved state of a child
     #[command(subcommand)]
     State(State),
+    /// Lists, retries or deletes durable messages and alarms
+    #[command(subcommand)]
+    Messages(Messages),
     /// Prints the store's schema, or exports or imports its contents
     #[command(subcommand)]
     Store(Store),
@@ -227,12 +231,69 @@ pub(crate) enum State {
         #[command(flatten)]
         database: Database,
     },
-    /// Deletes it. A run that has loaded it restarts when it next saves
+    /// Deletes it with its alarms. A run that has loaded it restarts when it next saves
     Delete {
         id: String,
         #[command(flatten)]
         database: Database,
     },
+}
+
+#[derive(Args)]
+pub(crate) struct MessageFilter {
+    /// Those to this child
+    #[arg(long, value_name = "ID")]
+    pub(crate) child: Option<String>,
+    /// Those that were due 30 s ago or earlier
+    #[arg(long)]
+    pub(crate) overdue: bool,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Messages {
+    /// Lists those that are pending, the earliest due time first
+    List {
+        #[command(flatten)]
+        filter: MessageFilter,
+        /// At most this many
+        #[arg(long, default_value = "100")]
+        limit: std::num::NonZeroUsize,
+        /// Only the ids, one per line
+        #[arg(short, long)]
+        quiet: bool,
+        #[command(flatten)]
+        database: Database,
+    },
+    /// Ends their backoff. None is delivered before it is due
+    #[command(group = clap::ArgGroup::new("which").args(["ids", "child", "overdue"]).required(true).multiple(true))]
+    Retry {
+        /// Their ids, as `list` shows them
+        #[arg(value_name = "MESSAGE", conflicts_with_all = ["child", "overdue"])]
+        ids: Vec<MessageId>,
+        #[command(flatten)]
+        filter: MessageFilter,
+        #[command(flatten)]
+        database: Database,
+    },
+    /// Deletes them for good. What their senders have saved stays
+    #[command(group = clap::ArgGroup::new("which").args(["ids", "child"]).required(true))]
+    Delete {
+        /// Their ids, as `list` shows them
+        #[arg(value_name = "MESSAGE", conflicts_with = "overdue")]
+        ids: Vec<MessageId>,
+        #[command(flatten)]
+        filter: MessageFilter,
+        #[command(flatten)]
+        database: Database,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ImportMessages {
+    /// Adds them, even if they may have been delivered before
+    Add,
+    /// Imports only states and children
+    Skip,
 }
 
 #[derive(Subcommand)]
@@ -243,8 +304,11 @@ pub(crate) enum Store {
         #[arg(default_value = "haulout")]
         name: String,
     },
-    /// Prints all saved states and children, as JSON lines
+    /// Prints all saved states, children and messages, as JSON lines
     Export {
+        /// Leaves out durable messages and alarms
+        #[arg(long)]
+        without_messages: bool,
         #[command(flatten)]
         database: Database,
     },
@@ -255,6 +319,9 @@ pub(crate) enum Store {
         /// Replaces saved states that differ. Children are never replaced
         #[arg(long)]
         overwrite: bool,
+        /// What to do with messages and alarms [default: add them if that is safe, and otherwise import nothing]
+        #[arg(long, value_name = "ACTION")]
+        messages: Option<ImportMessages>,
         /// The cluster that the file is of, if that is not the configured one
         #[arg(long, value_name = "NAME")]
         from_cluster: Option<String>,

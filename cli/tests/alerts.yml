@@ -15,3 +15,16 @@ tests:
         exp_samples:
           - { labels: '{alertname="HauloutClusterSplit"}', value: 1 }
           - { labels: '{alertname="HauloutCallsFailing"}', value: 1 }
+  # A short backlog raises no alert. A lasting one raises one for the scope, although both nodes count it.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_messages_overdue{job="j",scope="s",node="a"}', values: 900x2 0x6 3x9 0x5 }
+      - { series: 'haulout_scope_messages_overdue{job="j",scope="s",node="b"}', values: 900x2 0x6 3x9 0x5 }
+    alert_rule_test:
+      - { alertname: HauloutMessagesOverdue, eval_time: 2m, exp_alerts: [] }
+      - alertname: HauloutMessagesOverdue
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, severity: warning }
+            exp_annotations: { summary: "3 durable messages of s are overdue. See `haulout messages list --overdue`." }
+      - { alertname: HauloutMessagesOverdue, eval_time: 21m, exp_alerts: [] }

@@ -65,12 +65,15 @@ fn member(member: &MemberStatus) -> Value {
 
 pub fn status(status: &ScopeStatus) -> Value {
     let problem = |it: haulout::admin::Problem| json!({"text": it.text, "child": it.child.map(|id| id.to_string())});
+    let overdue = status.overdue_messages();
     json!({
         "scope": status.scope,
         "answered_by": status.node,
         "problems": status.problems().into_iter().map(problem).collect::<Value>(),
         "members": status.members.iter().map(member).collect::<Value>(),
         "children": counts(&status.children),
+        "messages_overdue": overdue.map_or(0, |it| it.count),
+        "overdue_seconds_max": overdue.map(|it| it.oldest.as_secs_f64()),
     })
 }
 

@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: "The store of {{ $labels.scope }} is failing. See `haulout status`."
 
+      - alert: HauloutMessagesOverdue
+        expr: max by (job, scope) (haulout_scope_messages_overdue) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} durable messages of {{ $labels.scope }} are overdue. See `haulout messages list --overdue`."
+
       - alert: HauloutStateLost
         expr: sum by (job) (increase(haulout_states_lost_total[10m])) > 0
         labels: { severity: warning }

@@ -1,12 +1,14 @@
 //! The status of a scope: its members, its children by condition, and what needs attention.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::{ChildSummary, Condition};
+use crate::proto::store::messages::OVERDUE_MAX;
 use crate::spec::ChildId;
 use crate::status::{ChildState, MemberInfo};
 
@@ -70,6 +72,32 @@ pub struct NodeReport {
     pub store: Option<Arc<str>>,
     /// Whether that status needs attention.
     pub has_store_problem: bool,
+    /// The overdue messages of the whole scope, as it last counted them. `None` if there are none, or if it does not use durable messages.
+    #[serde(default)]
+    pub overdue_messages: Option<OverdueMessages>,
+}
+
+/// The durable messages and alarms of a scope that are not acknowledged 30 s after their due time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OverdueMessages {
+    /// Their number, up to 10,000.
+    pub count: u64,
+    /// How long ago the oldest was due.
+    pub oldest: Duration,
+}
+
+impl fmt::Display for OverdueMessages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.count {
+            1 => f.write_str("1 durable message is overdue by")?,
+            count @ OVERDUE_MAX.. => write!(f, "{count} or more durable messages are overdue, the oldest by")?,
+            count => write!(f, "{count} durable messages are overdue, the oldest by")?,
+        }
+        let (secs, units) = (self.oldest.as_secs(), [(86_400, "d"), (3_600, "h"), (60, "m")]);
+        let (length, unit) = units.into_iter().find(|(length, _)| secs >= 2 * length).unwrap_or((1, "s"));
+        write!(f, " {}{unit}", secs / length)
+    }
 }
 
 /// Something that needs the attention of an operator.
@@ -122,8 +150,20 @@ impl ScopeStatus {
         let names = self.members.windows(2).filter(|pair| pair[0].info.name == pair[1].info.name);
         let names = names.map(|pair| format!("two members are named {}: rename one", pair[0].info.name));
         let of_members = self.members.iter().flat_map(MemberStatus::problems).chain(names);
-        problems.extend(of_members.map(|text| Problem { text, child: None }));
+        let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
+        problems.extend(of_members.chain(overdue).map(|text| Problem { text, child: None }));
         problems
+    }
+
+    /// Returns the highest count of overdue messages that a member reports. Each counts those of the whole scope, every 5 s.
+    ///
+    /// The count of a member with a store problem may be older, so it is used only if there is no other.
+    pub fn overdue_messages(&self) -> Option<OverdueMessages> {
+        let counts = self.members.iter().filter_map(|member| match &member.report {
+            Report::Answered(it) => Some((!it.has_store_problem, it.overdue_messages?)),
+            _ => None,
+        });
+        counts.max_by_key(|(is_fresh, it)| (*is_fresh, it.count, it.oldest)).map(|(_, it)| it)
     }
 
     fn problems_of(&self, condition: Condition) -> Vec<Problem> {

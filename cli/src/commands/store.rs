@@ -1,7 +1,8 @@
-//! The commands that use the database and no node: `state` and `store`.
+//! The commands that use the database and no node: `state`, `messages` and `store`.
 
 mod export;
 mod import;
+pub(super) mod messages;
 
 use base64ct::{Base64, Encoding};
 use haulout::{SavedStates, Store};
@@ -74,7 +75,7 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             out.either(
                 &json!({"id": id.to_string(), "result": "deleted"}),
                 format_args!(
-                    "The saved state of {id} is deleted. A run that has loaded it is restarted when it next saves."
+                    "The saved state of {id} is deleted, with any alarms. A run that has loaded it is restarted when it next saves."
                 ),
             )?;
         }
@@ -93,16 +94,18 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             }
             Ok(Exit::Fine)
         }
-        arguments::Store::Export { database } => {
+        arguments::Store::Export { without_messages, database } => {
             let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
-            export::export(&context.out, &store, &cluster, &scopes(context, &store, &cluster).await?).await
+            let scopes = scopes(context, &store, &cluster).await?;
+            export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }
-        arguments::Store::Import { file, overwrite, from_cluster, database } => {
+        arguments::Store::Import { file, overwrite, messages, from_cluster, database } => {
             // The whole file is checked before anything is written.
             let cluster = context.config()?.cluster;
             let mut entries = import::read(&file, from_cluster.as_deref().unwrap_or(&cluster))?;
             entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
-            import::import(&context.out, (&connect(database, true).await?, &cluster), entries, overwrite).await
+            import::import(&context.out, (&connect(database, true).await?, &cluster), entries, overwrite, messages)
+                .await
         }
     }
 }

@@ -15,7 +15,7 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::service::{JOBS, SCOPES};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
 pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
@@ -123,6 +123,13 @@ impl Cluster {
             self.seed.clone_from(&addr);
         }
         self.nodes.insert(name.into(), (child, addr));
+    }
+
+    pub(crate) async fn client(&self, scope: &str) -> haulout::Client {
+        let path = self.folder.join("client.toml");
+        std::fs::write(&path, format!("seeds = [{:?}]\nsecurity.keys = [{KEY:?}]", self.seed)).unwrap();
+        let config = haulout::doctor::program::load(path.to_str(), |_| {}).unwrap();
+        haulout::Client::connect(config, scope).await.unwrap()
     }
 
     pub(crate) fn signal(&self, name: &str, signal: Signal) {

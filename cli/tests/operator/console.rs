@@ -8,8 +8,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Child;
 
 use crate::browser::Browser;
-use crate::cluster::{Cluster, soon, until};
-use crate::guide;
+use crate::cluster::{Cluster, has, soon, until};
+use crate::{bank, guide};
 
 /// Starts the console, and returns the URLs that it prints.
 async fn start(cluster: &Cluster, flags: &str) -> (Child, Value) {
@@ -105,6 +105,30 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
     browser.shows("node-a crashed").await;
     cluster.end("node-b", Signal::KILL).await;
     browser.shows("The cluster is lost").await;
+    assert_eq!(browser.errors, [Value::Null; 0]);
+}
+
+/// Goal: overdue messages are one problem of the scope, although each node counts them, and it ends with them.
+#[tokio::test]
+#[ignore = "needs chromium"]
+async fn overdue_messages_need_attention_once() {
+    const PROBLEM: &str = "2 durable messages are overdue, the oldest by 3h: see haulout messages list --overdue";
+    let cluster = bank::start(&["node-a", "node-b"], 1).await;
+    let ((_console, urls), mut browser) = (start(&cluster, "").await, Browser::start(&cluster.folder).await);
+    browser.open(urls["url"].as_str().unwrap()).await;
+    browser.shows(PROBLEM).await;
+    for node in ["node-a", "node-b"] {
+        let line = format!("haulout metrics {node} | grep ^haulout_scope_messages_overdue");
+        until("it has counted", async || has(&cluster.run(&line).await.text, "} 2")).await;
+    }
+    cluster.run("haulout status").await.expect(1, &[&format!("attention: - {PROBLEM} Scope bank"), "Store: works"]);
+    let status = &cluster.json("haulout status").await["scopes"][0];
+    assert_eq!(status["problems"], json!([{"text": PROBLEM, "child": null}]));
+    assert!(status["messages_overdue"] == 2 && status["overdue_seconds_max"].as_f64() >= Some(10_000.0), "{status}");
+
+    cluster.run("haulout messages delete $(haulout messages list --overdue --quiet)").await.expect(0, &["Deleted 2"]);
+    browser.shows("Nothing needs attention").await;
+    cluster.run("haulout status --json").await.expect(0, &[r#""messages_overdue":0"#]);
     assert_eq!(browser.errors, [Value::Null; 0]);
 }
 

@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, Printed, has, soon, until};
 use crate::service::JOBS;
 
 /// Runs a command that the guide shows.
-async fn follow(cluster: &Cluster, line: &str) -> Printed {
+pub(crate) async fn follow(cluster: &Cluster, line: &str) -> Printed {
     assert!(include_str!("../../../docs/operating.md").contains(&format!("$ {line}\n")), "the guide lacks: {line}");
     cluster.run(line).await
 }

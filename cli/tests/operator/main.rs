@@ -1,9 +1,12 @@
 //! The program and its console, on a cluster of real processes. `HAULOUT_PROGRAM` names an installed program to test instead of this build.
 
+mod bank;
 mod browser;
 mod cluster;
 mod commands;
 mod console;
+mod exports;
 mod guide;
+mod messages;
 mod monitoring;
 mod service;

@@ -6,7 +6,7 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Request, S
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The scopes that the node joins, separated by commas.
+/// The scopes that the node joins, separated by commas. `bank` has actors, and all others have jobs.
 pub(crate) const SCOPES: &str = "TEST_SCOPES";
 /// How many jobs each scope has.
 pub(crate) const JOBS: usize = 30;
@@ -69,6 +69,10 @@ async fn node() -> Result<(), BoxError> {
     let node = Node::builder(Config::from_env()?).start().await?;
     for name in scopes.to_string_lossy().split(',') {
         let scope = node.scope(name).store(store.clone()).version("1.4.0").label("host", node.name());
+        if name == "bank" {
+            scope.actor::<crate::bank::Account>().join().await?.ready().await?;
+            continue;
+        }
         let supervisor = scope.kind::<Job>().kind_fn("echo", |ctx, _| echo(ctx)).join().await?;
         for number in (0..JOBS).filter(|_| node.name() == "node-a") {
             supervisor

@@ -1,13 +1,14 @@
 //! How a node answers each request, from what it knows itself. An error is the reason of a refusal.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::requests::*;
 use crate::admin::{
-    ChildSummary, Condition, Counts, DrainProgress, Explanation, HistoryEntry, MemberStatus, NodeReport, PlannedMove,
-    Report, ScopeStatus, StuckChild,
+    ChildSummary, Condition, Counts, DrainProgress, Explanation, HistoryEntry, MemberStatus, NodeReport,
+    OverdueMessages, PlannedMove, Report, ScopeStatus, StuckChild,
 };
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
@@ -105,19 +106,28 @@ impl Answers<'_> {
         Ok(ScopeStatus { scope, node, members, children, examples })
     }
 
-    pub(super) async fn report(&self, GetReport { scope }: GetReport) -> Answer<NodeReport> {
+    pub(super) async fn report(&self, GetReport { scope, reads_overdue }: GetReport) -> Answer<NodeReport> {
         let (stats, store) =
             self.read(move |node| Some((node.measured_scope(scope)?, node.store_status(scope)))).await?;
         let mut calls = crate::Stats::default();
         self.0.measure(&mut calls);
-        Ok(NodeReport {
+        let overdue =
+            OverdueMessages { count: stats.messages_overdue, oldest: Duration::from_nanos(stats.overdue_nanos_max) };
+        let mut report = NodeReport {
             haulout: env!("CARGO_PKG_VERSION").into(),
             uptime: self.0.with(|_, now| now.since(Time::ZERO)),
             requests_taken: calls.requests_taken,
             kinds_declined: stats.kinds_declined,
             has_store_problem: !matches!(store, None | Some(StoreStatus::Durable | StoreStatus::Starting)),
             store: store.map(|status| status.to_string().into()),
-        })
+            overdue_messages: (overdue.count > 0).then_some(overdue),
+        };
+        // The program and the console of 0.1.2 would say that nothing needs attention.
+        if overdue.count > 0 && reads_overdue != Some(true) && !report.has_store_problem {
+            report.store = Some(format!("{overdue}: list messages with a later version of the program haulout").into());
+            report.has_store_problem = true;
+        }
+        Ok(report)
     }
 
     pub(super) async fn metrics(&self, _: GetMetrics) -> Answer<String> {

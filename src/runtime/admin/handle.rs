@@ -153,7 +153,8 @@ impl Admin {
         let scope = self.access.scope;
         let mut status = self.ask_home(Survey { scope }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);
-        let mut reports = self.ask_each(asked.map(|it| (it.info.instance, GetReport { scope })).collect()).await;
+        let request = GetReport { scope, reads_overdue: Some(true) };
+        let mut reports = self.ask_each(asked.map(|it| (it.info.instance, request.clone())).collect()).await;
         for member in &mut status.members {
             if let Some(report) = reports.remove(&member.info.instance) {
                 member.report = Report::Answered(report);

@@ -51,7 +51,8 @@ requests! {
     "members" ListMembers { scope: ScopeId } -> Vec<Member>, by members;
     /// Members that can answer are `Silent` in the reply, and their reports are asked for next.
     "survey" Survey { scope: ScopeId } -> ScopeStatus, by survey;
-    "report" GetReport { scope: ScopeId } -> NodeReport, by report;
+    /// `reads_overdue` is missing if the caller does not know `NodeReport::overdue_messages`.
+    "report" GetReport { scope: ScopeId, reads_overdue: Option<bool> } -> NodeReport, by report;
     "metrics" GetMetrics {} -> String, by metrics;
     "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;

@@ -26,11 +26,13 @@ type Exported<'a> =
     (u8, [u8; 20], Option<&'a str>, &'a str, &'a [u8], u64, u64, u32, Option<&'a str>, Option<Arc<Spec>>);
 /// How many messages one transaction changes. Commits for their receivers wait meanwhile.
 const BATCH_MAX: usize = 256;
+/// The text of the [`StoreError::Permission`] for a database that lacks the tables, as opposed to the rights on them.
+pub(super) const TABLES_MISSING: &str = "to create the tables for durable messages";
 
 /// The durable messages and alarms of one scope that are not acknowledged yet, from [`Store::messages`].
 ///
-/// Each request times out after 60 s. All methods return [`StoreError`] if the database fails, and [`StoreError::Permission`] if it lacks
-/// the tables for messages.
+/// Each request times out after 60 s. All methods return [`StoreError`] if the database fails, and [`StoreError::Permission`] if the user
+/// may not use the tables for messages. A database without those tables lists no messages, and refuses changes with that error.
 #[derive(Clone, Debug)]
 pub struct PendingMessages {
     store: Store,
@@ -78,7 +80,10 @@ impl PendingMessages {
         after: Option<&PendingMessage>,
     ) -> Result<Vec<PendingMessage>, StoreError> {
         let (to, after) = (to.cloned().map(ChildKey::new), after.map(|it| (it.row.due, it.row.id)));
-        let answer = self.store.run(&self.scope, Operation::ListMessages { to, after }, TIMEOUT).await?;
+        let answer = match self.store.run(&self.scope, Operation::ListMessages { to, after }, TIMEOUT).await {
+            Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && after.is_none() => return Ok(Vec::new()),
+            answer => answer?,
+        };
         let Answer::Messages { now, messages } = answer else { return Err(unexpected_answer()) };
         Ok(messages.into_iter().map(|(row, spec)| PendingMessage { row, spec, now }).collect())
     }

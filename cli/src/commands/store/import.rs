@@ -1,16 +1,22 @@
 //! `store import`.
 
+mod messages;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use base64ct::{Base64, Encoding};
+use haulout::messages::PendingMessage;
 use haulout::{ChildId, DeleteStateError, SavedStates, Store, StoredChild};
 use haulout_console::json::from_hex;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::export::FORMAT;
+use self::messages::ScopeMessages;
+use super::export::{FORMAT, FORMAT_WITH_MESSAGES};
+use super::messages::to_json;
+use crate::arguments::ImportMessages;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, row};
 use crate::values::{from_message_pack, parse, to_message_pack};
@@ -23,6 +29,9 @@ const CONCURRENT_MAX: usize = 16;
 pub(super) enum Entry {
     State(ChildId, Vec<u8>),
     Child(StoredChild),
+    Message(PendingMessage),
+    /// The scope has changed during the export.
+    Changed,
 }
 
 /// Reads an export of a cluster, and returns each entry with its scope.
@@ -46,7 +55,7 @@ pub(super) fn read(path: &Path, cluster: &str) -> Result<Vec<(String, Entry)>> {
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse(&line).map_err(in_line)?;
         match line["type"].as_str() {
-            Some("begin") if line["format"] != FORMAT => {
+            Some("begin") if line["format"] != FORMAT && line["format"] != FORMAT_WITH_MESSAGES => {
                 return Err(failed(&"is of a later haulout: use that version"));
             }
             Some("begin") if line["cluster"] != cluster => {
@@ -58,7 +67,11 @@ pub(super) fn read(path: &Path, cluster: &str) -> Result<Vec<(String, Entry)>> {
             }
             Some("begin") if is_open => break,
             Some("begin") => is_open = true,
-            Some("end") => (is_open, has_ended) = (false, true),
+            Some("end") => {
+                (is_open, has_ended) = (false, true);
+                let changed = line["changed"].as_array().into_iter().flatten().filter_map(Value::as_str);
+                entries.extend(changed.map(|scope| (scope.into(), Entry::Changed)));
+            }
             _ => entries.push(entry(&line).map_err(in_line)?),
         }
     }
@@ -82,6 +95,14 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
         (Some("child"), Some(bytes), _) => {
             Entry::Child(StoredChild::from_bytes(id, &bytes).ok_or("has a damaged child")?)
         }
+        (Some("message"), bytes, _) => {
+            let message = bytes.and_then(|it| PendingMessage::from_bytes(id, &it)).ok_or("has a damaged message")?;
+            let (stored, mut shown) = (to_json(&message), line["message"].as_object().into_iter().flatten());
+            if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_close(stored, shown))) {
+                return Err("has a message that differs from its base64: messages can't be edited".into());
+            }
+            Entry::Message(message)
+        }
         (Some("state"), Some(bytes), Some(value))
             if from_message_pack(&bytes).is_ok_and(|stored| !is_close(&stored, value)) =>
         {
@@ -89,7 +110,7 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
         }
         (Some("state"), Some(bytes), _) => Entry::State(id, bytes),
         (Some("state"), None, Some(value)) => Entry::State(id, to_message_pack(value)),
-        _ => return Err("is neither a state nor a child".into()),
+        _ => return Err("is not a state, a child or a message".into()),
     };
     match &entry {
         Entry::State(_, bytes) if bytes.len() > 16 << 20 => Err("has a state of more than 16 MiB".into()),
@@ -115,8 +136,8 @@ fn is_close(one: &Value, other: &Value) -> bool {
 
 #[derive(Default)]
 struct Tally {
-    /// Of states and of children.
-    written: [usize; 2],
+    /// Of states, of children and of messages.
+    written: [usize; 3],
     unchanged: usize,
     /// The scope, the id, and why it was left out.
     left_out: Vec<(String, ChildId, &'static str)>,
@@ -144,13 +165,21 @@ pub(super) async fn import(
     (store, cluster): (&Store, &str),
     entries: Vec<(String, Entry)>,
     overwrites: bool,
+    choice: Option<ImportMessages>,
 ) -> Result {
     let (mut states, mut children, mut tally) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new(), Tally::default());
+    let mut messages = BTreeMap::<_, ScopeMessages>::new();
     for (scope, entry) in entries {
+        let of_scope = messages.entry(scope.clone()).or_default();
         match entry {
-            Entry::State(id, bytes) => drop(states.insert((scope, id), bytes)),
+            Entry::State(id, bytes) => of_scope.has_repeated_states |= states.insert((scope, id), bytes).is_some(),
             Entry::Child(child) => children.entry(scope).or_default().push(child),
+            Entry::Message(message) => of_scope.push(message),
+            Entry::Changed => of_scope.has_changed = true,
         }
+    }
+    for (scope, messages) in &mut messages {
+        messages.check((store, cluster), scope, choice).await?;
     }
     // States first, because live nodes start a child as soon as it is there.
     let mut writes = JoinSet::new();
@@ -164,10 +193,16 @@ pub(super) async fn import(
         let Some(ended) = writes.join_next().await else { break };
         let (result, scope, id) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
         match result? {
-            Ok(true) => tally.written[0] += 1,
+            Ok(true) => {
+                tally.written[0] += 1;
+                messages.entry(scope).or_default().has_new_states = true;
+            }
             Ok(false) => tally.unchanged += 1,
             Err(why) => tally.left_out.push((scope, id, why)),
         }
+    }
+    for (scope, messages) in messages {
+        messages.import(out, store.messages(cluster, &scope), &scope, &mut tally).await?;
     }
     for (scope, children) in children {
         let imported = store.import_children(cluster, &scope, children).await?;
@@ -182,14 +217,15 @@ pub(super) async fn import(
     report(out, tally)
 }
 
-fn report(out: &Output, Tally { written: [states, children], unchanged, mut left_out }: Tally) -> Result {
+fn report(out: &Output, Tally { written: [states, children, messages], unchanged, mut left_out }: Tally) -> Result {
     left_out.sort();
+    let of_messages = if messages > 0 { format!(", messages: {messages}") } else { String::new() };
     let listed: Value =
         left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id.to_string(), "reason": why})).collect();
     out.either(
-        &json!({"states": states, "children": children, "unchanged": unchanged, "left_out": listed}),
+        &json!({"states": states, "children": children, "messages": messages, "unchanged": unchanged, "left_out": listed}),
         format_args!(
-            "Imported states: {states}, children: {children}. Unchanged: {unchanged}. Left out: {}.",
+            "Imported states: {states}, children: {children}{of_messages}. Unchanged: {unchanged}. Left out: {}.",
             left_out.len()
         ),
     )?;

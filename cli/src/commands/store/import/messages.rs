@@ -1,0 +1,133 @@
+//! The messages of an import. A store keeps no trace of a delivered message, so one that it lacks may be new or may be a repeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haulout::messages::{MessageId, PendingMessage, PendingMessages};
+use haulout::{ChildId, Store, StoreError};
+
+use super::Tally;
+use crate::arguments::ImportMessages;
+use crate::commands::store::messages::Cursor;
+use crate::failure::{Exit, Failure, Result};
+use crate::output::Output;
+
+/// The messages that a file has for one scope.
+#[derive(Default)]
+pub(super) struct ScopeMessages {
+    /// After `check`, only those that are to be added.
+    new: BTreeMap<MessageId, PendingMessage>,
+    /// How many of them the store has.
+    unchanged: usize,
+    /// How many other messages the store has, and which of those are alarms.
+    others: usize,
+    other_alarms: BTreeSet<(ChildId, String)>,
+    /// Whether the export has marked the scope as changed.
+    pub(super) has_changed: bool,
+    /// Whether the file has a state twice, as when exports were concatenated.
+    pub(super) has_repeated_states: bool,
+    /// Whether this import has written a state.
+    pub(super) has_new_states: bool,
+}
+
+fn alarm(message: &PendingMessage) -> Option<(ChildId, String)> {
+    Some((message.to().clone(), message.alarm()?.into()))
+}
+
+impl ScopeMessages {
+    pub(super) fn push(&mut self, message: PendingMessage) {
+        self.new.insert(message.id(), message);
+    }
+
+    /// Compares them with the store before anything is written, and refuses a risk that the operator has not chosen.
+    pub(super) async fn check(
+        &mut self,
+        (store, cluster): (&Store, &str),
+        scope: &str,
+        choice: Option<ImportMessages>,
+    ) -> Result<()> {
+        let (messages, skips) = (store.messages(cluster, scope), choice == Some(ImportMessages::Skip));
+        let refused = |why: String| Failure::new(Exit::Refused, format_args!("nothing was imported, because {why}"));
+        let unusable = |error| match error {
+            StoreError::Permission(_) => refused(format!("the file has durable messages: {error}")),
+            error => error.into(),
+        };
+        match self.compare(Cursor::all(messages.clone())).await {
+            // States and children need no rights on the tables for messages.
+            Err(StoreError::Permission(_)) if skips || self.new.is_empty() => {}
+            result => result.map_err(unusable)?,
+        }
+        if skips {
+            self.new.clear();
+        }
+        if let Some(id) = self.new.keys().next() {
+            // The store lacks this message, so nothing changes. Unlike a listing, it fails without the tables or the right to write.
+            messages.retry([*id]).await.map_err(unusable)?;
+        }
+        let (count, remedy) = (self.new.len(), "--messages add or --messages skip");
+        if choice.is_some() {
+            Ok(())
+        } else if self.has_changed || self.has_repeated_states && count > 0 {
+            Err(refused(format!(
+                "the file does not show the scope {scope} at one moment, so durable messages may be lost or delivered twice. \
+                 Export again with all nodes stopped, or accept that with {remedy}"
+            )))
+        } else if count > 0 && store.scopes(cluster).await?.iter().any(|it| it == scope) {
+            Err(refused(format!(
+                "this store already has the scope {scope}, and may have delivered {count} of the file's durable messages before. \
+                 Import into a new store, or stop all nodes and choose {remedy}"
+            )))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn compare(&mut self, mut stored: Cursor) -> std::result::Result<(), StoreError> {
+        while let Some(message) = stored.next().await? {
+            // It is not written again, because a node may deliver it meanwhile.
+            if self.new.remove(&message.id()).is_some() {
+                self.unchanged += 1;
+            } else {
+                self.others += 1;
+                self.other_alarms.extend(alarm(&message).filter(|_| !self.new.is_empty()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds them. The tally must have the states that were left out, and no children yet.
+    pub(super) async fn import(
+        self,
+        out: &Output,
+        messages: PendingMessages,
+        scope: &str,
+        tally: &mut Tally,
+    ) -> Result<()> {
+        let conflicts: BTreeSet<_> = tally.left_out.iter().filter(|it| it.0 == scope).map(|it| it.1.clone()).collect();
+        let mut added = Vec::new();
+        for message in self.new.into_values() {
+            let mut leave_out = |why| tally.left_out.push((scope.into(), message.to().clone(), why));
+            if conflicts.contains(message.to()) {
+                leave_out("a message is left out with its state, because the stored state may include its effect");
+            } else if alarm(&message).is_some_and(|it| self.other_alarms.contains(&it)) {
+                leave_out("the store has another alarm of the same name: delete that one to import this one");
+            } else {
+                added.push(message);
+            }
+        }
+        let count = added.len();
+        let written = messages.put(added).await?;
+        tally.written[2] += written;
+        tally.unchanged += self.unchanged + count.saturating_sub(written);
+        if self.has_new_states && self.others > 0 {
+            out.note(format_args!(
+                "The scope {scope} keeps pending messages that are not in the file: {}. The imported states may not match them. \
+                 See haulout messages list.",
+                self.others
+            ));
+        }
+        if written > 0 && !conflicts.is_empty() {
+            out.note(format_args!("In {scope}, imported messages may come from children whose states were left out."));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,157 @@
+//! `messages`.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use haulout::messages::{MessageId, PendingMessage, PendingMessages};
+use haulout::{ChildId, StoreError};
+use haulout_console::json::{self, Lenient};
+use serde_json::{Value, json};
+
+use super::{connect, scopes};
+use crate::arguments::{Database, MessageFilter, Messages};
+use crate::context::{Context, only};
+use crate::failure::{Exit, Failure, Result};
+use crate::output::{Output, clock, row, span};
+
+/// Reads messages by due time, with one page in memory.
+pub(super) struct Cursor {
+    messages: PendingMessages,
+    to: Option<ChildId>,
+    only_overdue: bool,
+    page: std::vec::IntoIter<PendingMessage>,
+    last: Option<PendingMessage>,
+}
+
+impl Cursor {
+    pub(super) fn all(messages: PendingMessages) -> Self {
+        Cursor { messages, to: None, only_overdue: false, page: Vec::new().into_iter(), last: None }
+    }
+
+    async fn open(context: &Context, filter: MessageFilter, database: Database) -> Result<Self> {
+        let to = filter.child.map(|id| context.id(&id)).transpose()?;
+        let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+        let messages = store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?);
+        Ok(Cursor { to, only_overdue: filter.overdue, ..Cursor::all(messages) })
+    }
+
+    pub(super) async fn next(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
+        if self.page.as_slice().is_empty() {
+            let page = self.messages.page(self.to.as_ref(), self.last.as_ref()).await?;
+            (self.last, self.page) = (page.last().cloned(), page.into_iter());
+        }
+        // The overdue ones come first.
+        Ok(self.page.next().filter(|it| !self.only_overdue || it.overdue().is_some()))
+    }
+
+    /// Returns the named ids, or else those of all its messages.
+    async fn select(&mut self, named: &[MessageId]) -> Result<BTreeSet<MessageId>> {
+        let mut ids = BTreeSet::from_iter(named.iter().copied());
+        while named.is_empty()
+            && let Some(message) = self.next().await?
+        {
+            ids.insert(message.id());
+        }
+        Ok(ids)
+    }
+}
+
+pub(in crate::commands) async fn run(context: &Context, command: Messages) -> Result {
+    let (out, deletes) = (&context.out, matches!(command, Messages::Delete { .. }));
+    match command {
+        Messages::List { filter, limit, quiet, database } => {
+            list(out, Cursor::open(context, filter, database).await?, limit.get(), quiet).await
+        }
+        Messages::Retry { ids, filter, database } | Messages::Delete { ids, filter, database } => {
+            edit(out, Cursor::open(context, filter, database).await?, &ids, deletes).await
+        }
+    }
+}
+
+async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bool) -> Result {
+    let ids = cursor.select(named).await?;
+    let selected = ids.len();
+    let (count, result, state) = match deletes {
+        true => (cursor.messages.delete(ids).await?, "deleted", "pending"),
+        false => (cursor.messages.retry(ids).await?, "retried", "pending and due"),
+    };
+    if count == 0 {
+        return Err(Failure::new(Exit::NotFound, format_args!("no such message is {state}")));
+    }
+    let (noun, left_out) = (if count == 1 { "message" } else { "messages" }, selected.saturating_sub(count));
+    let mut text = match deletes {
+        true => format!("Deleted {count} {noun}. Saved states are unchanged."),
+        false => format!("{count} {noun} will be tried again now."),
+    };
+    if left_out > 0 {
+        text += &format!(" Left out, because not {state}: {left_out}.");
+    }
+    out.either(&json!({"result": result, "messages": count, "left_out": left_out}), text)?;
+    Ok(Exit::attention_if(left_out > 0 && !named.is_empty()))
+}
+
+async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) -> Result {
+    let (mut values, mut count) = (Vec::new(), 0);
+    while count < limit
+        && !out.is_closed()
+        && let Some(message) = cursor.next().await?
+    {
+        if out.is_json {
+            let mut value = to_json(&message);
+            value["overdue_seconds"] = json!(message.overdue().map(|late| late.as_secs_f64()));
+            values.push(value);
+        } else if is_quiet {
+            out.unwrapped(message.id())?;
+        } else {
+            print(out, &message, count == 0)?;
+        }
+        count += 1;
+    }
+    let has_more = count == limit && cursor.next().await?.is_some();
+    if out.is_json {
+        out.json(&json!({"messages": values, "more": has_more}))?;
+    } else if has_more {
+        out.note(format_args!("There are more than {limit}: raise --limit."));
+    } else if count == 0 && !is_quiet {
+        out.text(if cursor.only_overdue { "No message is overdue." } else { "No message is pending." })?;
+    }
+    Ok(Exit::Fine)
+}
+
+/// `value` is missing if JSON can't express the request, because `null` is a request too.
+pub(super) fn to_json(message: &PendingMessage) -> Value {
+    let mut all = json!({
+        "id": message.id().to_string(),
+        "child": message.to().to_string(),
+        "alarm": message.alarm(),
+        "request": message.name(),
+        "due": json::time(message.due()),
+        "attempts": message.attempts(),
+        "last_error": message.error(),
+        "retry_at": message.retry_at().map(json::time),
+    });
+    message.decode().into_iter().for_each(|Lenient(value)| all["value"] = value);
+    all
+}
+
+fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<()> {
+    if !is_first {
+        out.text("")?;
+    }
+    out.text(format_args!("{} to {}", message.id(), message.to()))?;
+    let value = message.decode().map_or("(JSON can't express it)".into(), |Lenient(value)| value.to_string());
+    let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
+    let attempts = match message.attempts() {
+        0 if late.is_some() => "0: its child is not running, or has not fetched it".into(),
+        count => count.to_string(),
+    };
+    let rows = [
+        message.alarm().map(|name| row!["alarm", name]),
+        Some(row!["request", format!("{} {value}", message.name())]),
+        Some(row!["due", format!("{} UTC{}", clock(message.due()), late.unwrap_or_default())]),
+        Some(row!["attempts", attempts]),
+        message.error().map(|error| row!["last error", error]),
+        message.retry_at().map(|at| row!["next retry", format!("{} UTC", clock(at))]),
+    ];
+    out.table(2, &rows.into_iter().flatten().collect::<Vec<_>>())
+}

@@ -1,0 +1,99 @@
+//! Exports and imports with durable messages.
+
+use rustix::process::Signal;
+
+use crate::bank::{self, list};
+use crate::cluster::{Cluster, soon};
+
+const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports");
+
+/// Goal: a kept file is imported whole, and its messages are not delivered again unless the operator says so. The file has no
+/// children, so its messages must start the actors.
+#[tokio::test]
+async fn imported_messages_are_delivered_once() {
+    let (mut cluster, file) = (Cluster::without_nodes(), format!("{FILES}/2.jsonl"));
+    let import = |flags| format!("haulout store import {file} {flags}");
+    cluster.run(&format!("sed s/:30,/:31,/ {file} | haulout store import -")).await.expect(2, &["can't be edited"]);
+    cluster.run(&format!("cat {file} {file} | haulout store import -")).await.expect(5, &["at one moment"]);
+    cluster.run(&import("")).await.expect(0, &["states: 1, children: 0, messages: 2."]);
+    cluster.run(&import("")).await.expect(0, &["Unchanged: 3"]);
+    let exported = cluster.run("haulout store export").await;
+    exported.expect(0, &[r#""format":2"#]);
+    assert!(exported.text.lines().skip(1).eq(std::fs::read_to_string(&file).unwrap().lines().skip(1)), "{exported:?}");
+
+    cluster.run("touch repaired").await.expect(0, &[]);
+    cluster.add("node-a", "bank").await;
+    assert_eq!(bank::repair(&cluster).await, [101, 30]);
+    cluster.run(&import("--overwrite")).await.expect(5, &["may have delivered 2 of"]);
+    cluster.run(&import("--messages skip")).await.expect(1, &["Left out: 1."]);
+    assert_eq!(bank::repair(&cluster).await, [101, 30]);
+    cluster.run("haulout store export").await.expect(0, &[r#""format":1"#, r#"{"type":"end"}"#]);
+    cluster.run(&import("--messages add")).await.expect(1, &["messages: 1.", "account/alice a message is left out"]);
+    assert_eq!(bank::repair(&cluster).await, [101, 60]);
+}
+
+/// Goal: an export that is not of one moment says so. Method: a message is deleted while the export waits for its full pipe.
+#[tokio::test]
+async fn a_change_during_an_export_is_reported() {
+    let mut cluster = bank::start(&["node-a"], 500).await;
+    cluster.end("node-a", Signal::KILL).await;
+    let ((mut export, mut lines), mut text) = (cluster.spawn("haulout store export 2> notes"), String::new());
+    while let Some(line) = soon("a line", lines.next_line()).await.unwrap() {
+        if line.contains(r#""child":"account/bob""#) {
+            cluster.run("haulout messages delete --child account/bob").await.expect(0, &[]);
+        }
+        text += &format!("{line}\n");
+    }
+    assert_eq!(soon("it ends", export.wait()).await.unwrap().code(), Some(1));
+    cluster.run("cat notes").await.expect(0, &["The scope bank has changed during the export"]);
+    std::fs::write(cluster.folder.join("file"), text).unwrap();
+    let import = "haulout store import file --store sqlite:copy.db";
+    cluster.run(import).await.expect(5, &["at one moment"]);
+    cluster.run(&format!("{import} --messages add")).await.expect(0, &["states: 1,", "messages: 502."]);
+}
+
+#[tokio::test]
+async fn an_import_keeps_and_reports_the_messages_of_the_store() {
+    let mut cluster = bank::start(&["node-a"], 0).await;
+    cluster.run("haulout call account/alice open 0").await.expect(0, &[]);
+    cluster.end("node-a", Signal::KILL).await;
+    let imported = cluster.run(&format!("haulout store import {FILES}/2.jsonl --overwrite --messages add")).await;
+    imported.expect(1, &["messages: 1.", "another alarm of the same name", "not in the file: 3."]);
+    assert_eq!(list(&cluster, "").await.len(), 4);
+}
+
+/// Goal: missing tables mean no messages, and missing rights do not. Method: a user who may only use the tables of 0.1.2.
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_export_needs_no_new_tables_and_omits_nothing_silently() {
+    let [url, bin] = ["HAULOUT_TEST_POSTGRES", "HAULOUT_TEST_POSTGRES_BIN"]
+        .map(|name| std::env::var_os(name).expect("it is run by .ci/postgres"));
+    let (cluster, owner) = (Cluster::without_nodes(), url.to_str().unwrap());
+    let user = format!("postgres://exporter:secret@{}", owner.split_once('@').unwrap().1);
+    let sql = async |flags: &str| {
+        let psql = format!("{}/psql -q -v ON_ERROR_STOP=1 -o /dev/null {owner}", bin.display());
+        cluster.run(&format!("{psql} {flags}")).await.expect(0, &[]);
+    };
+    let store = async |url: &str, line: &str| {
+        cluster.run(&format!("haulout store {line} --store '{url}?schema=dumped_schema'")).await
+    };
+    let [old, new] = [1, 2].map(|format| format!("import {FILES}/{format}.jsonl"));
+    let grant = "-c 'GRANT USAGE ON SCHEMA dumped_schema TO exporter; GRANT ALL ON ALL TABLES IN SCHEMA dumped_schema TO exporter'";
+    sql(&format!("-f {FILES}/../../../tests/store/postgres-1.sql")).await;
+    sql(&format!("-c \"CREATE USER exporter PASSWORD 'secret'\" {grant}")).await;
+    store(&user, &old).await.expect(0, &["states: 1"]);
+    store(&user, "export").await.expect(0, &[r#""format":1"#, r#""total":41"#]);
+    store(&user, &new).await.expect(5, &["nothing was imported", "create the tables"]);
+
+    store(owner, &new).await.expect(0, &["states: 1, children: 0, messages: 2."]);
+    store(&user, "export").await.expect(5, &["nothing was exported", "--without-messages"]);
+    store(&user, "export --without-messages").await.expect(0, &[r#""format":1"#, r#""total":41"#]);
+    store(&user, &old).await.expect(0, &["Unchanged: 3"]);
+    sql(grant).await;
+    store(&user, "export").await.expect(0, &[r#""format":2"#, r#""cents":30"#]);
+    for (line, phrase) in [("retry --overdue", "2 messages will"), ("delete --child account/bob", "Deleted 1 message")]
+    {
+        let line = format!("haulout messages {line} --scope bank --store '{user}?schema=dumped_schema'");
+        cluster.run(&line).await.expect(0, &[phrase]);
+    }
+}

@@ -1,0 +1,49 @@
+//! `haulout messages`.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::bank::{self, list};
+use crate::guide::follow;
+
+/// Goal: each command changes exactly what it names. Method: the node is killed first, so that no attempt interferes.
+#[tokio::test]
+async fn messages_are_listed_retried_and_deleted() {
+    let mut cluster = bank::start(&["node-a"], 1_100).await;
+    cluster.end("node-a", Signal::KILL).await;
+    let request = r#"to account/alice alarm interest\n request credit {"cents":1,"note":"\u001b[31m"}"#;
+    let phrases =
+        [request, "overdue by 3h attempts", r"last error cannot book \u{1b}[31m next retry", "to account/bob"];
+    follow(&cluster, "haulout messages list --overdue").await.expect(0, &phrases);
+    let all = list(&cluster, "--limit 2000").await;
+    assert_eq!((all.len(), &all[1]["value"]["cents"], &all[2]["overdue_seconds"]), (1_102, &json!(30), &json!(null)));
+    let [interest, to_bob, bonus] = [0, 1, 2].map(|at| all[at]["id"].as_str().unwrap());
+    assert_eq!(cluster.run("haulout messages list --child account/bob --quiet").await.text, format!("{to_bob}\n"));
+
+    follow(&cluster, "haulout messages retry --child account/bob").await.expect(0, &["1 message will"]);
+    let waiting =
+        async || Vec::from_iter(list(&cluster, "--overdue").await.iter().map(|it| it["retry_at"].is_string()));
+    assert_eq!(waiting().await, [true, false]);
+    follow(&cluster, "haulout messages retry --overdue").await.expect(0, &["2 messages will"]);
+    assert_eq!(waiting().await, [false, false]);
+
+    for (line, code, phrase) in [
+        ("list", 0, "There are more than 100"),
+        ("list --overdue --limit 2 --json", 0, r#""more":false"#),
+        ("list --child nobody", 0, "No message is pending"),
+        ("retry --json", 2, "required"),
+        ("delete --overdue --json", 2, "required"),
+        ("delete account/bob --json", 2, "invalid value"),
+        ("delete 1-2-3 --child account/bob --json", 2, "cannot be used"),
+        ("delete 1-2-3", 3, "no such message"),
+        (&format!("retry {bonus}"), 3, "no such message is pending and due"),
+        (&format!("retry {interest} {interest}"), 0, "1 message will"),
+        (&format!("delete {bonus} 1-2-3"), 1, "because not pending: 1"),
+        ("delete --child account/alice --overdue", 0, "Deleted 1 message."),
+        ("delete --child account/alice", 0, "Deleted 1099 messages."),
+    ] {
+        cluster.run(&format!("haulout messages {line}")).await.expect(code, &[phrase]);
+    }
+    cluster.add("node-b", "bank").await;
+    assert_eq!(bank::repair(&cluster).await, [100, 30]);
+}
