@@ -59,7 +59,7 @@ step_store() {
 
 step_operator() {
   need_operator_tools
-  timeout 600 cargo test --workspace --test operator -- --ignored
+  .ci/postgres timeout 600 cargo test --workspace --test operator -- --ignored
 }
 
 need_operator_tools() {

@@ -135,6 +135,7 @@ step_faults() {
 
 step_store_faults() {
   cargo test --workspace --test store_processes --no-run
+  cargo build --workspace --example bank
   .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored
 }
 

@@ -1,18 +1,19 @@
-//! A cron job that bills each period exactly once, across crashes and a stop of all nodes.
+//! A cron job on an alarm, which bills no period twice. After an outage it catches up on the missed periods, or skips them.
 //!
 //! ```sh
 //! cargo run --features sqlite --example billing
+//! cargo run --features sqlite --example billing -- --missed skip
 //! cargo run --features sqlite,postgres --example billing -- --store postgres://app@localhost/app
 //! ```
 //!
-//! Run it in several terminals, and kill any or all of them. The processes find each other through the store. `docs/store.md` explains it.
+//! Run it in several terminals, and kill any or all of them. The processes find each other through the store. See `docs/messages.md`.
 
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use croner::Cron;
-use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Store};
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Request, Store};
 use serde::{Deserialize, Serialize};
 
 /// The fee for one period.
@@ -30,17 +31,41 @@ struct Flags {
     /// The lease in seconds. After a crash, billing resumes when it has expired.
     #[arg(long, default_value_t = 10)]
     lease: u64,
+    /// What to do about the periods that have ended while no process ran.
+    #[arg(long, value_enum, default_value_t)]
+    missed: Missed,
+}
+
+#[derive(Clone, Copy, Default, ValueEnum, Serialize, Deserialize)]
+enum Missed {
+    /// Bill each of them.
+    #[default]
+    CatchUp,
+    /// Bill only the one in which the outage began.
+    Skip,
+}
+
+/// The alarm at the end of a period.
+#[derive(Serialize, Deserialize)]
+struct PeriodEnded {}
+
+impl Request for PeriodEnded {
+    const NAME: &'static str = "period-ended";
+    type Reply = ();
 }
 
 /// The arguments of the job.
 #[derive(Serialize, Deserialize)]
 struct Billing {
     schedule: String,
+    #[serde(default)]
+    missed: Missed,
 }
 
-/// The saved state of the job. One save records a charge together with its period, so neither can exist without the other.
+/// The saved state of the job. One commit records a charge, acknowledges its alarm and sets the next.
 #[derive(Serialize, Deserialize)]
 struct Books {
+    /// All periods that have ended by this time are billed or skipped.
     billed_until: DateTime<Utc>,
     periods: u64,
     total_cents: u64,
@@ -51,23 +76,26 @@ impl Child for Billing {
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
         let schedule: Cron = self.schedule.parse()?;
-        let mut books = ctx.load().await?.unwrap_or(Books { billed_until: Utc::now(), periods: 0, total_cents: 0 });
-        // Without this, a crash in the first period would make the next run begin later.
-        ctx.save(&books).await?;
+        let next_end = |books: &Books| schedule.find_next_occurrence(&books.billed_until, false);
+        let saved = ctx.load().await?;
+        let mut books = saved.unwrap_or(Books { billed_until: ctx.now().into(), periods: 0, total_cents: 0 });
+        // This replaces the alarm of the previous run, whose schedule may have been another.
+        ctx.commit(&books).alarm("period", next_end(&books)?.into(), PeriodEnded {}).await?;
         println!("billing runs on {} after {} periods: {}", ctx.node(), books.periods, ctx.start_reason());
-        loop {
-            // Periods that ended while no node ran are in the past, so they are billed at once.
-            let end = schedule.find_next_occurrence(&books.billed_until, false)?;
-            tokio::select! {
-                biased;
-                () = ctx.stopping() => return Ok(()),
-                () = tokio::time::sleep((end - Utc::now()).to_std().unwrap_or_default()) => {}
-            }
-            books = Books { billed_until: end, periods: books.periods + 1, total_cents: books.total_cents + FEE_CENTS };
-            // If this fails, the run ends, and the next one loads what was really saved.
-            ctx.save(&books).await?;
+        let mut inbox = ctx.inbox();
+        while let Some(mut received) = inbox.next().await {
+            let Some((PeriodEnded {}, alarm)) = received.read_durable() else { continue };
+            let end = DateTime::<Utc>::from(alarm.due());
+            let billed_until = match self.missed {
+                Missed::CatchUp => end, // the next alarm may be in the past, and then fires at once
+                Missed::Skip => end.max(ctx.now().into()),
+            };
+            books = Books { billed_until, periods: books.periods + 1, total_cents: books.total_cents + FEE_CENTS };
+            // If this fails, the run ends, and the next one loads what was really committed.
+            ctx.commit(&books).done(alarm).alarm("period", next_end(&books)?.into(), PeriodEnded {}).await?;
             println!("billed period {} until {end}, {} cents in all", books.periods, books.total_cents);
         }
+        Ok(())
     }
 }
 
@@ -75,8 +103,8 @@ async fn serve(flags: Flags) -> Result<(), BoxError> {
     flags.schedule.parse::<Cron>().map_err(|error| format!("--schedule is not a cron pattern: {error}"))?;
     let store = Store::connect(&flags.store).await?.lease(Duration::from_secs(flags.lease));
     let node = Node::builder(Config::from_env()?).start().await?;
-    let supervisor = node.scope("billing").store(store).kind::<Billing>().join().await?;
-    let job = ChildSpec::new("billing", &Billing { schedule: flags.schedule })?.exclusive()?;
+    let supervisor = node.scope("billing").store(store).durable_messages().kind::<Billing>().join().await?;
+    let job = ChildSpec::new("billing", &Billing { schedule: flags.schedule, missed: flags.missed })?.exclusive()?;
     supervisor.start_child(job).or_update().await?;
     println!("{} is ready; stop it with Ctrl-C", node.name());
     tokio::signal::ctrl_c().await?;

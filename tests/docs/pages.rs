@@ -354,3 +354,11 @@ fn names_and_links_are_recognised() {
     assert!(["on", "call", "FOUR", "u8"].iter().all(|item| !defines(code, item)));
     assert!(anchors("# A b: `c`, [d](e)\n## A b c d").contains("a-b-c-d-1"));
 }
+
+#[test]
+fn the_readme_is_short_and_shows_the_actor_of_the_example() {
+    let (readme, example) = (include_str!("../../README.md"), include_str!("../../examples/bank/account.rs"));
+    assert!(readme.lines().count() < 200);
+    let excerpt = readme.split("```rust,ignore\n").nth(1).and_then(|rest| rest.split("```").next()).expect("an actor");
+    excerpt.split("\n\n").for_each(|item| assert!(example.contains(item), "outdated:\n{item}"));
+}

@@ -1,7 +1,10 @@
 //! Tests of `haulout::testing`, and tests of the runtime that use it.
 
+mod actors;
 mod bank;
+mod bank_example;
 mod faults;
+mod messages;
 mod reports;
 mod runtime;
 mod store_faults;

@@ -33,10 +33,11 @@ struct Billers {
 }
 
 impl Billers {
-    fn start_one(&mut self) {
+    fn start_one(&mut self, flags: &[&str]) {
         let program = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("examples/billing");
         let mut child = Command::new(program)
             .args(["--store", &self.database.url(), "--schedule", "* * * * * *", "--lease", "3"])
+            .args(flags)
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
@@ -69,14 +70,14 @@ impl Billers {
 async fn each_period_is_billed_once_through_a_crash_and_a_full_stop() {
     let (database, printed) = (Database::new().await, mpsc::unbounded_channel());
     let mut billers = Billers { database, processes: Vec::new(), printed, bills: Vec::new() };
-    billers.start_one();
-    billers.start_one();
+    billers.start_one(&[]);
+    billers.start_one(&[]);
     billers.next_bill().await;
     for _ in 0..2 {
         let biller = billers.next_bill().await.process;
         billers.processes[biller].kill().await.unwrap();
         if billers.processes.iter().all(|process| process.id().is_none()) {
-            billers.start_one();
+            billers.start_one(&[]);
         }
     }
     assert_eq!(billers.next_bill().await.process, 2);
@@ -89,4 +90,19 @@ async fn each_period_is_billed_once_through_a_crash_and_a_full_stop() {
         assert_eq!((bill.until - bills[0].until).num_seconds(), bill.period - bills[0].period, "{bills:#?}");
         assert_eq!(bill.cents, bill.period * 499);
     }
+}
+
+/// The lease makes the outage last for more than two periods.
+#[tokio::test]
+#[ignore = "slow, and needs the example to be built"]
+async fn missed_periods_can_be_skipped() {
+    let (database, printed) = (Database::new().await, mpsc::unbounded_channel());
+    let mut billers = Billers { database, processes: Vec::new(), printed, bills: Vec::new() };
+    billers.start_one(&["--missed", "skip"]);
+    let before = billers.next_bill().await;
+    billers.processes[0].kill().await.unwrap();
+    billers.start_one(&["--missed", "skip"]);
+    billers.next_bill().await;
+    let after = billers.next_bill().await;
+    assert!((after.until - before.until).num_seconds() > after.period - before.period, "{:#?}", billers.bills);
 }

@@ -11,6 +11,7 @@
 
 mod account;
 mod bank;
+mod bank_example;
 mod billing;
 mod commands;
 mod database;

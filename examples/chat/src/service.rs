@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use futures_util::future::join_all;
+use haulout::actor::ActorOptions;
 use haulout::{BoxError, Config, Node, Store};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::{oneshot, watch};
@@ -49,9 +50,11 @@ async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
     let listener =
         tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
     let (store, node) = (Store::connect(&flags.store).await?, Node::builder(Config::from_env()?).start().await?);
-    let supervisor = node.scope("chat").store(store).kind::<Room>().on_demand_max("room", 10_000).join().await?;
+    let options = ActorOptions::default().idle_timeout(Duration::from_secs(flags.idle));
+    let scope = node.scope("chat").store(store).actor_with::<Room>(options);
+    let supervisor = scope.on_demand_max("room", 10_000).join().await?;
     let (drain, is_draining) = watch::channel(false);
-    let app = routes(App { supervisor, idle_secs: flags.idle, is_draining });
+    let app = routes(App { supervisor, is_draining });
     let stop = stop_signal()?;
     println!("process {} serves http://{}", std::process::id(), listener.local_addr()?);
     let (close, closed) = oneshot::channel::<()>();

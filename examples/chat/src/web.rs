@@ -9,7 +9,7 @@ use axum::response::{Html, IntoResponse, Redirect};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use futures_util::{StreamExt, stream};
-use haulout::{CallError, ChildRef, ChildSpec, Supervisor};
+use haulout::{CallError, Supervisor, Undelivered};
 use tokio::sync::watch;
 
 use crate::room::{Follow, Message, Post, Room};
@@ -17,7 +17,6 @@ use crate::room::{Follow, Message, Post, Room};
 #[derive(Clone)]
 pub(crate) struct App {
     pub(crate) supervisor: Supervisor,
-    pub(crate) idle_secs: u64,
     pub(crate) is_draining: watch::Receiver<bool>,
 }
 
@@ -33,16 +32,13 @@ pub(crate) fn routes(app: App) -> Router {
         .with_state(app)
 }
 
-impl App {
-    fn room(&self, name: &str) -> Result<ChildRef, Failure> {
-        let spec = ChildSpec::new(format!("room/{name}"), &Room::new(self.idle_secs));
-        Ok(self.supervisor.on_demand(spec.map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?))
-    }
-}
-
 /// Both requests are idempotent, so the browser may repeat them whenever that can help.
 fn failure(error: CallError) -> Failure {
-    let status = if error.is_temporary() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::INTERNAL_SERVER_ERROR };
+    let status = match error {
+        CallError::Undelivered(Undelivered::Spec(_)) => StatusCode::BAD_REQUEST, // the name is too long
+        _ if error.is_temporary() => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    };
     (status, error.to_string())
 }
 
@@ -56,7 +52,7 @@ async fn post_message(
     Path(name): Path<String>,
     Json(post): Json<Post>,
 ) -> Result<Json<Message>, Failure> {
-    app.room(&name)?.call(post).await.map(Json).map_err(failure)
+    app.supervisor.actor::<Room>(name).call(post).await.map(Json).map_err(failure)
 }
 
 /// Follows a room through its moves. If the response ends, the browser reconnects with the number of its last message.
@@ -66,7 +62,7 @@ async fn events(
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, Failure> {
     let after = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
-    let room = app.room(&name)?;
+    let room = app.supervisor.actor::<Room>(name);
     let messages = room.subscribe(Follow { after }).await.map_err(failure)?;
     let events = stream::unfold((room, messages, after), async |(room, mut messages, after)| {
         loop {

@@ -3,7 +3,6 @@
 mod faults;
 mod http;
 #[path = "../next/room.rs"]
-#[allow(dead_code, reason = "its specs are made by the old version")]
 mod next_room;
 #[path = "../../src/room.rs"]
 mod room;

@@ -1,20 +1,12 @@
-//! The room of `src/room.rs`, with a field added to its arguments, a request, a reply and its saved state.
+//! The room of `src/room.rs`, with a field added to a request, a reply and its saved state.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
-use haulout::{BoxError, Child, ChildContext, Request, StreamSender};
+use haulout::actor::{Actor, ActorContext, Handle, HandleStream, Streamed, Subscriber};
+use haulout::{BoxError, Request};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 const MESSAGES_KEPT: usize = 1_000;
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Room {
-    idle_secs: u64,
-    #[serde(default)]
-    is_moderated: bool,
-}
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Post {
@@ -51,60 +43,47 @@ pub(crate) struct Message {
     author: Option<String>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct History {
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Room {
     pub(crate) messages: VecDeque<Message>,
     #[serde(default)]
-    is_moderated: bool,
+    posts: u64,
 }
 
-impl Room {
-    pub(crate) fn new(idle_secs: u64) -> Self {
-        Room { idle_secs, is_moderated: true }
-    }
-}
-
-impl Child for Room {
+impl Actor for Room {
     const KIND: &'static str = "room";
+    type Requests = (Post, Streamed<Follow>);
+}
 
-    async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        // Followers see only what is saved.
-        let saved = watch::Sender::new(ctx.load::<History>().await?.unwrap_or_default());
-        let mut inbox = ctx.inbox().idle_timeout(Duration::from_secs(self.idle_secs));
-        while let Some(mut received) = inbox.next().await {
-            if let Some((Post { key, text, author }, reply)) = received.read() {
-                let mut history = saved.borrow().clone();
-                if let Some(known) = history.messages.iter().find(|message| message.key == key) {
-                    reply.send(known.clone());
-                    continue;
-                }
-                let message =
-                    Message { number: history.messages.back().map_or(1, |last| last.number + 1), key, text, author };
-                history.is_moderated |= self.is_moderated;
-                history.messages.push_back(message.clone());
-                history.messages.drain(..history.messages.len().saturating_sub(MESSAGES_KEPT));
-                ctx.save(&history).await?;
-                saved.send_replace(history);
-                reply.send(message);
-            } else if let Some((Follow { after }, reply)) = received.read() {
-                tokio::spawn(feed(reply.stream(), saved.subscribe(), after));
-            }
+impl Handle<Post> for Room {
+    async fn handle(
+        &mut self,
+        Post { key, text, author }: Post,
+        ctx: &mut ActorContext<Self>,
+    ) -> Result<Message, BoxError> {
+        if let Some(known) = self.messages.iter().find(|message| message.key == key) {
+            return Ok(known.clone());
         }
-        Ok(())
+        let message = Message { number: self.messages.back().map_or(1, |last| last.number + 1), key, text, author };
+        self.messages.push_back(message.clone());
+        self.messages.drain(..self.messages.len().saturating_sub(MESSAGES_KEPT));
+        self.posts += 1;
+        ctx.publish::<Follow>(message.clone());
+        Ok(message)
     }
 }
 
-/// Sends a follower the messages after a number, at the follower's pace.
-async fn feed(mut stream: StreamSender<Follow>, mut saved: watch::Receiver<History>, mut after: u64) {
-    loop {
-        let next = saved.borrow_and_update().messages.iter().find(|message| message.number > after).cloned();
-        match next {
-            Some(message) if stream.send(&message).await.is_ok() => after = message.number,
-            Some(_) => return,
-            None => tokio::select! {
-                Ok(()) = saved.changed() => {}
-                () = stream.closed() => return,
-            },
+impl HandleStream<Follow> for Room {
+    async fn handle(
+        &mut self,
+        Follow { after }: Follow,
+        follower: &mut Subscriber<Follow>,
+        _: &mut ActorContext<Self>,
+    ) -> Result<(), BoxError> {
+        for message in self.messages.iter().filter(|message| message.number > after) {
+            follower.send(message.clone()).await?;
         }
+        follower.keep_open();
+        Ok(())
     }
 }

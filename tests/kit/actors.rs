@@ -1,0 +1,21 @@
+//! Actors, through a puppet that does what its requests say.
+
+mod alarms;
+mod delivery;
+mod handlers;
+pub(crate) mod puppet;
+mod streams;
+
+use haulout::Stats;
+use haulout::testing::Cluster;
+use tokio::task::JoinHandle;
+
+/// Begins a call without waiting for it.
+fn begin<F: IntoFuture<IntoFuture: Send + 'static, Output: Send + 'static>>(call: F) -> JoinHandle<F::Output> {
+    tokio::spawn(call.into_future())
+}
+
+/// Returns the metrics of the first node.
+async fn stats(cluster: &Cluster) -> Stats {
+    cluster.nodes()[0].supervisor().node().stats().await.unwrap()
+}

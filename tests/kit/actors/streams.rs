@@ -1,0 +1,74 @@
+//! The streams of actors.
+
+use haulout::testing::seeds;
+use haulout::{StreamError, Subscription, Undelivered};
+
+use super::puppet::Step::*;
+use super::puppet::{Follow, note, start, steps};
+use super::{begin, stats};
+use crate::secs;
+
+/// Returns all items, and the error with which the stream ends.
+async fn collect(mut stream: Subscription<Follow>) -> (Vec<u64>, Option<StreamError>) {
+    let mut items = Vec::new();
+    loop {
+        match stream.next().await {
+            Some(Ok(item)) => items.push(item),
+            end => return (items, end.and_then(Result::err)),
+        }
+    }
+}
+
+#[test]
+fn a_stream_ends_with_its_handler() {
+    seeds(1, async |cluster| {
+        let a = start(&cluster, 1).await?;
+        assert_eq!(a.subscribe(Follow::Fail).await.err(), Some(Undelivered::Refused("as asked".into()).into()));
+        assert_eq!(collect(a.subscribe(Follow::Finish).await?).await, (vec![], None));
+        a.call(note(0)).await?;
+        assert_eq!(
+            collect(a.subscribe(Follow::Fail).await?).await,
+            (vec![0], Some(StreamError::Failed("as asked".into())))
+        );
+        a.call(steps((1..5_000).map(Note))).await?;
+        assert_eq!(collect(a.subscribe(Follow::Finish).await?).await, (Vec::from_iter(0..5_000), None));
+        Ok(())
+    });
+}
+
+#[test]
+fn subscribers_get_each_committed_item_once_and_no_other() {
+    seeds(1, async |cluster| {
+        let (a, post) = (start(&cluster, 1).await?, |number| steps([Note(number), Publish(number)]));
+        let (first, stream, second) =
+            (begin(a.call(post(1))), begin(a.subscribe(Follow::KeepOpen)), begin(a.call(post(2))));
+        assert_eq!((first.await??, second.await??), (vec![1], vec![1, 2]));
+        assert!(a.call(steps([Publish(0), FailBefore(9)])).await.is_err());
+        cluster.advance(secs(3)).await;
+        a.call(post(3)).await?;
+        cluster.store().down();
+        let (lost, late) = (begin(a.call(post(4))), begin(a.subscribe(Follow::KeepOpen)));
+        let (items, error) = collect(stream.await??).await;
+        assert_eq!((items, error.is_some_and(|it| it.is_temporary())), (vec![1, 2, 3], true));
+        assert!(lost.await?.is_err() && late.await?.is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_subscriber_that_falls_behind_is_dropped_and_the_actor_becomes_idle() {
+    seeds(1, async |cluster| {
+        let a = start(&cluster, 1).await?;
+        let stream = a.subscribe(Follow::KeepOpen).await?;
+        for _ in 0..3 {
+            a.call(steps((0..3_000).map(Publish))).await?;
+            cluster.advance(secs(1)).await;
+        }
+        let (items, error) = collect(stream).await;
+        assert!((4_096..9_000).contains(&items.len()) && error.is_some_and(|it| it.is_temporary()), "{}", items.len());
+        drop(a.subscribe(Follow::KeepOpen).await?);
+        cluster.advance(secs(3)).await;
+        assert_eq!(stats(&cluster).await.scopes.children_desired, 0);
+        Ok(())
+    });
+}
