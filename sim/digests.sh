@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the digests of about 730 simulated runs: the regression seeds, all scenario files and 580 generated scenarios.
+# Prints the digests of about 780 simulated runs: the regression seeds, all scenario files and 620 generated scenarios.
 # A change that keeps the behaviour of the protocol prints the same lines. Takes about two minutes.
 #   sim/digests.sh [SIMULATOR] > digests.txt
 set -euo pipefail
@@ -14,6 +14,7 @@ runs() {
   printf -- '--seed %s --profile store\n' {3001..3100}
   printf -- '--seed %s --profile on-demand\n' {4001..4060}
   printf -- '--seed %s --profile plans\n' {5001..5020}
+  printf -- '--seed %s --profile messages\n' {6001..6040}
 }
 
 runs | while read -ra options; do

@@ -71,7 +71,7 @@ pub struct Invariant {
     pub class: Class,
     /// The property in words.
     pub statement: &'static str,
-    /// Whether it concerns nodes rather than a scope. It is then checked once, in the main scope.
+    /// Whether it concerns nodes or accounts rather than each scope. It is then checked once, in the main scope.
     pub of_nodes: bool,
     /// Returns the first violation.
     pub check: fn(&Evidence<'_>) -> Result<(), Violation>,

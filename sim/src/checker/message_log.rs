@@ -106,6 +106,8 @@ pub(crate) struct MessageLog {
     pub(crate) transactions: Vec<Transaction>,
     /// The tokens of the loads that were sent before a restore and carried out after it.
     pub(crate) late_loads: Vec<u64>,
+    /// When an operator has deleted the messages to a child.
+    pub(crate) deletions: Vec<(Time, ChildId)>,
     /// Each knock, with the number of knocks that its node then had open.
     pub(crate) knocks: Vec<(Time, NodeIdx, usize)>,
     /// Each knock that has arrived from another node, and whether the process knew durable messages.

@@ -55,6 +55,7 @@ impl<'a> Awareness<'a> {
             || self.knowledge.may_be_two_versions(entries, earlier, later)
             || self.may_be_delayed_twin(entries, earlier, later)
             || self.may_be_applied_twice(earlier, later)
+            || self.facts.may_be_demanded_twice(earlier, later)
     }
 
     /// Whether the two runs may come from applies on two nodes that were apart, whose versions may have the same logical clock. A list

@@ -122,6 +122,16 @@ impl<'a> Facts<'a> {
         was_apart || cluster.store_log().foundings.iter().any(|it| !it.had_members && (from..=to).contains(&it.at))
     }
 
+    /// Whether an on-demand child was started on both sides of a partition, with the logical clock of these runs. The store may bring the
+    /// second version to a node after the first has ended there.
+    pub(super) fn may_be_demanded_twice(&self, earlier: &Run, later: &Run) -> bool {
+        let Some(cluster) = self.cluster.filter(|_| later.spec.is_on_demand()) else { return false };
+        let versions = cluster.store_log().versions.get(&(later.scope, later.id.clone()));
+        earlier.epoch.birth == later.epoch.birth
+            && versions.into_iter().flatten().filter(|version| version.birth == later.epoch.birth).count() > 1
+            && self.disturbed(earlier.began - self.bounds.reach, later.began)
+    }
+
     /// Returns how long a change may take to reach a member while no fault affects the two. Its datagram may be lost. The member then
     /// sees a different root hash within a few probes and pulls the state, which it may postpone for [`PULL_DELAY_MAX`].
     pub(super) fn gossip_time(&self) -> Duration {

@@ -18,7 +18,7 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// Marks an invariant that concerns nodes rather than a scope.
+    /// Marks an invariant that concerns nodes or accounts rather than each scope.
     const fn of_nodes(mut self) -> Self {
         self.invariant.of_nodes = true;
         self

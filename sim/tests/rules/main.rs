@@ -46,7 +46,7 @@ mod replication {
     pub(crate) mod startup_lists;
 }
 
-/// Durable children, saved state and exclusive children.
+/// Durable children, saved state, exclusive children and durable messages.
 mod store {
     pub(crate) mod backfill;
     pub(crate) mod durable_children;
@@ -54,6 +54,7 @@ mod store {
     pub(crate) mod leases;
     pub(crate) mod locks;
     pub(crate) mod membership;
+    pub(crate) mod messages;
     pub(crate) mod saved_state;
     mod support;
 }

@@ -154,8 +154,11 @@ impl Cluster {
     /// Retries or deletes all messages to a child.
     pub(crate) fn edit_messages(&mut self, to: &ChildId, edit: fn(Vec<MessageId>) -> Edit) {
         let rows = self.main_tables().messages.rows().values();
-        let ids = rows.filter(|row| row.to.id() == to).map(|row| row.id).collect();
-        self.execute_for_operator(&Operation::EditMessages(edit(ids)));
+        let edit = edit(rows.filter(|row| row.to.id() == to).map(|row| row.id).collect());
+        if matches!(&edit, Edit::Delete(ids) if !ids.is_empty()) {
+            self.messages.deletions.push((self.now, to.clone()));
+        }
+        self.execute_for_operator(&Operation::EditMessages(edit));
     }
 
     /// Returns the messages that are due within the horizon: those that have a receiver, and the others.

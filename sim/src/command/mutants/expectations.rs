@@ -164,6 +164,14 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::StateFollowsRecord, include_str!("../../../regressions/state-through-a-rollback.toml")),
     (Rule::SurvivorHasNewestState, include_str!("../../../regressions/state-of-a-run-that-outlives-a-duplicate.toml")),
     (Rule::DeletesEndLaterRuns, include_str!("../../../regressions/on-demand-call-during-a-delete.toml")),
+    (Rule::CommitsNoticeRestores, include_str!("../../../regressions/message-is-lost-in-a-restore.toml")),
+    (Rule::AcksNeedTheirMessage, include_str!("../../../regressions/message-is-deleted-while-it-is-handled.toml")),
+    (Rule::InterruptedAreFetchedAlone, include_str!("../../../regressions/message-ends-its-run.toml")),
+    (Rule::KnocksAreBounded, include_str!("../../../regressions/messages-to-many-children.toml")),
+    (Rule::KnocksNeedCapability, include_str!("../../../regressions/message-waits-for-an-upgrade.toml")),
+    (Rule::CancelsReachFetched, include_str!("../../../regressions/alarms-are-cancelled.toml")),
+    (Rule::DeletesCancelAlarms, include_str!("../../../regressions/alarms-are-cancelled.toml")),
+    (Rule::LoadsVoidDeliveries, include_str!("../../../regressions/message-is-kept-across-a-load.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.
@@ -194,6 +202,17 @@ pub(super) const QUICK: &[Rule] = &[
     Rule::OnDemandIsLimited,
     Rule::LostStreamsFail,
     Rule::DrainedNodesAreNotAwaited,
+    Rule::MessagesAreFenced,
+    Rule::RepeatsChangeNoMessages,
+    Rule::HeldAreNotFetched,
+    Rule::OpenCommitsBlockSaves,
+    Rule::RepeatedFetchesAreEqual,
+    Rule::FirstAttemptsKeepTheirPlace,
+    Rule::OnlyDueAreFetched,
+    Rule::SendsLowerWakes,
+    Rule::ClaimsOnlyPostpone,
+    Rule::WakesCoverFetched,
+    Rule::MessagesPreventIdle,
 ];
 
 #[cfg(test)]

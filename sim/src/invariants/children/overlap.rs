@@ -11,7 +11,7 @@ use crate::checker::journal::{Ending, Overlap, Run};
 use crate::checker::scope_view::View;
 use crate::checker::time_bounds::Bounds;
 use crate::checker::verdict::Violation;
-use crate::cluster::{Cluster, SAVES};
+use crate::cluster::{ACCOUNT, Cluster, SAVES};
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
@@ -95,7 +95,7 @@ pub(in crate::invariants) fn chains(runs: &[Run]) -> Vec<Option<usize>> {
 
 fn is_restart_in_place(before: &Run, run: &Run) -> bool {
     // A run whose saved state another run has loaded is stopped, and then restarts like one that failed.
-    let may_be_superseded = before.spec.args.starts_with(SAVES.as_bytes())
+    let may_be_superseded = [SAVES, ACCOUNT].iter().any(|word| before.spec.args.starts_with(word.as_bytes()))
         && run.reason == StartReason::Restarted { after: Outcome::Stopped };
     let failed = matches!(before.ending, Some(Ending::Exited(_))) && (before.signalled.is_none() || may_be_superseded);
     failed && before.spec == run.spec && before.ended.is_some_and(|ended| ended <= run.began)

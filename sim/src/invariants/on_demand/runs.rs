@@ -61,7 +61,14 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
     check(evidence, |all, cases| {
         for (run, at, reason) in stops(all) {
             let is_planned = matches!(reason, StopReason::Idle | StopReason::Moved { .. } | StopReason::Leaving { .. });
-            if cases.judges(at >= all.calm_until || is_commanded(all, run, at)) && !is_planned {
+            // A run is superseded if it acknowledges a message that an operator has deleted.
+            let is_edited = all
+                .cluster
+                .messages
+                .deletions
+                .iter()
+                .any(|(when, id)| *id == run.id && (run.began..=at).contains(when));
+            if cases.judges(at >= all.calm_until || is_edited || is_commanded(all, run, at)) && !is_planned {
                 return Err(of_run("first-calls-agree", at, run, format_args!("was stopped: {reason}")));
             }
         }

@@ -1,5 +1,5 @@
 //! Generates a random scenario with accounts that send durable messages and set alarms. The cluster and its faults are those of a scenario
-//! with on-demand children and a store.
+//! with on-demand children.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::on_demand::{FORMED, Faults, KINDS, Setup};
 use super::store::{exclusive_option, pick};
 use super::{Draw, round};
 use crate::base::random::{Random, Range};
-use crate::cluster::ACCOUNT;
+use crate::cluster::{ACCOUNT, STORE};
 use crate::scenario::store::MESSAGES_LABEL;
 use crate::scenario::{AccountStep, Act, Action, MessagePlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
@@ -27,7 +27,12 @@ impl Draw {
     /// ```
     pub fn messages_scenario(&self) -> Scenario {
         let setup = self.messages_setup();
-        let mut scenario = self.cluster_for_calls(&setup);
+        let mut scenario = self.without_first_release().cluster_for_calls(&setup);
+        if !setup.has_store {
+            scenario = scenario.with_store(STORE.lease);
+            // Both sides of a lasting partition would keep taking an account from each other.
+            scenario.end.cut_off.clear();
+        }
         set_messages_label(&mut scenario, STORE_HOST, Duration::ZERO);
         if setup.faults == Faults::All {
             self.add_faults_of_messages(&mut scenario);
@@ -42,7 +47,7 @@ impl Draw {
     /// Like [`options`](Self::options), for the [`messages_scenario`](Self::messages_scenario).
     pub fn messages_options(&self) -> Vec<(String, String)> {
         let setup = self.messages_setup();
-        let (faults_of, faults) = self.faults_for_calls(&setup);
+        let (faults_of, faults) = self.without_first_release().faults_for_calls(&setup);
         let own = [
             ("faults_of", faults_of.into()),
             ("accounts", setup.ids.to_string()),
@@ -55,14 +60,22 @@ impl Draw {
         options.into_iter().chain(own.map(|(name, value)| (name.into(), value))).collect()
     }
 
+    /// Nodes of 0.1.0 can't have a store.
+    fn without_first_release(&self) -> Draw {
+        let mut draw = self.clone();
+        draw.faults.insert("upgrade".into(), 0.0);
+        draw
+    }
+
     fn messages_setup(&self) -> Setup {
         let (usual, random) = (self.on_demand_setup(), &mut self.stream("messages"));
         Setup {
             ids: self.children.unwrap_or(pick(random, &[2, 5, 20])).max(1),
             faults: if random.chance(0.6) { Faults::All } else { usual.faults },
-            has_store: true,
             has_failing: random.chance(0.5),
             has_deletes: random.chance(0.5),
+            // Without it, the faults are those of `swarm`, and the store is added afterwards.
+            has_store: usual.has_store || random.chance(0.5),
             ..usual
         }
     }

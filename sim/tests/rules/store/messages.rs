@@ -1,0 +1,45 @@
+//! The rules for durable messages that few random runs depend on. `mutants --only-quick` tries the others.
+
+use haulout::proto::Rule;
+
+use crate::support::scenario_needs;
+
+#[test]
+fn a_run_does_not_save_a_debit_whose_credit_a_restore_has_lost() {
+    scenario_needs(Rule::CommitsNoticeRestores, "message-is-lost-in-a-restore");
+}
+
+#[test]
+fn a_message_that_an_operator_has_deleted_changes_no_state() {
+    scenario_needs(Rule::AcksNeedTheirMessage, "message-is-deleted-while-it-is-handled");
+}
+
+#[test]
+fn a_message_that_has_ended_a_run_is_fetched_alone() {
+    scenario_needs(Rule::InterruptedAreFetchedAlone, "message-ends-its-run");
+}
+
+#[test]
+fn a_backlog_does_not_flood_the_cluster_with_knocks() {
+    scenario_needs(Rule::KnocksAreBounded, "messages-to-many-children");
+}
+
+#[test]
+fn an_older_node_gets_no_knock() {
+    scenario_needs(Rule::KnocksNeedCapability, "message-waits-for-an-upgrade");
+}
+
+#[test]
+fn an_alarm_that_is_cancelled_after_its_fetch_is_not_delivered() {
+    scenario_needs(Rule::CancelsReachFetched, "alarms-are-cancelled");
+}
+
+#[test]
+fn a_deleted_child_gets_no_alarm() {
+    scenario_needs(Rule::DeletesCancelAlarms, "alarms-are-cancelled");
+}
+
+#[test]
+fn a_message_that_is_kept_across_a_load_counts_once() {
+    scenario_needs(Rule::LoadsVoidDeliveries, "message-is-kept-across-a-load");
+}
