@@ -251,16 +251,25 @@ impl Cluster {
     pub(crate) fn wait_for(
         &mut self,
         what: &str,
+        holds: impl FnMut(&mut Cluster) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        self.wait_within(CONVERGE_TIMEOUT, what, holds)
+    }
+
+    pub(crate) fn wait_within(
+        &mut self,
+        timeout: Duration,
+        what: &str,
         mut holds: impl FnMut(&mut Cluster) -> Result<bool, String>,
     ) -> Result<(), String> {
-        let deadline = Instant::now() + CONVERGE_TIMEOUT;
+        let deadline = Instant::now() + timeout;
         loop {
             self.read_journal(what)?;
             if holds(self)? {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(self.explained(&format!("{what}: not within {CONVERGE_TIMEOUT:?}"), &[]));
+                return Err(self.explained(&format!("{what}: not within {timeout:?}"), &[]));
             }
             thread::sleep(LOOK_INTERVAL);
         }

@@ -29,21 +29,30 @@ impl Database {
 
     /// Checks that `store.version` is 1. With any other, every request of a 0.1.2 node fails.
     pub(crate) fn check_version(&self) -> Result<(), String> {
+        match self.select("version", "store")? {
+            1 => Ok(()),
+            other => Err(format!("store.version is {other}, not 1")),
+        }
+    }
+
+    pub(crate) fn pending_messages(&self) -> Result<u64, String> {
+        self.select("count(*)", "durable_messages")
+    }
+
+    fn select(&self, number: &str, table: &str) -> Result<u64, String> {
         let output = match self {
             Database::Sqlite(path) => Command::new("sqlite3")
                 .args(["-readonly", "-cmd", ".timeout 20000"])
                 .arg(path)
-                .arg("SELECT version FROM haulout_store")
+                .arg(format!("SELECT {number} FROM haulout_{table}"))
                 .output(),
             Database::Postgres { url, schema, psql } => {
-                Command::new(psql).args(["-XAtc", &format!("SELECT version FROM {schema}.store"), url]).output()
+                Command::new(psql).args(["-XAtc", &format!("SELECT {number} FROM {schema}.{table}"), url]).output()
             }
         };
         let output = output.map_err(|error| format!("the command-line program of {self} can't be run: {error}"))?;
-        match String::from_utf8_lossy(&output.stdout).trim() {
-            "1" => Ok(()),
-            other => Err(format!("store.version is {other:?}, not 1\n{}", String::from_utf8_lossy(&output.stderr))),
-        }
+        let parsed = String::from_utf8_lossy(&output.stdout).trim().parse();
+        parsed.map_err(|_| format!("{table} can't be read: {}", String::from_utf8_lossy(&output.stderr)))
     }
 }
 

@@ -1,6 +1,9 @@
 //! A rolling upgrade and a rollback of a cluster with a store, while every node makes ordinary, exclusive and on-demand children save.
 //!
-//! The journal shows that no exclusive child ever has two runs at once, and so never two authorised ones.
+//! The journal shows that no exclusive child ever has two runs at once, and so never two authorised ones. Durable messages
+//! wait for the children on released nodes, and arrive once after the next upgrade.
+
+use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::database::Database;
@@ -11,6 +14,10 @@ use crate::saves_ledger::Saves;
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 /// The children of each sort: ordinary, exclusive and on demand.
 const CHILDREN_EACH: usize = 12;
+/// The tokens of the durable messages that each child gets.
+const POSTS: [&str; 2] = ["sent-in-the-upgrade", "sent-in-the-rollback"];
+/// A child that could not be woken is tried again after up to 30 s.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(50);
 
 struct Story<'a> {
     cluster: &'a mut Cluster,
@@ -24,13 +31,15 @@ pub(crate) fn play(cluster: &mut Cluster, database: &Database) -> Result<(), Str
     let mut story = Story { cluster, database, ledger };
     story.form()?;
     story.replace("a", Todays)?;
+    story.post("a", POSTS[0])?;
     // Each revision takes over the locks of the other after a crash.
     story.crash("b", Todays)?;
     story.crash("a", Todays)?;
     story.replace("c", Todays)?;
     story.give_commands()?;
-    NAMES.iter().try_for_each(|name| story.replace(name, Released))?;
-    story.restart_from_the_store()?;
+    story.roll_back_with_messages()?;
+    NAMES.iter().try_for_each(|name| story.replace(name, Todays))?;
+    story.await_messages()?;
     story.audit()
 }
 
@@ -94,6 +103,31 @@ impl Story<'_> {
         self.settle("children are started, updated and terminated")
     }
 
+    fn post(&mut self, name: &str, token: &str) -> Result<(), String> {
+        self.cluster.ask_for(name, &format!("post {token} {}", ids().join(" ")), "")
+    }
+
+    fn roll_back_with_messages(&mut self) -> Result<(), String> {
+        self.replace("a", Released)?;
+        self.replace("b", Released)?;
+        self.post("c", POSTS[1])?;
+        self.replace("c", Released)?;
+        let before = self.database.pending_messages()?;
+        self.restart_from_the_store()?;
+        self.compare_states(&[])?;
+        NAMES.iter().try_for_each(|name| self.load(name))?;
+        match self.database.pending_messages()? {
+            0 => Err("no message waits after the rollback".into()),
+            after if after != before => Err(format!("released nodes have left {after} of {before} messages")),
+            after => self.cluster.converge(&format!("{after} messages wait beside released nodes")),
+        }
+    }
+
+    fn await_messages(&mut self) -> Result<(), String> {
+        self.cluster
+            .wait_within(DELIVERY_TIMEOUT, "all messages have arrived", |_| Ok(self.database.pending_messages()? == 0))
+    }
+
     fn restart_from_the_store(&mut self) -> Result<(), String> {
         NAMES.iter().try_for_each(|name| self.cluster.kill(name))?;
         NAMES.iter().try_for_each(|name| self.cluster.start(name, Released))?;
@@ -118,13 +152,22 @@ impl Story<'_> {
         self.database.check_version()
     }
 
-    /// Stops the load, and compares each saved state with the ledger.
-    fn audit(&mut self) -> Result<(), String> {
+    /// Stops the load, and compares each saved state with the ledger. It must also have each of these messages once.
+    fn compare_states(&mut self, posts: &[&str]) -> Result<(), String> {
         NAMES.iter().try_for_each(|name| self.cluster.ask_for(name, "unload", ""))?;
         self.ledger.read()?;
         for id in ids() {
-            self.ledger.calls.compare(&id, &self.cluster.ask(NAMES[0], &format!("saved {id}"))?)?;
+            let saved = self.cluster.ask(NAMES[0], &format!("saved {id}"))?;
+            self.ledger.calls.compare(&id, &saved)?;
+            if let Some(post) = posts.iter().find(|post| saved.matches(**post).count() != 1) {
+                return Err(format!("{id} has not saved the message {post} exactly once"));
+            }
         }
+        Ok(())
+    }
+
+    fn audit(&mut self) -> Result<(), String> {
+        self.compare_states(&POSTS)?;
         self.cluster.converge(&self.ledger.calls.summary())
     }
 }

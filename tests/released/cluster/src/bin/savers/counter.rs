@@ -1,4 +1,4 @@
-//! A child that saves each call before it replies.
+//! A child that saves each call before it replies, and each durable message with its acknowledgement.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{ledger, serving};
 
 /// Shorter than most pauses between the calls to one child, so that on-demand children keep stopping and starting.
-const IDLE_TIMEOUT: Duration = Duration::from_millis(50);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Appends the token to the saved state, and returns how many that has.
 #[derive(Serialize, Deserialize)]
@@ -55,6 +55,13 @@ async fn count(ctx: &ChildContext) -> Result<(), BoxError> {
     ledger::append(format!("loaded {id} {}", ctx.token().ok_or("a run that has loaded has no token")?));
     let mut inbox = if is_on_demand(&id) { ctx.inbox().idle_timeout(IDLE_TIMEOUT) } else { ctx.inbox() };
     while let Some(mut received) = inbox.next().await {
+        #[cfg(feature = "v0_1_3")]
+        if let Some((Increment { token }, delivery)) = received.read_durable() {
+            state.value += 1;
+            state.tokens += &(token + " ");
+            ctx.commit(&state).done(delivery).await?;
+            continue;
+        }
         if let Some((Increment { token }, reply)) = received.read() {
             state.value += 1;
             state.tokens += &(token + " ");

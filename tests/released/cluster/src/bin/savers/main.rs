@@ -8,6 +8,7 @@
 //! | `load ID...` | starts calling these children |
 //! | `unload` | stops that, and waits for the calls in flight |
 //! | `saved ID` | returns the tokens of the calls in a child's saved state |
+//! | `post TOKEN ID...` | sends each of these children a durable message with the token; needs 0.1.3 |
 //! | `store` | returns the status of the store |
 
 mod counter;
@@ -15,6 +16,8 @@ mod counter;
 mod ledger;
 #[path = "../counters/load.rs"]
 mod load;
+#[cfg(feature = "v0_1_3")]
+mod postman;
 #[path = "../../serving.rs"]
 mod serving;
 
@@ -50,6 +53,8 @@ impl Version for Counter {
     }
 
     fn register(scope: ScopeBuilder) -> ScopeBuilder {
+        #[cfg(feature = "v0_1_3")]
+        let scope = postman::register(scope);
         scope.kind::<Counter>().store(store().clone())
     }
 
@@ -71,6 +76,8 @@ impl Version for Counter {
                 let state = store().saved_states("mixed", serving::SCOPE).get(id).await?;
                 return Ok(state.ok_or("it has no saved state")?.decode::<State>()?.tokens);
             }
+            #[cfg(feature = "v0_1_3")]
+            ["post", token, ids @ ..] => postman::post(supervisor, token, ids).await?,
             ["store"] => return Ok(format!("{:?}", supervisor.store_status().await?)),
             _ => return Err("no such request".into()),
         }
