@@ -202,7 +202,7 @@ pub(super) fn message_id(column: &[u8]) -> Result<MessageId> {
     column.last_chunk().map(|id| MessageId(*id)).ok_or_else(|| corrupt("a message has an invalid id"))
 }
 
-/// Reads a row of the table `messages`, whose columns have the same order in both databases.
+/// Reads a row of the table `durable_messages`, whose columns have the same order in both databases.
 ///
 /// Damaged content is passed on, so that only this message fails and not all that are fetched with it.
 pub(super) fn message<'a>(

@@ -9,7 +9,7 @@ mod hazards;
 mod queue;
 mod tables;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::time::{Duration, Instant};
 

@@ -8,6 +8,8 @@ mod cases;
 mod dumps;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub(super) mod logs;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod messages;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

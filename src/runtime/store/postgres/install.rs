@@ -1,6 +1,6 @@
 //! Creates or checks the schema and its additions when a store connects.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -21,6 +21,7 @@ pub(super) struct Schema {
     pub(super) id: i64,
     /// The number of the last addition that exists, and that this user may use.
     usable: AtomicU32,
+    has_warned: AtomicBool,
 }
 
 /// An addition to the schema, by its number. Each needs those before it.
@@ -42,7 +43,8 @@ impl Schema {
 
     /// Goes on without an addition. That is logged once for the kinds, which every scope uses.
     pub(super) fn forgo(&self, addition: Addition, error: &StoreError) {
-        if self.usable.fetch_min(addition as u32 - 1, Ordering::Relaxed) > 0 && addition == Addition::Kinds {
+        self.usable.fetch_min(addition as u32 - 1, Ordering::Relaxed);
+        if addition == Addition::Kinds && !self.has_warned.swap(true, Ordering::Relaxed) {
             let reason = match error {
                 StoreError::Replaced => "a table or a function is missing".to_owned(),
                 error => error.to_string(),
@@ -87,23 +89,27 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
     }
     let (id, version) = found.ok_or(StoreError::Replaced)?;
     columns::check_version(version)?;
-    let installed = Schema { name: name.to_owned(), id, usable: AtomicU32::new(schema::ADDITIONS) };
+    let installed = Schema { name: name.to_owned(), id, usable: schema::ADDITIONS.into(), has_warned: false.into() };
     match add(client, name).await {
         Ok(()) => {}
-        // The next attempt may succeed.
-        Err(error @ (StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))) => return Err(error),
+        Err(error) if is_transient(&error) => return Err(error),
         Err(error) => installed.forgo(Addition::Kinds, &error),
     }
     Ok(installed)
 }
 
+/// Whether the next attempt may succeed.
+fn is_transient(error: &StoreError) -> bool {
+    matches!(error, StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))
+}
+
 /// Creates the additions if they are missing, and checks the rights on the first. Those on the others show when they are used.
 async fn add(client: &Client, name: &str) -> Result<()> {
     if !has_addition(client, name, schema::ADDITIONS).await? {
-        let added = client.batch_execute(&schema::postgres_sql(name)?).await;
+        let added = client.batch_execute(&schema::postgres_sql(name)?).await.map_err(classify);
         // As for the other tables, another node may have been first.
-        if !has_addition(client, name, Addition::Kinds as u32).await? {
-            return Err(added.map_or_else(classify, |()| StoreError::Replaced));
+        if added.as_ref().is_err_and(is_transient) || !has_addition(client, name, Addition::Kinds as u32).await? {
+            return Err(added.err().unwrap_or(StoreError::Replaced));
         }
     }
     let may_use = "SELECT (SELECT bool_and(has_table_privilege(format('%I.state_kinds', $1), r)) \

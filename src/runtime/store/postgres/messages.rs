@@ -14,6 +14,7 @@ use crate::proto::store::messages::{
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
+use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::spec::Spec;
 
 /// The first column after those of a message.
@@ -24,7 +25,7 @@ pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn 
     match caller.call(function, arguments).await {
         Err(StoreError::Replaced) => {
             caller.call("enter", &[]).await?;
-            Err(StoreError::Permission("to create the tables for durable messages".into()))
+            Err(StoreError::Permission(TABLES_MISSING.into()))
         }
         result => result.inspect(|_| caller.schema.note_usable(Addition::Messages)),
     }

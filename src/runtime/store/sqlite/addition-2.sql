@@ -1,5 +1,5 @@
 -- Durable messages and alarms. Times are microseconds since 1970.
-CREATE TABLE haulout_messages (
+CREATE TABLE haulout_durable_messages (
   scope INTEGER NOT NULL,
   id BLOB NOT NULL CHECK (length(id) = 20),
   target BLOB NOT NULL CHECK (length(target) BETWEEN 1 AND 255),
@@ -14,9 +14,9 @@ CREATE TABLE haulout_messages (
   fetch_number INTEGER,
   PRIMARY KEY (scope, id)
 ) STRICT;
-CREATE INDEX haulout_messages_queue ON haulout_messages (scope, target, next_at, id);
-CREATE INDEX haulout_messages_due ON haulout_messages (scope, due, id);
-CREATE UNIQUE INDEX haulout_messages_alarm ON haulout_messages (scope, target, alarm) WHERE alarm IS NOT NULL;
+CREATE INDEX haulout_durable_messages_queue ON haulout_durable_messages (scope, target, next_at, id);
+CREATE INDEX haulout_durable_messages_due ON haulout_durable_messages (scope, due, id);
+CREATE UNIQUE INDEX haulout_durable_messages_alarm ON haulout_durable_messages (scope, target, alarm) WHERE alarm IS NOT NULL;
 
 -- When each child that has messages is to be woken.
 CREATE TABLE haulout_wakes (

@@ -25,7 +25,7 @@ pub(super) struct ScopeTables<'a> {
     cluster: &'a [u8],
     scope: i64,
     /// The time of the transaction, in microseconds since 1970.
-    now: u64,
+    pub(super) now: u64,
 }
 
 impl<'a> ScopeTables<'a> {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
-use crate::proto::store::{Operation, Saved};
+use crate::proto::store::{Answer, Operation, Saved, transactions};
 use crate::runtime::store::tests::logs::output_of_connecting;
 use crate::runtime::store::tests::support::*;
-use crate::runtime::store::{Job, Store, variable};
+use crate::runtime::store::{Job, ScopeName, Store, variable};
 
 fn path(place: &Place) -> String {
     place.url().replace("sqlite:", "")
@@ -185,5 +185,15 @@ async fn simultaneous_first_opens_by_processes_succeed() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     }
     let opened = place.connect().await.run(Operation::Open { session: session(1), floor: 0 }).await;
-    assert!(matches!(opened, Ok(crate::proto::store::Answer::Opened { sessions, .. }) if sessions.len() == 9));
+    assert!(matches!(opened, Ok(Answer::Opened { sessions, .. }) if sessions.len() == 9));
+}
+
+/// Returns a function that carries out each operation at a given time, in a new database.
+pub(crate) fn with_clock() -> impl FnMut(&ScopeName, u64, &Operation) -> Answer {
+    let database = database::Database::open(&database::Location::Memory).unwrap();
+    move |scope, now, operation| {
+        let mut tables = tables::ScopeTables::find(database.connection(), scope, true).unwrap();
+        tables.now = now;
+        transactions::execute(&mut tables, Default::default(), operation).unwrap()
+    }
 }

@@ -1,9 +1,11 @@
 //! Opens the dump of the schema without additions, and with each. `tests/store/README.md` says how to make new dumps.
 
+use super::messages::{CLAIM, message, setting_alarm};
 use super::support::*;
 use crate::InstanceId;
 use crate::proto::crdt::Record;
-use crate::proto::store::{Change, Grant, Operation, Row, Save, Saved, Session};
+use crate::proto::store::messages::Outgoing;
+use crate::proto::store::{Answer, Change, Grant, Operation, Row, Save, Saved, Session};
 use crate::runtime::store::{columns, schema, variable};
 
 super::for_each_back_end!(the_dump_of_each_version_opens_whole);
@@ -26,6 +28,9 @@ async fn the_data_of_the_dumps_can_be_written() {
     let save = Save { key: key("account"), token, number: 3, state: Some("\x07".into()), kind: Some(kind("account")) };
     scope.run(Operation::Save(vec![save])).await.unwrap();
     scope.acquire(session, 6, "job").await;
+    let mut changes = setting_alarm("sender");
+    changes.sends.push(Outgoing { due: Some(1), ..message("account") });
+    scope.commit("sender", scope.load("sender", 1).await.0, 1, changes).await;
 }
 
 async fn the_dump_of_each_version_opens_whole(place: Place) {
@@ -35,7 +40,22 @@ async fn the_dump_of_each_version_opens_whole(place: Place) {
         let scope = place.connect().await;
         assert_eq!(scope.kind("account").await, (additions > 0).then(|| kind("account")));
         check(&scope).await;
+        if additions >= 2 {
+            check_messages(&scope).await;
+        } else {
+            assert_eq!(scope.messages().await, []);
+        }
     }
+}
+
+async fn check_messages(scope: &Scope) {
+    let (rows, sent) = (scope.messages().await, [message("account"), setting_alarm("sender").sends.remove(0)]);
+    assert!(rows.iter().map(|it| (&it.to, &it.content)).eq(sent.iter().map(|it| (&it.to, &it.content))), "{rows:?}");
+    assert_eq!(Some(rows[1].due), sent[1].due);
+    let Ok(Answer::Claimed(claimed)) = scope.run(CLAIM).await else { panic!("no claim") };
+    assert_eq!((claimed.wakes.len(), &claimed.wakes[0].1.spec), (1, &sent[0].spec));
+    let committed = scope.commit("account", scope.load("account", 5).await.0, 1, Default::default()).await;
+    assert_eq!(committed.fetched.messages[0].id, rows[0].id);
 }
 
 async fn check(scope: &Scope) {

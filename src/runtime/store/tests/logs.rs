@@ -5,7 +5,7 @@ use std::process::Command;
 use super::support::*;
 use crate::runtime::store::{Store, variable};
 
-/// Returns what a process prints that connects, loads and saves. `wrapper` is a command that runs its arguments.
+/// Returns what a process prints that connects, saves and erases. `wrapper` is a command that runs its arguments.
 pub(crate) fn output_of_connecting(url: &str, wrapper: &[&str]) -> String {
     let program = std::env::current_exe().unwrap();
     let mut words = wrapper.iter().copied().chain([program.to_str().unwrap(), "--nocapture", "connects_and_logs"]);
@@ -22,6 +22,7 @@ async fn connects_and_logs() {
     match Store::connect(url).await {
         Ok(store) => {
             let scope = Scope::of(&store, "shop", "bank");
+            scope.erase("erased", scope.save_cart("erased", 1).await).await;
             scope.save_cart("logged", 1).await;
             println!("saved with the kind {:?}", scope.kind("logged").await);
         }

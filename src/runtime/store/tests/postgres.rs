@@ -5,9 +5,10 @@ use std::time::Duration;
 use tokio_postgres::Client;
 
 use super::logs::output_of_connecting;
+use super::messages::{CLAIM, setting_alarm};
 use super::support::*;
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Erased, Grant, Operation};
+use crate::proto::store::{Answer, Erased, Grant, Operation, Save, Saved};
 use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, admin};
 
@@ -98,6 +99,54 @@ async fn a_table_of_the_application_with_the_name_of_an_addition_is_left_alone()
         scope.save_cart("a", 1).await;
         assert_eq!(scope.kind("a").await, None);
     }
+}
+
+/// Method: first the tables for messages are missing, and then the rights on them. One store stays open throughout.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn only_a_service_that_uses_messages_needs_their_tables() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1-addition-1").await;
+    let url = service(&place).await;
+    let scope = Scope::connect(url.clone()).await;
+    for remedy in [&Store::schema_sql(&place.schema()).unwrap(), GRANTS] {
+        let output = output_of_connecting(&url, &[]);
+        assert!(output.contains("saved with the kind Some(cart)") && !output.contains("WARN"), "{output}");
+        let delete = Save { key: key("a"), token: scope.save_cart("a", 1).await, number: 2, state: None, kind: None };
+        Scope::connect(url.clone()).await.run(Operation::Save(vec![delete.clone()])).await.unwrap();
+        assert_eq!(scope.store.saved_states("shop", "bank").get("a").await, Ok(None));
+        assert_eq!(scope.erase("a", delete.token).await, Erased::Done);
+        let error = scope.run(CLAIM).await.unwrap_err();
+        assert!(
+            matches!(error, StoreError::Permission(_)) && error.to_string().contains("Store::schema_sql"),
+            "{error}"
+        );
+        administer(&place, remedy).await;
+    }
+    let (token, _) = scope.load("a", 2).await;
+    scope.commit("a", token, 1, setting_alarm("a")).await;
+    assert_eq!(scope.messages().await.len(), 1);
+    scope.erase("a", token).await;
+    assert_eq!(scope.messages().await, []);
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn the_application_may_have_a_table_named_messages() {
+    let place = Place::postgres(PRIMARY);
+    administer(&place, "CREATE SCHEMA NAME; CREATE TABLE @messages (id integer PRIMARY KEY)").await;
+    assert_eq!(place.connect().await.messages().await, []);
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_commit_skips_a_locked_slot_and_sends_nothing() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    let (token, _) = scope.load("a", 1).await;
+    let _other = holding(&place, "SELECT FROM @slots FOR UPDATE").await;
+    assert_eq!(scope.commit("a", token, 1, setting_alarm("a")).await, Saved::Busy.into());
+    assert_eq!(scope.messages().await, []);
 }
 
 /// Method: the strongest lock on every released table but `store` is held meanwhile. That table is only read.

@@ -17,9 +17,10 @@ use crate::spec::Kind;
 super::for_each_back_end!(answers_equal_those_of_the_store_in_memory, answers_are_equal_without_the_additions);
 
 /// Above any database's clock, so that both stores count tokens from the same number.
-const FLOOR: u64 = 1 << 52;
+pub(super) const FLOOR: u64 = 1 << 52;
 
-const IDS: [&[u8]; 7] = [b"a", b"a\0", b"\0", b"'; DROP TABLE slots; --", b"\"{,}\\", b"\xff\xfe", &[b'z'; 255]];
+pub(super) const IDS: [&[u8]; 7] =
+    [b"a", b"a\0", b"\0", b"'; DROP TABLE slots; --", b"\"{,}\\", b"\xff\xfe", &[b'z'; 255]];
 
 const KINDS: [&str; 3] = ["cart", "cart\0", "'{é,\"}"];
 

@@ -4,10 +4,10 @@
 -- Deletes messages by their whole ids. Returns their number.
 CREATE FUNCTION {schema}.remove_messages(_scope integer, _ids bytea[], OUT _count bigint) LANGUAGE plpgsql AS $$
 DECLARE
-  _targets bytea[] := ARRAY(SELECT DISTINCT target FROM {schema}.messages WHERE id = ANY (_ids));
+  _targets bytea[] := ARRAY(SELECT DISTINCT target FROM {schema}.durable_messages WHERE id = ANY (_ids));
 BEGIN
   PERFORM {schema}.lock_wakes(_scope, _targets, NULL, NULL);
-  DELETE FROM {schema}.messages WHERE id = ANY (_ids) AND target = ANY (_targets);
+  DELETE FROM {schema}.durable_messages WHERE id = ANY (_ids) AND target = ANY (_targets);
   GET DIAGNOSTICS _count = ROW_COUNT;
   PERFORM {schema}.reset_wakes(_scope, {schema}.clock_micros(), _targets, NULL, NULL);
 END $$;
@@ -17,7 +17,7 @@ CREATE FUNCTION {schema}.cancel_alarms(_scope integer, _targets bytea[]) RETURNS
 DECLARE
   _ids bytea[] := ARRAY(
     SELECT m.id FROM unnest(_targets) u (target),
-    LATERAL (SELECT id FROM {schema}.messages WHERE scope = _scope AND target = u.target AND alarm IS NOT NULL OFFSET 0) m);
+    LATERAL (SELECT id FROM {schema}.durable_messages WHERE scope = _scope AND target = u.target AND alarm IS NOT NULL OFFSET 0) m);
 BEGIN
   IF cardinality(_ids) > 0 THEN
     PERFORM {schema}.remove_messages(_scope, _ids);
@@ -60,11 +60,11 @@ BEGIN
     (SELECT w.spec FROM {schema}.wakes w WHERE w.scope = _scope AND w.target = p.target)
   FROM (
     SELECT *, sum(octet_length(body)) OVER (ORDER BY due, id) - octet_length(body) AS bytes_before FROM (
-      (SELECT * FROM {schema}.messages WHERE _target = '' AND scope = _scope AND due >= 0 AND (due, id) > (_after_due, _after)
+      (SELECT * FROM {schema}.durable_messages WHERE _target = '' AND scope = _scope AND due >= 0 AND (due, id) > (_after_due, _after)
        ORDER BY due, id LIMIT _count_max)
       UNION ALL
-      (SELECT * FROM {schema}.messages WHERE scope = _scope AND target = _target AND next_at >= 0 AND (due, id) > (_after_due, _after)
-       ORDER BY due, id LIMIT _count_max)
+      (SELECT * FROM {schema}.durable_messages
+       WHERE scope = _scope AND target = _target AND next_at >= 0 AND (due, id) > (_after_due, _after) ORDER BY due, id LIMIT _count_max)
     ) m
   ) p WHERE bytes_before <= _bytes_target ORDER BY due, id;
   IF NOT FOUND THEN
@@ -79,10 +79,10 @@ DECLARE
   _targets bytea[];
   _dues bigint[];
 BEGIN
-  SELECT array_agg(id), array_agg(target), array_agg(due) INTO _ids, _targets, _dues FROM {schema}.messages
+  SELECT array_agg(id), array_agg(target), array_agg(due) INTO _ids, _targets, _dues FROM {schema}.durable_messages
   WHERE id = ANY (ARRAY(SELECT int4send(_scope) || u FROM unnest(_ids) u)) AND due <= {schema}.clock_micros();
   PERFORM {schema}.lock_wakes(_scope, _targets, _dues, NULL);
-  UPDATE {schema}.messages SET next_at = due WHERE id = ANY (_ids);
+  UPDATE {schema}.durable_messages SET next_at = due WHERE id = ANY (_ids);
   GET DIAGNOSTICS _count = ROW_COUNT;
   IF _count < cardinality(_ids) THEN
     RAISE 'a message has just been acknowledged' USING ERRCODE = 'serialization_failure';
@@ -107,7 +107,8 @@ DECLARE
 BEGIN
   PERFORM {schema}.lock_wakes(_scope, _targets, NULL, NULL);
   WITH added AS (
-    INSERT INTO {schema}.messages SELECT _scope, int4send(_scope) || u.id, u.target, u.alarm, u.name, u.body, u.due, u.at, u.attempts, u.error
+    INSERT INTO {schema}.durable_messages
+    SELECT _scope, int4send(_scope) || u.id, u.target, u.alarm, u.name, u.body, u.due, u.at, u.attempts, u.error
     FROM unnest(_ids, _targets, _alarms, _names, _bodies, _dues, _times, _attempts, _errors)
       u (id, target, alarm, name, body, due, at, attempts, error)
     ON CONFLICT DO NOTHING RETURNING id
@@ -116,5 +117,7 @@ BEGIN
   PERFORM {schema}.lock_wakes(_scope, array_agg(u.target), array_agg(u.at), array_agg(u.spec))
   FROM unnest(_ids, _targets, _times, _specs) u (id, target, at, spec) WHERE int4send(_scope) || u.id = ANY (_added);
   -- The rows that were inserted only to be locked.
-  DELETE FROM {schema}.wakes WHERE scope = _scope AND at = 9223372036854775807 AND target = ANY (_targets);
+  DELETE FROM {schema}.wakes WHERE ctid = ANY (ARRAY(
+    SELECT w.ctid FROM unnest(_targets) u (target),
+    LATERAL (SELECT ctid, at FROM {schema}.wakes WHERE scope = _scope AND target = u.target LIMIT 1) w WHERE w.at = 9223372036854775807));
 END $$;

@@ -6,7 +6,8 @@
 -- A connection keeps the plans that it made while the tables were empty, when all indexes looked equally good. So each query on messages
 -- can use only one: the id begins with the scope, and the other indexes have a condition that only their own queries repeat.
 
-CREATE TABLE {schema}.messages (
+-- The schema may be that of the application, which often has a table named messages.
+CREATE TABLE {schema}.durable_messages (
   scope integer NOT NULL,
   id bytea PRIMARY KEY,
   target bytea NOT NULL,
@@ -22,10 +23,10 @@ CREATE TABLE {schema}.messages (
   fetch_token bigint,
   fetch_number bigint
 ) WITH (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.02);
-ALTER TABLE {schema}.messages ALTER body SET STORAGE EXTERNAL;
-CREATE INDEX messages_queue ON {schema}.messages (scope, target, next_at, id) WHERE next_at >= 0;
-CREATE INDEX messages_due ON {schema}.messages (scope, due, id) WHERE due >= 0;
-CREATE UNIQUE INDEX messages_alarm ON {schema}.messages (scope, target, alarm) WHERE alarm IS NOT NULL;
+ALTER TABLE {schema}.durable_messages ALTER body SET STORAGE EXTERNAL;
+CREATE INDEX durable_messages_queue ON {schema}.durable_messages (scope, target, next_at, id) WHERE next_at >= 0;
+CREATE INDEX durable_messages_due ON {schema}.durable_messages (scope, due, id) WHERE due >= 0;
+CREATE UNIQUE INDEX durable_messages_alarm ON {schema}.durable_messages (scope, target, alarm) WHERE alarm IS NOT NULL;
 
 -- When each child that has messages is to be woken, and its spec if it is on demand.
 CREATE TABLE {schema}.wakes (
@@ -68,13 +69,13 @@ BEGIN
   WITH found AS MATERIALIZED (
     SELECT u.n, u.spec, w.ctid AS tid, coalesce(f.next_at <= _now, false) AS has_due, CASE WHEN f.next_at <= _now THEN least(
       _now + 1000000, CASE WHEN u.fetches IS NOT TRUE THEN w.at END,
-      (SELECT next_at FROM {schema}.messages WHERE scope = _scope AND target = u.target AND next_at >= 0 AND next_at > _now
+      (SELECT next_at FROM {schema}.durable_messages WHERE scope = _scope AND target = u.target AND next_at >= 0 AND next_at > _now
        ORDER BY next_at LIMIT 1)
     ) ELSE f.next_at END AS at
     FROM unnest(_targets, _fetches, _specs) WITH ORDINALITY u (target, fetches, spec, n)
     LEFT JOIN LATERAL (SELECT ctid, at FROM {schema}.wakes WHERE scope = _scope AND target = u.target LIMIT 1) w ON true
     LEFT JOIN LATERAL (
-      SELECT next_at FROM {schema}.messages WHERE scope = _scope AND target = u.target AND next_at >= 0 ORDER BY next_at LIMIT 1
+      SELECT next_at FROM {schema}.durable_messages WHERE scope = _scope AND target = u.target AND next_at >= 0 ORDER BY next_at LIMIT 1
     ) f ON true
   ), updated AS (
     UPDATE {schema}.wakes t SET at = f.at, claims = 0, spec = coalesce(f.spec, t.spec) FROM found f
@@ -99,7 +100,8 @@ BEGIN
   _now := {schema}.clock_micros();
   -- Counted first, so that no row is locked meanwhile.
   SELECT count(*), coalesce(min(due), _now) INTO _overdue, _oldest FROM (
-    SELECT due FROM {schema}.messages WHERE scope = _scope AND due >= 0 AND due <= _now - _overdue_after ORDER BY due LIMIT _overdue_max
+    SELECT due FROM {schema}.durable_messages WHERE scope = _scope AND due >= 0 AND due <= _now - _overdue_after
+    ORDER BY due LIMIT _overdue_max
   ) m;
   _locked := ARRAY(
     SELECT tid FROM (
@@ -112,7 +114,8 @@ BEGIN
     UPDATE {schema}.wakes t SET at = _now + {schema}.backoff_micros(t.claims, 30), claims = t.claims + 1
     FROM unnest(_locked) WITH ORDINALITY u (tid, n) WHERE t.ctid = u.tid RETURNING t.*, u.n
   )
-  SELECT coalesce(array_agg(target), '{}'), coalesce(array_agg(at), '{}'), coalesce(array_agg(claims), '{}'), coalesce(array_agg(spec), '{}')
+  SELECT coalesce(array_agg(target), '{}'), coalesce(array_agg(at), '{}'), coalesce(array_agg(claims), '{}'),
+    coalesce(array_agg(spec), '{}')
   INTO _targets, _times, _claims, _specs FROM (SELECT * FROM claimed ORDER BY n) c;
   SELECT at INTO _next FROM {schema}.wakes WHERE scope = _scope AND at >= 0 ORDER BY at LIMIT 1;
 END $$;

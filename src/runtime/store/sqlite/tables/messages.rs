@@ -34,7 +34,7 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn message(&mut self, id: MessageId) -> Result<Option<MessageRow>> {
-        self.one("SELECT * FROM haulout_messages WHERE scope = ? AND id = ?", (self.scope, id.0), message)
+        self.one("SELECT * FROM haulout_durable_messages WHERE scope = ? AND id = ?", (self.scope, id.0), message)
     }
 
     fn set_message(&mut self, id: MessageId, row: Option<&MessageRow>) -> Result<()> {
@@ -42,10 +42,10 @@ impl MessageTables for ScopeTables<'_> {
             to, content: Content { alarm, name, body }, due, next_at, attempts, error, fetched, ..
         }) = row
         else {
-            return self.execute("DELETE FROM haulout_messages WHERE scope = ? AND id = ?", (self.scope, id.0));
+            return self.execute("DELETE FROM haulout_durable_messages WHERE scope = ? AND id = ?", (self.scope, id.0));
         };
-        let sql = "INSERT INTO haulout_messages VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12) ON CONFLICT (scope, id) \
-                   DO UPDATE SET next_at = ?8, attempts = ?9, error = ?10, fetch_token = ?11, fetch_number = ?12";
+        let sql = "INSERT INTO haulout_durable_messages VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12) \
+                   ON CONFLICT (scope, id) DO UPDATE SET next_at = ?8, attempts = ?9, error = ?10, fetch_token = ?11, fetch_number = ?12";
         let ((scope, to), name, [due, next_at]) = (self.of(to), name.as_bytes(), [*due, *next_at].map(ordered));
         let [alarm, error] = [alarm, error].map(|text| text.as_deref().map(str::as_bytes));
         let (token, number) = fetched.map(|(token, number)| (ordered(token), ordered(number))).unzip();
@@ -56,7 +56,7 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>> {
-        let sql = "SELECT id FROM haulout_messages WHERE scope = ? AND target = ? AND alarm BETWEEN ? AND ?";
+        let sql = "SELECT id FROM haulout_durable_messages WHERE scope = ? AND target = ? AND alarm BETWEEN ? AND ?";
         // No UTF-8 has the byte 255.
         let ((scope, to), (first, last)) =
             (self.of(key), name.map_or((&[][..], &[255][..]), |it| (it.as_bytes(), it.as_bytes())));
@@ -64,7 +64,7 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()> {
-        let sql = "SELECT * FROM haulout_messages WHERE scope = ? AND target = ? AND next_at >= ? ORDER BY next_at, id";
+        let sql = "SELECT * FROM haulout_durable_messages WHERE scope = ? AND target = ? AND next_at >= ? ORDER BY next_at, id";
         self.visit_messages(sql, (self.scope, key.id().as_bytes(), ordered(from)), visit)
     }
 
@@ -75,8 +75,8 @@ impl MessageTables for ScopeTables<'_> {
         visit: Visit<'_, MessageRow>,
     ) -> Result<()> {
         let (due, id) = after.map_or((-1, [0; 20]), |(due, id)| (ordered(due), id.0));
-        let all = "SELECT * FROM haulout_messages WHERE scope = ? AND (due, id) > (?, ?) ORDER BY due, id";
-        let of_one = "SELECT * FROM haulout_messages INDEXED BY haulout_messages_queue \
+        let all = "SELECT * FROM haulout_durable_messages WHERE scope = ? AND (due, id) > (?, ?) ORDER BY due, id";
+        let of_one = "SELECT * FROM haulout_durable_messages INDEXED BY haulout_durable_messages_queue \
                       WHERE scope = ? AND (due, id) > (?, ?) AND target = ? ORDER BY due, id LIMIT ?";
         match to {
             None => self.visit_messages(all, (self.scope, due, id), visit),
@@ -87,7 +87,8 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn count_due(&mut self, by: u64) -> Result<(u64, Option<u64>)> {
-        let sql = "SELECT count(*), min(due) FROM (SELECT due FROM haulout_messages WHERE scope = ? AND due <= ? ORDER BY due LIMIT ?)";
+        let sql = "SELECT count(*), min(due) \
+                   FROM (SELECT due FROM haulout_durable_messages WHERE scope = ? AND due <= ? ORDER BY due LIMIT ?)";
         let decode = |row: &Row<'_>| Ok((get::<u32>(row, 0)?.into(), get::<Option<i64>>(row, 1)?.map(columns::time)));
         self.one(sql, [self.scope, ordered(by), ordered(OVERDUE_MAX)], decode).map(Option::unwrap_or_default)
     }

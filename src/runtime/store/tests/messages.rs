@@ -1,0 +1,59 @@
+//! Durable messages in each back end.
+
+mod concurrent;
+#[cfg(feature = "postgres")]
+mod plans;
+mod random;
+
+use super::support::*;
+use crate::proto::store::messages::{
+    COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Commit, Committed, Content, Exchange, MessageRow, Outgoing,
+};
+use crate::proto::store::{Answer, Operation, Save, Saved};
+
+super::for_each_back_end!(the_largest_commit_is_stored_whole);
+
+pub(super) const CLAIM: Operation = Operation::Claim { count_max: 10, counts_overdue: true };
+
+pub(super) fn message(to: &str) -> Outgoing {
+    let content = Content { alarm: None, name: "credit".into(), body: "\0\x07".into() };
+    Outgoing { to: key(to), spec: Some(record(dot(1, 1), b"args").value.spec), due: None, content }
+}
+
+/// Returns the changes that set an alarm for the year 2096.
+pub(super) fn setting_alarm(id: &str) -> Changes {
+    let mut alarm = message(id);
+    (alarm.due, alarm.content.alarm) = (Some(4_000_000_000_000_000), Some("interest".into()));
+    Changes { cancels: ["interest".into()].into(), sends: vec![alarm], ..Changes::default() }
+}
+
+impl Scope {
+    /// Commits these changes, and fetches.
+    pub(super) async fn commit(&self, id: &str, token: u64, number: u64, changes: Changes) -> Committed {
+        let save = Save { key: key(id), token, number, state: Some("state".into()), kind: None };
+        let exchange = Exchange { changes, fetch: Some([].into()), ..Exchange::default() }.into();
+        match self.run(Operation::Commit(vec![Commit { exchange, ..save.into() }])).await {
+            Ok(Answer::Committed { mut results, .. }) => results.remove(0),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Returns the first page of messages.
+    pub(super) async fn messages(&self) -> Vec<MessageRow> {
+        match self.run(Operation::ListMessages { to: None, after: None }).await {
+            Ok(Answer::Messages { messages, .. }) => messages.into_iter().map(|(row, _)| row).collect(),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+async fn the_largest_commit_is_stored_whole(place: Place) {
+    let (scope, mut send) = (place.connect().await, message("b"));
+    send.content.body = vec![7; COMMIT_BYTES_MAX / COMMIT_MESSAGES_MAX].into();
+    let sends = (0..COMMIT_MESSAGES_MAX).map(|n| Outgoing { to: key(n.to_string()), ..send.clone() }).collect();
+    let committed = scope.commit("a", scope.load("a", 1).await.0, 1, Changes { sends, ..Changes::default() }).await;
+    assert_eq!(committed.saved, Saved::Done);
+    let stored =
+        place.number("SELECT sum(length(body)) FROM @durable_messages JOIN @wakes USING (scope, target)").await;
+    assert_eq!(stored as usize, COMMIT_MESSAGES_MAX * send.content.body.len());
+}

@@ -1,0 +1,229 @@
+//! Compares each back end with the store in memory, on random operations with messages. The test sets the clock.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chacha20::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::memory::{MemoryScope, MemoryStore};
+use crate::proto::store::messages::{
+    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, MessageId, MessageRow, Outgoing,
+};
+use crate::proto::store::{Answer, Load, Operation, Save, Saved, TOKEN_EPOCH};
+use crate::proto::{InstanceId, Rules, ScopeId};
+use crate::runtime::store::tests::random::{FLOOR, IDS};
+use crate::runtime::store::tests::support::*;
+use crate::runtime::store::variable;
+use crate::spec::Spec;
+
+const SECOND: u64 = 1_000_000;
+
+#[cfg(feature = "sqlite")]
+#[tokio::test]
+async fn sqlite_answers_like_the_store_in_memory() {
+    use crate::runtime::store::{export, sqlite};
+    let mut execute = sqlite::tests::with_clock();
+    compare(0, async |name, now, operation| execute(&export::name("shop", name), now, operation)).await;
+}
+
+#[cfg(feature = "postgres")]
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn postgres_answers_like_the_store_in_memory() {
+    for (first_seed, server) in [(0, "HAULOUT_TEST_POSTGRES"), (1 << 20, "HAULOUT_TEST_PGBOUNCER")] {
+        let (place, admin) = (Place::postgres(server), crate::runtime::store::postgres::tests::admin().await);
+        let (store, mut shown) = (place.connect().await.store, 0);
+        let clock = "CREATE SEQUENCE @clock; \
+                     CREATE OR REPLACE FUNCTION @clock_micros() RETURNS bigint LANGUAGE sql AS 'SELECT last_value FROM @clock'";
+        place.sql(clock).await;
+        compare(first_seed, async |name, now, operation| {
+            if std::mem::replace(&mut shown, now) != now {
+                admin.batch_execute(&place.expand(&format!("SELECT setval('@clock', {now})"))).await.unwrap();
+            }
+            Scope::of(&store, "shop", name).run(operation.clone()).await.unwrap()
+        })
+        .await;
+    }
+}
+
+/// Each seed has a new scope in the same tables. `HAULOUT_TEST_SEEDS` sets their number.
+async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Operation) -> Answer) {
+    let (mut memory, mut seen) = (MemoryStore::default(), BTreeSet::new());
+    for seed in (first_seed..).take(variable("HAULOUT_TEST_SEEDS").map_or(3, |it| it.parse().unwrap())) {
+        let (name, rng) = (seed.to_string(), ChaCha8Rng::seed_from_u64(seed));
+        let (id, mut generator) =
+            (ScopeId::of(&name), Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() });
+        for step in 0..250 {
+            let operation = generator.operation(memory.scope(id), step);
+            let expected = memory.execute(id, (generator.now - TOKEN_EPOCH, Rules::default()), &operation);
+            let found = execute(&name, generator.now, &operation).await;
+            assert!(is_equal(&found, &expected), "seed {seed}, step {step}: {operation:?}\n{found:?}\n{expected:?}");
+            seen.extend(cases(&expected));
+        }
+    }
+    assert_eq!(Vec::from_iter(seen), ["claimed", "edited", "full", "large", "repeated", "retried", "superseded"]);
+}
+
+fn is_equal(one: &Answer, other: &Answer) -> bool {
+    match (one, other) {
+        (Answer::Committed { now, results }, Answer::Committed { now: at, results: all }) => {
+            (now, results) == (at, all)
+        }
+        (Answer::Messages { now, messages }, Answer::Messages { now: at, messages: all }) => {
+            (now, messages) == (at, all)
+        }
+        _ => format!("{one:?}") == format!("{other:?}"),
+    }
+}
+
+/// Names what an answer shows of the cases that the test must reach.
+fn cases(answer: &Answer) -> Vec<&'static str> {
+    let results = match answer {
+        Answer::Committed { results, .. } => results,
+        Answer::Claimed(claimed) if claimed.wakes.len() > 1 => return vec!["claimed"],
+        Answer::Edited(2..) => return vec!["edited"],
+        _ => return Vec::new(),
+    };
+    let cases = results.iter().map(|it| (it, &it.fetched.messages)).flat_map(|(result, rows)| {
+        [
+            (rows.len() == FETCH_MAX, "full"),
+            (rows.iter().any(|row| row.content.body.len() >= 32_768), "large"),
+            (!rows.is_empty() && result.wake_at.is_none(), "repeated"),
+            (rows.iter().any(|row| row.error.is_some() && row.attempts > 1), "retried"),
+            (result.saved == Saved::Superseded, "superseded"),
+        ]
+    });
+    cases.filter_map(|(holds, case)| holds.then_some(case)).collect()
+}
+
+struct Generator {
+    rng: ChaCha8Rng,
+    now: u64,
+    /// The last commits, to repeat them.
+    last: Vec<Commit>,
+}
+
+impl Generator {
+    fn below(&mut self, limit: u64) -> u64 {
+        self.rng.next_u64() % limit
+    }
+
+    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as u64) as usize].clone()
+    }
+
+    fn maybe<T>(&mut self, one_in: u64, make: impl FnOnce(&mut Self) -> T) -> Option<T> {
+        (self.below(one_in) == 0).then(|| make(self))
+    }
+
+    fn key(&mut self) -> ChildKey {
+        key(self.pick(&IDS))
+    }
+
+    fn each<T>(&mut self, mut make: impl FnMut(&mut Self, ChildKey) -> T) -> Vec<T> {
+        let keys = BTreeSet::from_iter((0..self.pick(&[1, 1, 2, 6])).map(|_| self.key()));
+        keys.into_iter().map(|key| make(self, key)).collect()
+    }
+
+    fn name(&mut self) -> Arc<str> {
+        self.pick(&["a", "a\0", "'{é,\"}"]).into()
+    }
+
+    fn time(&mut self) -> u64 {
+        self.pick(&[0, self.now - 30 * SECOND, self.now, self.now + 1, self.now + SECOND, self.now + 40 * SECOND])
+    }
+
+    fn spec(&mut self) -> Option<Arc<Spec>> {
+        self.maybe(2, |it| record(dot(1, 1), it.pick(&IDS)).value.spec)
+    }
+
+    fn content(&mut self, alarm: Option<Arc<str>>) -> Content {
+        let len = self.maybe(10, |it| it.pick(&[32_768, 65_536])).unwrap_or(self.below(3) as usize);
+        Content { alarm, name: self.name(), body: vec![b'a' + self.below(26) as u8; len].into() }
+    }
+
+    /// Returns none, some or all of the messages to a child, and sometimes one that does not exist.
+    fn ids(&mut self, scope: &MemoryScope, key: &ChildKey) -> BTreeSet<MessageId> {
+        let (share, missing) = (self.pick(&[0, 0, 1, 3]), self.maybe(20, |_| MessageId::new(9, 9, 9)));
+        let rows = scope.messages.rows().values().filter(|row| row.to == *key && self.below(3) < share);
+        rows.map(|row| row.id).chain(missing).collect()
+    }
+
+    fn operation(&mut self, scope: &MemoryScope, step: u64) -> Operation {
+        let steps = [1, 500_000, 1_000_000, 1_000_000, -700_000, 30_000_000, 3_600_000_000];
+        self.now = self.now.saturating_add_signed(self.maybe(4, |it| it.pick(&steps)).unwrap_or(0));
+        match self.below(28) {
+            0..3 => {
+                let loads = self.each(|_, key| Load { key, ..first_load("a", step) });
+                Operation::Load { instance: InstanceId::new(1), floor: FLOOR, loads }
+            }
+            3..7 => Operation::Claim { count_max: self.pick(&[0, 2, 9]), counts_overdue: self.below(2) == 0 },
+            7 | 8 => {
+                let after = scope.messages.rows().values().nth(self.below(30) as usize).map(|row| (row.due, row.id));
+                Operation::ListMessages { to: self.maybe(3, Self::key), after }
+            }
+            9..12 => Operation::EditMessages(self.edit(scope)),
+            12 => Operation::Save(self.each(|it, key| it.save(scope, key))),
+            13 => {
+                let key = self.key();
+                Operation::Erase { floor: FLOOR, slots: vec![(key.clone(), self.save(scope, key).token)] }
+            }
+            14 => Operation::Inspect(self.each(|_, key| (key, None))),
+            15 | 16 => Operation::Commit(self.last.clone()),
+            _ => {
+                self.last = self.each(|it, key| it.commit(scope, key));
+                Operation::Commit(self.last.clone())
+            }
+        }
+    }
+
+    fn edit(&mut self, scope: &MemoryScope) -> Edit {
+        let ids = self.each(|it, key| it.ids(scope, &key)).into_iter();
+        match self.below(3) {
+            0 => Edit::Retry(Vec::from_iter(BTreeSet::from_iter(ids.flatten()))),
+            // One for each child. PostgreSQL sets the wake time once, so it skips the times of the other deleted messages.
+            1 => Edit::Delete(Vec::from_iter(BTreeSet::from_iter(ids.filter_map(|mut ids| ids.pop_first())))),
+            _ => Edit::Put((0..self.below(5) as u32).map(|position| self.imported(position)).collect()),
+        }
+    }
+
+    fn imported(&mut self, position: u32) -> Listed {
+        let (id, alarm, due) = (MessageId::new(1, self.below(3), position), self.maybe(2, Self::name), self.time());
+        let (to, content, next_at) = (self.key(), self.content(alarm), due.max(self.time()));
+        let (attempts, error) = (self.pick(&[0, 1, 11, 70]), self.maybe(2, Self::name));
+        (MessageRow { id, to, content, due, next_at, attempts, error, fetched: None }, self.spec())
+    }
+
+    fn save(&mut self, scope: &MemoryScope, key: ChildKey) -> Save {
+        let (token, number) = scope.slots.get(&key).map_or((FLOOR, 0), |(slot, _)| (slot.token, slot.number));
+        let state = (self.below(6) > 0).then(|| vec![self.below(256) as u8].into());
+        let kind = self.maybe(2, |it| kind(&it.name()));
+        Save { key, token: token - u64::from(self.below(20) == 0), number: number + 2, state, kind }
+    }
+
+    fn commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {
+        let (mut save, mut exchange) = (self.save(scope, key.clone()), Exchange::default());
+        exchange.fetch = (self.below(3) > 0).then(|| self.ids(scope, &key));
+        exchange.failures = self.ids(scope, &key).into_iter().take(3).map(|id| (id, self.name())).collect();
+        if self.below(3) == 0 {
+            (save.state, exchange.keeps_state) = (None, true);
+        } else {
+            let changes = &mut exchange.changes;
+            let alarm = self.maybe(3, Self::name).filter(|_| save.state.is_some());
+            changes.done = self.ids(scope, &key);
+            changes.cancels = self.maybe(4, Self::name).into_iter().chain(alarm.clone()).collect();
+            for alarm in (0..self.below(4)).map(|_| None).chain(alarm.map(Some)) {
+                let to = if alarm.is_some() { key.clone() } else { self.key() };
+                let (spec, due, content) = (self.spec(), self.maybe(2, Self::time), self.content(alarm));
+                let is_many = content.alarm.is_none() && content.body.is_empty() && self.below(16) == 0;
+                changes
+                    .sends
+                    .extend(vec![Outgoing { to, spec, due, content }; if is_many { FETCH_MAX + 2 } else { 1 }]);
+            }
+        }
+        let confirmed = save.number - 2 + u64::from(self.below(20) == 0);
+        Commit { save, confirmed, spec: self.spec(), exchange: exchange.into() }
+    }
+}
