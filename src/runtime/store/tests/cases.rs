@@ -173,7 +173,8 @@ async fn dropped_or_replaced_tables_fail_every_operation(place: Place) {
     assert_all_fail(&scope, StoreError::Replaced).await;
     assert!(Store::connect(place.url()).await.is_err(), "the remaining tables were taken for a new store");
     if place.is_sqlite() {
-        for table in ["scopes", "children", "seen", "sessions", "slots", "states", "schema_additions", "state_kinds"] {
+        let added = ["schema_additions", "state_kinds", "durable_messages", "wakes"];
+        for table in ["scopes", "children", "seen", "sessions", "slots", "states"].into_iter().chain(added) {
             place.sql(&format!("DROP TABLE @{table}")).await;
         }
     } else {
