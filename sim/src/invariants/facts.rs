@@ -122,13 +122,21 @@ impl<'a> Facts<'a> {
         was_apart || cluster.store_log().foundings.iter().any(|it| !it.had_members && (from..=to).contains(&it.at))
     }
 
-    /// Whether an on-demand child was started on both sides of a partition, with the logical clock of these runs. The store may bring the
-    /// second version to a node after the first has ended there.
+    /// Whether an on-demand child may have had two versions with the logical clock of these runs: one from each side of a partition, or
+    /// the second from a call on a node that was paused. That version may reach a node after the first has ended there.
     pub(super) fn may_be_demanded_twice(&self, earlier: &Run, later: &Run) -> bool {
         let Some(cluster) = self.cluster.filter(|_| later.spec.is_on_demand()) else { return false };
         let versions = cluster.store_log().versions.get(&(later.scope, later.id.clone()));
+        let are_both_stored = || versions.into_iter().flatten().filter(|it| it.birth == later.epoch.birth).count() > 1;
+        let was_caller_paused = || {
+            let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id && ask.asked <= later.began);
+            calls.any(|ask| {
+                self.history.faults_between(ask.asked, ask.asked).any(|it| it.kind == FaultKind::Paused(ask.node))
+                    && ask.ended.as_ref().is_none_or(|(at, _)| *at >= earlier.began)
+            })
+        };
         earlier.epoch.birth == later.epoch.birth
-            && versions.into_iter().flatten().filter(|version| version.birth == later.epoch.birth).count() > 1
+            && (are_both_stored() || was_caller_paused())
             && self.disturbed(earlier.began - self.bounds.reach, later.began)
     }
 

@@ -26,6 +26,8 @@ pub(super) struct Usage {
     expects_until: Time,
     /// Whether a knock has come that the run has not seen.
     is_knocked: bool,
+    /// Whether the run has been made to fetch because its first request was missing.
+    has_assumed_knock: bool,
     /// Whether the run fetches or holds durable messages.
     has_messages: bool,
     /// Its entry in [`Candidates`].
@@ -44,6 +46,11 @@ impl Usage {
     /// Returns whether a knock has come since the last call.
     pub(super) fn take_knock(&mut self) -> bool {
         std::mem::take(&mut self.is_knocked)
+    }
+
+    /// A11: returns `true` once for an on-demand run that has had no request, because a knock may have started it and timed out.
+    fn assume_knock(&mut self) -> bool {
+        self.expects_until != Time::ZERO && !std::mem::replace(&mut self.has_assumed_knock, true)
     }
 
     pub(super) fn note_answered(&mut self, now: Time) {
@@ -100,8 +107,9 @@ impl<C, W> Calls<C, W> {
     /// Passes a knock on to the mailbox of a run, and notes whether that is busy. Call it before each [`take`](Self::take), and again after
     /// each change of the mailbox. Returns `false` if the inbox is closed, and the run must neither fetch nor take messages.
     pub fn check_mailbox(&mut self, now: Time, to: &Target, run: RunMark, mailbox: &mut Mailbox) -> bool {
+        let is_uncalled = self.inbox_len(to) == Some(0) && !self.rules.lacks(Rule::UncalledRunsFetch);
         let Some(usage) = self.inboxes.usage_of(to, run) else { return false };
-        if usage.take_knock() {
+        if usage.take_knock() || is_uncalled && usage.assume_knock() {
             mailbox.knock();
         }
         if std::mem::replace(&mut usage.has_messages, mailbox.is_busy()) {

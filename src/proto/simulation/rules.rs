@@ -441,6 +441,8 @@ pub enum Rule {
     KnocksNeedCapability,
     /// A run that fetches or holds durable messages is not idle.
     MessagesPreventIdle,
+    /// An on-demand run that finds no request fetches once, because the knock that has started it may have timed out.
+    UncalledRunsFetch,
 }
 }
 

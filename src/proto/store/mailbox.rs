@@ -65,10 +65,14 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// Creates the mailbox of a run. It fetches without a knock unless it is the first run of an on-demand child, because the knocks for
-    /// a child that was down have backed off.
+    /// Creates the mailbox of a run. It fetches without a knock, because the knocks for a child that was down or locked have backed off.
+    /// The first run of an on-demand child that is not exclusive saves that request.
     pub fn new(rules: Rules, spec: &Spec, epoch: Epoch) -> Self {
-        Mailbox { rules, is_knocked: !spec.is_on_demand() || epoch.run > 1, ..Mailbox::default() }
+        Mailbox {
+            rules,
+            is_knocked: !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1,
+            ..Mailbox::default()
+        }
     }
 
     /// Notes that messages may be due.

@@ -243,6 +243,7 @@ const MESSAGES: &[Rule] = &[
     Rule::KnocksAreBounded,
     Rule::KnocksNeedCapability,
     Rule::MessagesPreventIdle,
+    Rule::UncalledRunsFetch,
 ];
 
 #[cfg(test)]

@@ -43,3 +43,13 @@ fn a_deleted_child_gets_no_alarm() {
 fn a_message_that_is_kept_across_a_load_counts_once() {
     scenario_needs(Rule::LoadsVoidDeliveries, "message-is-kept-across-a-load");
 }
+
+#[test]
+fn a_child_that_starts_after_its_knock_has_timed_out_gets_its_messages() {
+    scenario_needs(Rule::UncalledRunsFetch, "message-to-a-child-that-starts-slowly");
+}
+
+#[test]
+fn a_repeated_fetch_does_not_reorder_messages() {
+    scenario_needs(Rule::RepeatedFetchesAreEqual, "message-fetch-is-repeated");
+}
