@@ -127,7 +127,12 @@ impl<'a> Facts<'a> {
     pub(super) fn may_be_demanded_twice(&self, earlier: &Run, later: &Run) -> bool {
         let Some(cluster) = self.cluster.filter(|_| later.spec.is_on_demand()) else { return false };
         let versions = cluster.store_log().versions.get(&(later.scope, later.id.clone()));
-        let are_both_stored = || versions.into_iter().flatten().filter(|it| it.birth == later.epoch.birth).count() > 1;
+        let is_apart = |life: &Life| self.kept_apart([life.node, later.node], earlier.began, later.began);
+        let is_from_other_side = versions.into_iter().flatten().any(|it| {
+            it.birth == later.epoch.birth
+                && it.dot.writer != later.instance
+                && self.life(it.dot.writer).is_some_and(is_apart)
+        });
         let was_caller_paused = || {
             let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id && ask.asked <= later.began);
             calls.any(|ask| {
@@ -136,7 +141,7 @@ impl<'a> Facts<'a> {
             })
         };
         earlier.epoch.birth == later.epoch.birth
-            && (are_both_stored() || was_caller_paused())
+            && (is_from_other_side || was_caller_paused())
             && self.disturbed(earlier.began - self.bounds.reach, later.began)
     }
 
