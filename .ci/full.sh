@@ -188,9 +188,10 @@ step_seeds() {
   batch gentle "$first" 400 || status=$?
   batch store "$first" 600 || status=$?
   batch on-demand "$first" 300 || status=$?
+  batch messages "$first" 200 || status=$?
   batch plans "$first" 100 || status=$?
   unused=$(unused_invariants swarm)
-  for profile in gentle store on-demand plans; do
+  for profile in gentle store on-demand messages plans; do
     unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
   done
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"

@@ -43,6 +43,8 @@
 mod actor_ref;
 mod child;
 mod commits;
+#[cfg(doctest)]
+mod compile_errors;
 mod confirmation;
 mod context;
 mod effects;

@@ -2,7 +2,10 @@
 
 macro_rules! with_actor {
     ($flags:literal, $line:literal) => {
-        concat!("```", $flags, "
+        concat!(
+            "```",
+            $flags,
+            "
 use haulout::actor::{Actor, ActorContext, ActorRef, Handle};
 use haulout::{BoxError, Request};
 #[derive(Default, serde::Serialize, serde::Deserialize)] struct Lamp<const N: u8 = 0> {}
@@ -19,8 +22,11 @@ macro_rules! handlers { ($($actor:ty: $request:ty),*) => { $(impl Handle<$reques
 })* } }
 handlers!(Lamp: Listed, Lamp: Unlisted, Lamp<1>: Listed, Lamp<1>: Unlisted);
 std::hint::black_box(example as fn(_, _, _));
-fn example(lamp: ActorRef<Lamp>, ctx: ActorContext<Lamp>, scope: haulout::ScopeBuilder) { ", $line, "; }
-```")
+fn example(lamp: ActorRef<Lamp>, ctx: ActorContext<Lamp>, scope: haulout::ScopeBuilder) { ",
+            $line,
+            "; }
+```"
+        )
     };
 }
 

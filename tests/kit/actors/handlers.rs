@@ -59,9 +59,11 @@ fn requests_share_commits_and_reads_need_none() {
     });
 }
 
-#[derive(Default, Serialize, Deserialize)]
 #[allow(clippy::disallowed_types, reason = "its order changes when it is decoded")]
-struct Unordered(std::collections::HashSet<usize>);
+type Numbers = std::collections::HashSet<usize>;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Unordered(Numbers);
 
 impl Actor for Unordered {
     const KIND: &'static str = "unordered";

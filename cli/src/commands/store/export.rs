@@ -1,6 +1,6 @@
 //! `store export`. Users keep these files, so `import` must go on reading every version of them. `docs/operating.md` has the format.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 use base64ct::{Base64, Encoding};
 use haulout::{ChildId, Store, StoreError};
@@ -91,9 +91,11 @@ struct Digest {
 }
 
 impl Source<'_> {
+    #[allow(clippy::disallowed_types, reason = "the hashes are compared within one process")]
     async fn read(&self, prints: bool) -> Result<Digest> {
         let Source { out, store, cluster, scope, with_messages } = *self;
-        let (states, mut hasher, mut has_messages) = (store.saved_states(cluster, scope), DefaultHasher::new(), false);
+        let (states, mut hasher, mut has_messages) =
+            (store.saved_states(cluster, scope), std::hash::DefaultHasher::new(), false);
         let mut page = states.page(None).await?;
         while let Some(last) = page.last().filter(|_| !out.is_closed()) {
             page.iter().for_each(|state| (state.id().as_bytes(), state.bytes()).hash(&mut hasher));
