@@ -443,6 +443,8 @@ pub enum Rule {
     MessagesPreventIdle,
     /// An on-demand run that finds no request fetches once, because the knock that has started it may have timed out.
     UncalledRunsFetch,
+    /// A new child does not inherit the room that the takeover of an earlier one with its id was given.
+    RoomIsNotInherited,
 }
 }
 

@@ -209,6 +209,7 @@ const ON_DEMAND: &[Rule] = &[
     Rule::LostStreamsFail,
     Rule::FailedChildrenTakeNoRoom,
     Rule::AwaitedStartsExceedLimit,
+    Rule::RoomIsNotInherited,
     Rule::KindsDoNotMix,
     Rule::DeletesEndLaterRuns,
     Rule::LeaveDrainsCalls,

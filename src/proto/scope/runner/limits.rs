@@ -128,6 +128,14 @@ impl Runner<'_> {
         must_wait
     }
 
+    /// Whether a waiting start has its room from the takeover of a child that has since been removed and started anew.
+    pub(super) fn has_inherited_room(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
+        let is_taken_over = run.room().is_some() && run.epoch().run > 0;
+        is_taken_over
+            && self.table.record(key).is_some_and(|record| !has_run(record))
+            && !cx.lacks(Rule::RoomIsNotInherited)
+    }
+
     /// Frees the room of a run that has ended, and starts the child that has waited longest.
     pub(super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
         let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return };

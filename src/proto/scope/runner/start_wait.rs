@@ -74,7 +74,8 @@ impl Runner<'_> {
         let run = self.table.run(key).filter(|run| run.start_wait().is_some());
         let Some(run) = run.filter(|run| run.phase() != Phase::Waiting(Wait::Slot)) else { return };
         let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(run.spec()));
-        if is_wanted && (self.table.is_owner(key) || self.may_be_runner(key)) {
+        if is_wanted && !self.has_inherited_room(cx, key, run) && (self.table.is_owner(key) || self.may_be_runner(key))
+        {
             self.end_backoff(cx, key, run.id());
         } else {
             self.end_run(cx, key);
