@@ -208,6 +208,9 @@ pub(crate) struct Call {
     pub(crate) request: String,
     #[command(flatten)]
     pub(crate) body: Body,
+    /// The id is that of an actor, KIND/KEY: start it if it is idle
+    #[arg(long)]
+    pub(crate) actor: bool,
     /// How long to wait for the reply
     #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
     pub(crate) timeout: Duration,

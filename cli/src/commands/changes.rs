@@ -102,10 +102,26 @@ pub(super) async fn restart(context: &Context, id: ChildId) -> Result {
     report(context, &id, "restarting", "was told to stop, and starts again")
 }
 
-pub(super) async fn call(context: &Context, Call { id, request, body, timeout }: Call) -> Result {
+/// Returns the spec that starts the actor with this id, if the id has the form `KIND/KEY`.
+fn actor_spec(id: &ChildId) -> Option<ChildSpec> {
+    let (kind, _) = str::from_utf8(id.as_bytes()).ok()?.split_once('/')?;
+    ChildSpec::raw(id, kind, "").ok()
+}
+
+pub(super) async fn call(context: &Context, Call { id, request, body, actor, timeout }: Call) -> Result {
     let (id, out) = (context.id(&id)?, &context.out);
     let bytes = if body.raw { body.bytes()? } else { to_message_pack(&body.json()?) };
-    let reply = context.client().await?.child(&id).call_raw(&request, bytes, timeout).await?;
+    let child = match actor_spec(&id) {
+        _ if !actor => context.client().await?.child(&id),
+        Some(spec) => context.client().await?.on_demand(spec),
+        None => return Err(Failure::usage("the id of an actor is KIND/KEY, such as account/alice")),
+    };
+    let reply = child.call_raw(&request, bytes, timeout).await.map_err(|error| match Failure::from(error) {
+        Failure(Exit::NotFound, why) if !actor && actor_spec(&id).is_some() => {
+            Failure::new(Exit::NotFound, format_args!("{why}. If it is an idle actor, add --actor"))
+        }
+        other => other,
+    })?;
     match from_message_pack(&reply) {
         _ if body.raw && out.is_json => out.json(&json!({"base64": Base64::encode_string(&reply)}))?,
         _ if body.raw => out.bytes(&reply)?,

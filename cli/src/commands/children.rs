@@ -82,7 +82,7 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     }
     match &description.explanation {
         Some(explanation) => print_summary(out, explanation)?,
-        None => out.text(format_args!("{id} does not exist any more."))?,
+        None => out.text(format_args!("{id} does not exist any more, or is an idle actor or on-demand child."))?,
     }
     out.table(2, &details(&description))?;
     out.text("")?;
@@ -105,6 +105,7 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
         (info.filter(|info| info.node.is_some()), description.spec.as_ref().map(haulout::ChildSpec::spec));
     let arguments = |spec: &haulout::Spec| match description.arguments::<json::Lenient>() {
         Ok(json::Lenient(value)) => value.to_string(),
+        Err(_) if spec.args.is_empty() => "none".into(),
         Err(why) => format!("{} bytes ({why})", spec.args.len()),
     };
     let policy = |spec| {

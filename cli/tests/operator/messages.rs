@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::bank::{self, list};
+use crate::cluster::Cluster;
 use crate::guide::follow;
 
 /// Goal: each command changes exactly what it names. Method: the node is killed first, so that no attempt interferes.
@@ -17,6 +18,7 @@ async fn messages_are_listed_retried_and_deleted() {
     follow(&cluster, "haulout messages list --overdue").await.expect(0, &phrases);
     let all = list(&cluster, "--limit 2000").await;
     assert_eq!((all.len(), &all[1]["value"]["cents"], &all[2]["overdue_seconds"]), (1_102, &json!(30), &json!(null)));
+    assert_eq!(all[1]["starts_kind"], "account");
     let [interest, to_bob, bonus] = [0, 1, 2].map(|at| all[at]["id"].as_str().unwrap());
     assert_eq!(cluster.run("haulout messages list --child account/bob --quiet").await.text, format!("{to_bob}\n"));
 
@@ -46,4 +48,15 @@ async fn messages_are_listed_retried_and_deleted() {
     }
     cluster.add("node-b", "bank").await;
     assert_eq!(bank::repair(&cluster).await, [100, 30]);
+}
+
+#[tokio::test]
+async fn a_call_starts_an_idle_actor() {
+    let mut cluster = Cluster::without_nodes();
+    cluster.add("node-a", "bank").await;
+    cluster.run("haulout call account/carol open 0").await.expect(3, &["add --actor"]);
+    cluster.run("haulout call --actor carol open 0").await.expect(2, &["KIND/KEY"]);
+    cluster.run("haulout call --actor account/carol open 0").await.expect(0, &[]);
+    assert_eq!(cluster.json("haulout state get account/carol").await["cents"], 100);
+    cluster.run("haulout describe account/carol").await.expect(0, &["on-demand", "arguments none"]);
 }

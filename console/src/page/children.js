@@ -68,7 +68,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing
     changeButton("Restart", "restart", id, () => `Restart ${id}?`),
     changeButton("Terminate", "terminate", id, () => `Terminate ${id}? It will not run again until somebody starts it.`),
   ];
-  const summary = explanation?.summary ?? "it does not exist any more";
+  const summary = explanation?.summary ?? "it does not exist any more, or is an idle actor or on-demand child";
   const since = explanation?.since && el("span.soft", ` Since ${clock(explanation.since)}, ${age(explanation.since)} ago.`);
   const isWell = !child || ["running", "moving", "starting", "stopping"].includes(child.condition);
   const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));

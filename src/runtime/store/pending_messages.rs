@@ -138,6 +138,11 @@ impl PendingMessage {
         self.row.to.id()
     }
 
+    /// Returns the kind of child that is started for it, or `None` if it waits until its receiver runs.
+    pub fn starts_kind(&self) -> Option<&str> {
+        self.spec.as_ref().map(|spec| spec.kind.as_str())
+    }
+
     /// Returns the [name](crate::Request::NAME) of its request.
     pub fn name(&self) -> &str {
         &self.row.content.name

@@ -123,6 +123,7 @@ pub(super) fn to_json(message: &PendingMessage) -> Value {
     let mut all = json!({
         "id": message.id().to_string(),
         "child": message.to().to_string(),
+        "starts_kind": message.starts_kind(),
         "alarm": message.alarm(),
         "request": message.name(),
         "due": json::time(message.due()),
@@ -141,9 +142,10 @@ fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<(
     out.text(format_args!("{} to {}", message.id(), message.to()))?;
     let value = message.decode().map_or("(JSON can't express it)".into(), |Lenient(value)| value.to_string());
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
-    let attempts = match message.attempts() {
-        0 if late.is_some() => "0: its child is not running, or has not fetched it".into(),
-        count => count.to_string(),
+    let attempts = match (message.attempts(), message.starts_kind()) {
+        (0, Some(kind)) if late.is_some() => format!("0: no node can start the kind {kind}, or the child is behind"),
+        (0, None) if late.is_some() => "0: its child is not running and is not on demand, or is behind".into(),
+        (count, _) => count.to_string(),
     };
     let rows = [
         message.alarm().map(|name| row!["alarm", name]),

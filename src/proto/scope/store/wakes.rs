@@ -30,8 +30,9 @@ const KNOCKS_MAX: usize = 512;
 const KNOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// A failed knock is logged from this claim on, 15 s after the first. A failover takes less.
 const CLAIMS_REPORTED: u32 = 5;
-/// How often each kind of warning is logged, at most.
+/// How often a warning is logged at most, and for how many children.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
+const WARNED_CHILDREN_MAX: usize = 8;
 
 /// A knock that has no result yet.
 #[derive(Debug)]
@@ -40,13 +41,6 @@ struct Knock {
     claims: u32,
     /// Whether another message has become due, which the fetch for this knock may miss.
     is_repeated: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Warning {
-    Failed,
-    Unreached,
-    Overdue,
 }
 
 /// See the module.
@@ -63,7 +57,9 @@ pub(crate) struct Wakes {
     refusal: Option<StoreError>,
     /// The number of overdue messages, and how long ago the oldest was due.
     overdue: (u64, Duration),
-    warnings: LogThrottle<Warning>,
+    overdue_warnings: LogThrottle<()>,
+    failure_warnings: LogThrottle<ChildKey>,
+    knock_warnings: LogThrottle<ChildKey>,
 }
 
 impl Wakes {
@@ -77,7 +73,9 @@ impl Wakes {
             origin: None,
             refusal: None,
             overdue: (0, Duration::ZERO),
-            warnings: LogThrottle::new(WARN_INTERVAL, 3),
+            overdue_warnings: LogThrottle::new(WARN_INTERVAL, 1),
+            failure_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX),
+            knock_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX),
         }
     }
 
@@ -138,7 +136,7 @@ impl Wakes {
         let (before, late) = (self.overdue.0, Duration::from_micros(now.saturating_sub(oldest)));
         (self.overdue, self.count_at) = ((messages, late), cx.now() + COUNT_INTERVAL);
         // After a full stop, messages are overdue for a moment.
-        if before.min(messages) > 0 && self.warnings.note(cx.now(), Warning::Overdue).is_some() {
+        if before.min(messages) > 0 && self.overdue_warnings.note(cx.now(), ()).is_some() {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), messages, late_secs = late.as_secs()],
@@ -184,7 +182,7 @@ impl Wakes {
         }
         receivers.into_iter().for_each(|(to, start)| self.knock(cx, table, &to, start, 0));
         if let Some((id, error)) = failures.first().cloned()
-            && self.warnings.note(cx.now(), Warning::Failed).is_some()
+            && self.failure_warnings.note(cx.now(), from.clone()).is_some()
         {
             line!(
                 SCOPE,
@@ -211,7 +209,7 @@ impl Wakes {
         cx.count().knocks_failed += u64::from(result.is_err());
         match result {
             Ok(()) if is_repeated => self.knock(cx, table, key, start, claims),
-            Err(error) if claims >= CLAIMS_REPORTED && self.warnings.note(cx.now(), Warning::Unreached).is_some() => {
+            Err(error) if claims >= CLAIMS_REPORTED && self.knock_warnings.note(cx.now(), key.clone()).is_some() => {
                 line!(
                     SCOPE,
                     [scope = table.scope_name(), child = key.id().clone(), error],
