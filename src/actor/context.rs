@@ -10,7 +10,7 @@ use super::confirmation::Confirmation;
 use super::effects::Effects;
 use super::{Actor, ActorOptions, ActorRef, HandleStream, Lists};
 use crate::messages::{Delivery, Message};
-use crate::{BoxError, CallError, ChildContext, ChildSpec, Received, Request};
+use crate::{BoxError, CallError, ChildContext, ChildSpec, Received, Request, Undelivered};
 
 /// The context of a handler.
 ///
@@ -73,7 +73,7 @@ impl<A: Actor> ActorContext<A> {
         Recipient { ctx: self, to: self.child.actor(key), within: None }
     }
 
-    /// Sends a durable message to the child with this id, which need not be an actor. It waits until that child runs.
+    /// Sends a durable message to the child with this id, which need not be an actor. It starts no child, so it waits until that one runs.
     pub fn send_to_child<R: Request>(&self, id: impl AsRef<[u8]>, request: R) {
         self.effects().send(Message::to(&self.child.child(id.as_ref()), request));
     }
@@ -98,8 +98,8 @@ impl<A: Actor> ActorContext<A> {
         self.effects().set_alarm(name, Ok(None));
     }
 
-    /// Deletes the saved state and all alarms when this handler has succeeded. Its messages are sent, and open streams stay. A later
-    /// request finds the actor's `Default`.
+    /// Deletes the saved state and all alarms when this handler has succeeded, including what it changes or sets after this call. Its
+    /// messages are sent, and open streams stay. A later request finds the actor's `Default`.
     pub fn delete(&self) {
         self.effects().deletes = true;
     }
@@ -184,12 +184,15 @@ impl<A: Actor, B: Actor> Recipient<'_, A, B> {
     /// so use it to read, and [`send`](Self::send) to change.
     ///
     /// # Errors
-    /// As for [`ActorRef::call`]. A cycle of calls times out, because a waiting actor takes no requests.
+    /// As for [`ActorRef::call`]. A waiting actor takes no requests, so a call to itself is refused, and a longer cycle times out.
     #[doc(alias = "ask")]
     pub async fn call<R: Request, I>(&self, request: R) -> Result<R::Reply, CallError>
     where
         B::Requests: Lists<B, R, I>,
     {
+        if self.to.child().id() == Some(self.ctx.child.id()) {
+            return Err(Undelivered::Refused("an actor can't call itself: send it a message instead".into()).into());
+        }
         self.ctx.earlier_commits().await;
         let call = self.to.call(request);
         if let Some(time) = self.within { call.within(time).await } else { call.await }

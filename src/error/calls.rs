@@ -186,7 +186,7 @@ pub enum InDoubt {
     #[doc(alias = "Timeout")]
     #[error("timed out waiting for the child's reply")]
     TimeUp,
-    /// The child dropped the request without replying.
+    /// The child dropped the request without replying. An actor does that if its commit fails.
     #[error("the child dropped the request without replying")]
     Dropped,
     /// The child panicked while handling the request.

@@ -316,9 +316,10 @@ impl ScopeBuilder {
         if let Some(error) = error {
             return Err(error);
         } else if has_messages && store.is_none() {
-            return Err(
-                StoreError::Config("actors and durable messages need one: call ScopeBuilder::store".into()).into()
-            );
+            return Err(StoreError::Config(
+                "actors and durable messages need a store, and this scope has none: call ScopeBuilder::store".into(),
+            )
+            .into());
         }
         setup.types = types.into_values().collect();
         let name = setup.name.clone();

@@ -63,6 +63,9 @@ use crate::status::reasons::{StartReason, StateStatus, StopReason};
 /// [old-encodings]: crate#further-reading
 ///
 #[doc = include_str!("../../../docs/arguments.md")]
+#[diagnostic::on_unimplemented(
+    note = "if `{Self}` is an actor, use `.actor::<{Self}>` to register it and to get its handle"
+)]
 pub trait Child: Serialize + DeserializeOwned + Send + 'static {
     /// The name under which nodes register this type: 1 to 255 bytes, the same on every node and in every version of the service. To rename
     /// it, list the old name in [`FORMER_KINDS`](Self::FORMER_KINDS).

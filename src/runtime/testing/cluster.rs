@@ -233,7 +233,8 @@ impl Cluster {
         self.0.rng.within(range)
     }
 
-    /// Returns a line for each time that a child has failed or a node could not run it, and for each panic of another task on a node.
+    /// Returns a line for each time that a child has failed or a node could not run it, for each failed attempt at a durable message or
+    /// an alarm, and for each panic of another task on a node. If an actor fails to handle a call, only its caller gets the error.
     ///
     /// None of these fails the test by itself, because faults make correct children fail too.
     ///

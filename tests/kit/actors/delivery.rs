@@ -49,6 +49,8 @@ fn a_failing_message_backs_off_holds_up_no_other_and_is_reported() {
         assert_eq!((second.attempts(), second.error(), second.overdue().is_some()), (6, Some("as asked"), true));
         let before = stats(&cluster).await;
         assert_eq!((before.scopes.messages_overdue, before.durable_messages_failed), (2, 3 + 6 + 6));
+        let panics = cluster.failures().into_iter().filter(|it| it.contains("puppet/b") && it.contains("has panicked"));
+        assert_eq!(panics.count(), 6);
         assert_eq!((messages.retry([second.id()]).await?, messages.delete([third.id()]).await?), (1, 1));
         cluster.advance(secs(7)).await;
         assert_eq!(

@@ -22,7 +22,8 @@ fn a_failed_handler_leaves_no_trace_and_disturbs_no_other() {
             (vec![text(65_536)], "at most 65536"),
             (vec![Cancel('c'); 9_998], "10,000 messages"),
             (vec![Ballast(16 << 20)], "at most 16777216"),
-            (vec![Call('a', note(0))], "timed out"),
+            (vec![Call('a', note(0))], "can't call itself"),
+            (vec![Call('c', steps([Call('a', steps([]))]))], "timed out"),
         ];
         for (number, (failure, expected)) in (1..).zip(failures) {
             let effects = [Note(0), Send('b', note(0)), Alarm('x', 0, note(0)), Cancel('k')];
@@ -36,7 +37,7 @@ fn a_failed_handler_leaves_no_trace_and_disturbs_no_other() {
         }
         assert_eq!((Some(a.call(steps([])).await?), None), (saved(&cluster, 'a'), saved(&cluster, 'b')));
         assert_eq!(Vec::from_iter(pending(&cluster).page(None, None).await?.iter().map(|it| it.alarm())), [Some("k")]);
-        assert_eq!(stats(&cluster).await.starts, 1);
+        assert_eq!(stats(&cluster).await.starts, 2, "one each for a and c");
         Ok(())
     });
 }

@@ -196,7 +196,13 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
     let child = commit.save.key.id();
     let note = |what: String| process.world.journal.event(&process.name, Some(child), format_args!("{child} {what}"));
     commit.exchange.changes.done.iter().for_each(|id| note(format!("acknowledged message {id}")));
-    commit.exchange.failures.iter().for_each(|(id, error)| note(format!("could not handle message {id}: {error}")));
+    for (id, error) in &commit.exchange.failures {
+        process.world.journal.failure(
+            &process.name,
+            Some(child),
+            format_args!("{child} could not handle message {id}: {error}"),
+        );
+    }
     commit.sends().for_each(|(id, send)| match &send.content.alarm {
         Some(name) => note(format!("set the alarm {name} as message {id}")),
         None => note(format!("sent {} to {} as message {id}", send.content.name, send.to.id())),

@@ -62,7 +62,7 @@ impl Journal {
         self.add(vec![by.clone()], child, &text);
     }
 
-    /// Records an event in which a child or a task of a node has failed. The run goes on.
+    /// Records an event in which a child, a durable message or a task of a node has failed. The run goes on.
     pub(super) fn failure(&self, by: &Arc<str>, child: Option<&ChildId>, text: impl Display) {
         self.event(by, child, &text);
         lock(&self.failures).push(format!("{by}: {text}"));
