@@ -70,6 +70,8 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //!
 //! [idle]: Inbox::idle_timeout
 //! [with-store]: Store
+//! [durable-messages]: messages
+//! [atomic-actors]: actor
 //! [failing-store]: StoreStatus
 //! [standing]: Standing
 //! [lost-state]: StateStatus
