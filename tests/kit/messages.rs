@@ -52,7 +52,8 @@ where
     let supervisor = cluster.nodes()[0].supervisor();
     supervisor.start_child(ChildSpec::raw("x", "body", "")?.restart(Restart::Temporary)).await?;
     cluster.advance(secs(4)).await;
-    assert_eq!((cluster.failures(), supervisor.whereis("x").await?), (vec![], None));
+    let failure = cluster.failures().into_iter().find(|it| !it.contains("puppet/a could not handle message"));
+    assert_eq!((failure, supervisor.whereis("x").await?), (None, None));
     Ok(supervisor)
 }
 
@@ -164,6 +165,7 @@ fn a_message_that_is_unknown_or_does_not_decode_waits() {
         let [garbled, unknown] = &pending(&cluster).page(None, None).await?[..] else { panic!("two are left") };
         assert!(garbled.error().is_some_and(|it| it.starts_with("cannot deserialize")), "{garbled:?}");
         assert!(unknown.error().is_some_and(|it| it.contains("does not handle")), "{unknown:?}");
+        assert_eq!(cluster.failures().len(), 2 * 3, "each has failed at once, and after 1 and 2 s");
         assert_eq!(saved(&cluster, 'a'), Some(vec![1]));
         Ok(())
     });
