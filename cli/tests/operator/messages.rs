@@ -58,5 +58,5 @@ async fn a_call_starts_an_idle_actor() {
     cluster.run("haulout call --actor carol open 0").await.expect(2, &["KIND/KEY"]);
     cluster.run("haulout call --actor account/carol open 0").await.expect(0, &[]);
     assert_eq!(cluster.json("haulout state get account/carol").await["cents"], 100);
-    cluster.run("haulout describe account/carol").await.expect(0, &["on-demand", "arguments none"]);
+    cluster.run("haulout describe account/carol").await.expect(0, &["on demand", "arguments none"]);
 }

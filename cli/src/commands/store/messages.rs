@@ -99,6 +99,7 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
         if out.is_json {
             let mut value = to_json(&message);
             value["overdue_seconds"] = json!(message.overdue().map(|late| late.as_secs_f64()));
+            value["starts_kind"] = json!(message.starts_kind());
             values.push(value);
         } else if is_quiet {
             out.unwrapped(message.id())?;
@@ -123,7 +124,6 @@ pub(super) fn to_json(message: &PendingMessage) -> Value {
     let mut all = json!({
         "id": message.id().to_string(),
         "child": message.to().to_string(),
-        "starts_kind": message.starts_kind(),
         "alarm": message.alarm(),
         "request": message.name(),
         "due": json::time(message.due()),
