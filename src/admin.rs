@@ -8,17 +8,22 @@
 //!
 //! The types are sent between nodes with their field names. New fields need a default.
 
+mod activity;
 mod children;
 mod explanation;
 mod history;
 mod plan;
+mod problems;
 mod status;
 
-pub use children::{ChildFilter, ChildSummary, Condition, FoundChildren};
+pub use activity::{Activity, BusyChildren, ChildLoad, Minute};
+pub use children::{ChildFilter, ChildOrder, ChildSummary, Condition, Failures, FoundChildren};
 pub use explanation::{Candidate, Explanation, Verdict};
 pub use history::{HistoryEntry, HistoryEvent};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
-pub use status::{Counts, MemberStatus, NodeReport, OverdueMessages, Problem, Report, ScopeStatus};
+pub use problems::{Problem, ProblemKind};
+pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus};
+pub(crate) use status::{Observations, RefusedHost};
 
 #[cfg(feature = "runtime")]
 pub use crate::runtime::admin::{ChildDescription, History};

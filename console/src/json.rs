@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use haulout::admin::{
-    ChildDescription, ChildSummary, Condition, Counts, Explanation, FoundChildren, HistoryEntry, MemberStatus, Report,
-    ScopeStatus,
+    Activity, BusyChildren, ChildDescription, ChildLoad, ChildSummary, Condition, Counts, Explanation, Failures,
+    FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, Problem, Report, ScopeStatus,
 };
 use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
@@ -63,21 +63,65 @@ fn member(member: &MemberStatus) -> Value {
     })
 }
 
+fn problem(problem: &Problem) -> Value {
+    json!({
+        "text": problem.text,
+        "child": problem.child.as_ref().map(ToString::to_string),
+        "kind": problem.kind,
+        "since": problem.since.map(time),
+        "is_effect": problem.is_effect,
+    })
+}
+
+fn lost_member(LostMember { info, at, has_crashed, .. }: &LostMember) -> Value {
+    let state = if *has_crashed { "crashed" } else { "down" };
+    json!({"name": info.name, "addr": info.addr, "version": info.version, "state": state, "since": time(*at)})
+}
+
 pub fn status(status: &ScopeStatus) -> Value {
-    let problem = |it: haulout::admin::Problem| json!({"text": it.text, "child": it.child.map(|id| id.to_string())});
     let overdue = status.overdue_messages();
     json!({
         "scope": status.scope,
         "answered_by": status.node,
-        "problems": status.problems().into_iter().map(problem).collect::<Value>(),
+        "problems": status.problems().iter().map(problem).collect::<Value>(),
         "members": status.members.iter().map(member).collect::<Value>(),
+        "lost_members": status.lost_members().iter().map(lost_member).collect::<Value>(),
         "children": counts(&status.children),
+        "kinds": status.kinds.iter().map(|(kind, it)| json!({"kind": kind, "children": counts(it)})).collect::<Value>(),
         "messages_overdue": overdue.map_or(0, |it| it.count),
         "overdue_seconds_max": overdue.map(|it| it.oldest.as_secs_f64()),
     })
 }
 
-pub fn child(ChildSummary { info, condition, other_node, .. }: &ChildSummary) -> Value {
+fn failures(Failures { count, first, last, next_retry, .. }: Failures) -> Value {
+    json!({"count": count, "first": time(first), "last": time(last), "next_retry": next_retry.map(time)})
+}
+
+fn load(load: &ChildLoad) -> Value {
+    json!({
+        "id": load.id.to_string(),
+        "kind": load.kind,
+        "node": load.node,
+        "requests_per_minute": load.requests_per_minute,
+        "inbox": load.inbox_len,
+        "inbox_wait_seconds": load.inbox_wait.as_secs_f64(),
+    })
+}
+
+pub fn busiest(busiest: &BusyChildren) -> Value {
+    let list = |children: &[ChildLoad]| children.iter().map(load).collect::<Value>();
+    json!({"by_rate": list(&busiest.by_rate), "by_inbox": list(&busiest.by_inbox), "missing": busiest.missing})
+}
+
+pub fn activity(activity: &Activity) -> Value {
+    let minute = |Minute { at, calls, errors, call_time, starts, saves, .. }: &Minute| {
+        let latency = (*calls > 0).then(|| call_time.as_secs_f64() / *calls as f64);
+        json!({"at": time(*at), "calls": calls, "errors": errors, "mean_latency_seconds": latency, "starts": starts, "saves": saves})
+    };
+    json!({"minutes": activity.minutes.iter().map(minute).collect::<Value>(), "missing": activity.missing})
+}
+
+pub fn child(child @ ChildSummary { info, condition, other_node, .. }: &ChildSummary) -> Value {
     json!({
         "id": info.id.to_string(),
         "kind": info.kind,
@@ -89,6 +133,8 @@ pub fn child(ChildSummary { info, condition, other_node, .. }: &ChildSummary) ->
         "epoch": info.epoch.to_string(),
         "restarts": info.restarts,
         "last_error": info.last_error,
+        "reason": child.reason(),
+        "failures": child.failures.map(failures),
     })
 }
 

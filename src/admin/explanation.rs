@@ -20,6 +20,7 @@ pub struct Explanation {
     /// Why it is not running. `None` if it is running, or was terminated and is stopping.
     pub not_running: Option<NotRunning>,
     /// Since when it has been in this situation, if the queried node knows. For an unplaced child, at most since that node joined.
+    /// For a failing one, the first of its [failures](ChildSummary::failures).
     pub since: Option<SystemTime>,
     /// All members, in the order in which placement prefers them for this child.
     pub candidates: Vec<Candidate>,

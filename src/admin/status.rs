@@ -1,16 +1,17 @@
-//! The status of a scope: its members, its children by condition, and what needs attention.
+//! The status of a scope: its members, what they report, and its children by condition.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ChildSummary, Condition};
+use super::{ChildLoad, ChildSummary, Condition};
 use crate::proto::store::messages::OVERDUE_MAX;
-use crate::spec::ChildId;
-use crate::status::{ChildState, MemberInfo};
+use crate::spec::Kind;
+use crate::status::MemberInfo;
 
 /// Numbers of children by their condition. Conditions without a child are left out.
 pub type Counts = BTreeMap<Condition, usize>;
@@ -29,6 +30,9 @@ pub struct ScopeStatus {
     pub children: Counts,
     /// Up to 100 children of each condition other than `Running`, the most urgent condition first.
     pub examples: Vec<ChildSummary>,
+    /// The children of up to 1,000 kinds. Empty if `node` is older than 0.1.3.
+    #[serde(default)]
+    pub kinds: BTreeMap<Kind, Counts>,
 }
 
 /// One member in a [`ScopeStatus`].
@@ -75,6 +79,41 @@ pub struct NodeReport {
     /// The overdue messages of the whole scope, as it last counted them. `None` if there are none, or if it does not use durable messages.
     #[serde(default)]
     pub overdue_messages: Option<OverdueMessages>,
+    /// `None` if it is older than 0.1.3.
+    #[serde(default)]
+    pub(crate) observations: Option<Box<Observations>>,
+}
+
+/// The trouble that one node sees in a scope.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Observations {
+    /// Each with how long ago it was lost, the oldest first.
+    pub(crate) lost: Vec<(LostMember, Duration)>,
+    pub(crate) refused: Vec<RefusedHost>,
+    /// The largest of the inboxes that are behind, and the number of all.
+    pub(crate) behind: Vec<ChildLoad>,
+    pub(crate) behind_count: usize,
+    pub(crate) store_failing_since: Option<SystemTime>,
+}
+
+/// A host from which a node or a client keeps trying to connect in vain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RefusedHost {
+    pub(crate) ip: IpAddr,
+    pub(crate) reason: Arc<str>,
+    pub(crate) since: SystemTime,
+}
+
+/// A member that has gone without leaving, and that nothing has replaced. See [`ScopeStatus::lost_members`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LostMember {
+    /// What was last known of it.
+    pub info: MemberInfo,
+    /// When it was declared down.
+    pub at: SystemTime,
+    /// Whether its process is known to have ended. Otherwise it may also be paused or cut off.
+    pub has_crashed: bool,
 }
 
 /// The durable messages and alarms of a scope that are not acknowledged 30 s after their due time.
@@ -100,19 +139,6 @@ impl fmt::Display for OverdueMessages {
     }
 }
 
-/// Something that needs the attention of an operator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Problem {
-    /// What is wrong, in one sentence. Its wording may change.
-    pub text: String,
-    /// A child that has the problem.
-    pub child: Option<ChildId>,
-}
-
-/// How many children of one condition are named, each with a different cause.
-const NAMED_MAX: usize = 5;
-
 impl MemberStatus {
     /// Returns its state in a word or two: `up`, `drained`, `leaving`, `joining`, `standby` or `not answering`.
     pub fn state(&self) -> &'static str {
@@ -125,74 +151,44 @@ impl MemberStatus {
             _ => "up",
         }
     }
-
-    fn problems(&self) -> impl Iterator<Item = String> {
-        let name = &self.info.name;
-        let problems = match &self.report {
-            Report::Silent => [Some(format!("{name} does not answer: it is paused, overloaded or cut off")), None],
-            Report::TooOld => [None, None],
-            Report::Answered(it) => [
-                it.store.as_ref().filter(|_| it.has_store_problem).map(|why| format!("the store, on {name}: {why}")),
-                (it.kinds_declined > 0 && !it.has_store_problem)
-                    .then(|| format!("{name} can't start a kind that others run: see its log")),
-            ],
-        };
-        problems.into_iter().flatten()
-    }
 }
 
 impl ScopeStatus {
-    /// Returns what needs attention, the most urgent first. Children that start, move or stop are no problem, and neither is a drained
-    /// node.
-    pub fn problems(&self) -> Vec<Problem> {
-        let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
-        let mut problems: Vec<_> = of_children.into_iter().flat_map(|it| self.problems_of(it)).collect();
-        let names = self.members.windows(2).filter(|pair| pair[0].info.name == pair[1].info.name);
-        let names = names.map(|pair| format!("two members are named {}: rename one", pair[0].info.name));
-        let of_members = self.members.iter().flat_map(MemberStatus::problems).chain(names);
-        let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
-        problems.extend(of_members.chain(overdue).map(|text| Problem { text, child: None }));
-        problems
+    /// Returns the members that have answered, with their reports.
+    pub(super) fn reports(&self) -> impl Iterator<Item = (&MemberInfo, &NodeReport)> + Clone {
+        self.members.iter().filter_map(|member| match &member.report {
+            Report::Answered(report) => Some((&member.info, report)),
+            _ => None,
+        })
+    }
+
+    pub(super) fn observations(&self) -> impl Iterator<Item = &Observations> + Clone {
+        self.reports().filter_map(|(_, report)| report.observations.as_deref())
+    }
+
+    /// Returns up to 64 members that have crashed or were declared down, the oldest first. Members of 0.1.3 and later remember them.
+    ///
+    /// Each is listed until it returns or a new member takes its place, and for at most an hour. A member that was leaving or drained is
+    /// not listed.
+    pub fn lost_members(&self) -> Vec<LostMember> {
+        let all = self.observations().flat_map(|it| &it.lost);
+        let oldest = all.clone().map(|(_, age)| *age).max().unwrap_or_default();
+        let witnesses =
+            self.reports().filter(|(_, it)| it.uptime >= oldest).filter_map(|(_, it)| it.observations.as_deref());
+        // The shortest list, because a member that was cut off takes a leave for a loss.
+        let lost = witnesses.map(|it| &it.lost).min_by_key(|lost| lost.len()).into_iter().flatten();
+        let merged = |(lost, _): &(LostMember, _)| LostMember {
+            has_crashed: all.clone().any(|(other, _)| other.has_crashed && other.info.instance == lost.info.instance),
+            ..lost.clone()
+        };
+        lost.map(merged).filter(|lost| self.members.iter().all(|live| live.info.name != lost.info.name)).collect()
     }
 
     /// Returns the highest count of overdue messages that a member reports. Each counts those of the whole scope, every 5 s.
     ///
     /// The count of a member with a store problem may be older, so it is used only if there is no other.
     pub fn overdue_messages(&self) -> Option<OverdueMessages> {
-        let counts = self.members.iter().filter_map(|member| match &member.report {
-            Report::Answered(it) => Some((!it.has_store_problem, it.overdue_messages?)),
-            _ => None,
-        });
+        let counts = self.reports().filter_map(|(_, it)| Some((!it.has_store_problem, it.overdue_messages?)));
         counts.max_by_key(|(is_fresh, it)| (*is_fresh, it.count, it.oldest)).map(|(_, it)| it)
-    }
-
-    fn problems_of(&self, condition: Condition) -> Vec<Problem> {
-        let (mut causes, mut problems) = (Vec::new(), Vec::new());
-        let count = self.children.get(&condition).copied().unwrap_or_default();
-        for child in self.examples.iter().filter(|child| child.condition == condition) {
-            let cause = (&child.info.kind, cause_of(child));
-            if problems.len() < NAMED_MAX && (count <= NAMED_MAX || !causes.contains(&cause)) {
-                let text = format!("{} is {condition}: {}", child.info.id, cause.1);
-                problems.push(Problem { text, child: Some(child.info.id.clone()) });
-                causes.push(cause);
-            }
-        }
-        match count.saturating_sub(problems.len()) {
-            0 => {}
-            1 => problems.push(Problem { text: format!("1 more child is {condition}"), child: None }),
-            more => problems.push(Problem { text: format!("{more} more children are {condition}"), child: None }),
-        }
-        problems
-    }
-}
-
-fn cause_of(ChildSummary { info, condition, other_node }: &ChildSummary) -> String {
-    match (condition, &info.state) {
-        (Condition::Doubled, _) => {
-            format!("it runs on {} and {}", info.node.as_deref().unwrap_or("?"), other_node.as_deref().unwrap_or("?"))
-        }
-        (_, ChildState::Unplaced(why)) => why.to_string(),
-        (_, ChildState::WaitingForNode(node)) => format!("{node} has not come back yet"),
-        _ => info.last_error.as_deref().unwrap_or("it keeps ending").into(),
     }
 }

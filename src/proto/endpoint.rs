@@ -3,4 +3,5 @@
 pub(crate) mod auth;
 pub(crate) mod handshake;
 pub(crate) mod packer;
+pub(crate) mod refused_hosts;
 pub(crate) mod udp_check;

@@ -3,7 +3,7 @@
 //! Only three files see the whole [`Node`]: this one, [`routing`], which takes inputs to the parts, and [`coordination`], which passes
 //! results between them. A part owns its state, and gets the [`Context`] and the earlier parts that it needs as arguments.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -540,7 +540,7 @@ impl Node {
 
     /// Returns the counters and the gauges. Takes time proportional to the number of members, but not of children.
     pub fn measured(&self) -> Stats {
-        metrics::measure(&self.cx, &self.scopes)
+        Stats { hosts_refused: self.refused_hosts().count() as u64, ..metrics::measure(&self.cx, &self.scopes) }
     }
 
     /// Returns the gauges of one scope, or `None` if this node has not joined it.
@@ -559,6 +559,11 @@ impl Node {
     /// Returns the current time by the wall clock. It is only for display.
     pub fn wall_time(&self, now: Time) -> SystemTime {
         self.cx.wall_time(now)
+    }
+
+    /// Returns the hosts that keep being refused, with the reason and the time of their first attempt.
+    pub fn refused_hosts(&self) -> impl Iterator<Item = (IpAddr, &'static str, Time)> {
+        self.auth.refused_hosts.persistent(self.cx.now())
     }
 
     /// Whether an operator has drained this node.

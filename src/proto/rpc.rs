@@ -15,6 +15,7 @@ mod idle;
 mod inboxes;
 mod keepalive;
 mod lanes;
+mod load;
 mod messages;
 mod metadata;
 mod relays;
@@ -38,6 +39,7 @@ pub use framing::{Incoming, MESSAGE_BYTES_MAX};
 use inboxes::Inboxes;
 pub use inboxes::{OtherKinds, ReplyAddress, Taken};
 use lanes::{Calling, Lanes};
+pub use load::InboxLoad;
 pub use messages::{
     Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
 };
@@ -472,7 +474,7 @@ impl<C, W> Calls<C, W> {
         loop {
             // A client learns of its stream before the next message adds an item.
             if let Some((no, result)) = self.lanes.relayed.pop_front() {
-                self.end_relay(no, result);
+                self.end_relay(now, no, result);
             } else if let Some(message) = self.conns.local.pop_front() {
                 match message {
                     LocalMessage::Question(question) => self.take_question(now, ConnId::LOCAL, question, check_mark),

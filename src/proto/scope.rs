@@ -464,6 +464,8 @@ impl Scope {
             calls_waiting: self.api.queued_len() as u64,
             unsettled_nanos_max: lasted(self.sync.settling_since()),
             directs_waiting: (self.api.searches_len() + self.delivery.len()) as u64,
+            // The runtime measures the others.
+            ..ScopeStats::default()
         }
     }
 

@@ -429,6 +429,8 @@ metrics_table! {
     client_calls_succeeded,
     /// Calls that this node has relayed for clients, and that have failed.
     client_calls_failed,
+    /// The total duration of the calls that this node has relayed for clients, in nanoseconds.
+    client_call_nanos,
     /// Log lines that this node dropped because the log subscriber was blocked or too slow. No event is lost with them.
     log_lines_left_out,
     gauges:
@@ -473,6 +475,8 @@ metrics_table! {
     calls_in_flight,
     /// Clients that are connected to this node.
     clients_connected,
+    /// Hosts from which a node or a client keeps being refused for its key, cluster, version or name, up to 64.
+    hosts_refused,
     /// 1 if an operator has drained this node, and otherwise 0.
     drained,
     /// How late the last timer fired, in nanoseconds.
@@ -493,6 +497,8 @@ metrics_table! {
     members,
     /// Live members of the scope that have its state and may own children.
     members_settled,
+    /// Members that have crashed or were declared down within the last hour, and that no node has replaced, up to 64.
+    members_lost,
     /// Children that should run, on any node.
     children_desired,
     /// Children that should run but that no node can currently own. An owner must be live, settled and not leaving, know the kind, have the
@@ -512,6 +518,12 @@ metrics_table! {
     children_stopping,
     /// Children on this node that have failed and are waiting to be restarted.
     children_backing_off,
+    /// Children on this node that have failed at least three times in a row and have not recovered yet, up to 10,000. They may be running.
+    children_crash_looping,
+    /// Children on this node for which at least 10 requests wait, the first for a second or longer.
+    inboxes_behind,
+    /// Requests in the largest inbox on this node, or 0 if all have fewer than 10.
+    inbox_requests_max,
     /// Children that this node would start, but that run nowhere because they are waiting for their node to return.
     children_waiting_for_node,
     /// Kinds of children that fail to start on this node although other members run them. This node leaves them to those members.

@@ -5,7 +5,9 @@ use serde::Serialize;
 use super::admin::{ChildDescription, History, write_arguments};
 use super::api::supervisor::Supervisor;
 use super::client::Client;
-use crate::admin::{ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, ScopeStatus};
+use crate::admin::{
+    Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, ScopeStatus,
+};
 use crate::error::{AdminError, SpecError};
 use crate::spec::{ChildId, ChildSpec, Kind};
 
@@ -34,13 +36,49 @@ macro_rules! admin_methods {
                 self.admin().status().await
             }
 
-            /// Returns the children that match a filter. One node passes over all children, and sends only those.
+            /// Returns the children that match a filter. One node passes over all children, and sends only those. If any child
+            /// has failed lately, it also asks the members about that, for at most a second.
             ///
             /// # Errors
             /// As for [`status`](Self::status).
             #[doc(alias = "search")]
             pub async fn find_children(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
                 self.admin().find(filter).await
+            }
+
+            /// Returns the children that take the most requests, and those with the largest inboxes: `limit` of each, and at most 1,000.
+            /// Every member passes over its own children, and is awaited for at most a second.
+            ///
+            /// # Errors
+            /// As for [`status`](Self::status).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// for child in scope.busiest_children(10).await?.by_inbox {
+            ///     println!("{} requests wait for {}", child.inbox_len, child.id);
+            /// }
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "top", alias = "hot")]
+            pub async fn busiest_children(&self, limit: usize) -> Result<BusyChildren, AdminError> {
+                self.admin().busiest(limit).await
+            }
+
+            /// Returns the calls, errors, starts and saves of all members in each minute of the last hour. Each member keeps its own in
+            /// memory, and passes them on when it leaves. A crash loses them. It asks every member, for at most a second.
+            ///
+            /// # Errors
+            /// As for [`status`](Self::status).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// let errors: u64 = scope.activity().await?.minutes.iter().map(|minute| minute.errors).sum();
+            /// # Ok(()) }
+            /// ```
+            pub async fn activity(&self) -> Result<Activity, AdminError> {
+                self.admin().activity().await
             }
 
             /// Explains why a child runs where it does, or nowhere: the members in placement order, what rules each out, and what the child

@@ -12,6 +12,7 @@ mod inputs;
 pub(crate) mod launch;
 mod leaving;
 pub(crate) mod loop_lag;
+mod measuring;
 pub(crate) mod node_options;
 mod observers;
 mod outputs;
@@ -31,8 +32,9 @@ use self::stores::{StoreResult, Stores};
 use super::child::tasks::Tasks;
 use super::net::connections::{Connections, Inbound};
 use super::net::seeds::Seeds;
+use super::observe::activity::ActivityLog;
+use super::observe::health::Health;
 use super::observe::history::Histories;
-use super::observe::snapshot::Snapshot;
 use super::rpc::{Dispatcher, LoopRequest, SharedState, Upgrade};
 use super::system::clock::Clock;
 use crate::config::Config;
@@ -74,6 +76,8 @@ struct Driver {
     counted: Stats,
     observers: Observers,
     histories: Histories,
+    health: OrdMap<ScopeId, Health>,
+    activity: ActivityLog,
     inputs: Inputs,
     exit: Exit,
 }
@@ -135,6 +139,9 @@ impl Driver {
             self.flush();
             self.observers.end_turn(now, &self.scopes);
             self.connections.reap();
+            if self.activity.is_due(now) {
+                self.record_activity();
+            }
             #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
             self.publish(now);
         }
@@ -241,34 +248,5 @@ impl Driver {
             let event = Event::ChildBlocks { id: ctx.id().clone(), lasted };
             self.observers.emit(now, &self.scopes, ctx.scope_id(), event);
         }
-    }
-
-    /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
-    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
-    fn publish(&mut self, now: Time) {
-        if self.observers.metrics.is_due(now) {
-            let snapshot = self.snapshot();
-            self.observers.metrics.publish(now, snapshot);
-        }
-    }
-
-    fn snapshot(&self) -> Snapshot {
-        let scopes = self
-            .scopes
-            .iter()
-            .filter_map(|(id, parts)| Some((parts.name.clone(), self.node.read().measured_scope(*id)?)));
-        let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
-        Snapshot { node: self.name.clone(), stats: self.stats(), scopes: scopes.collect(), histograms }
-    }
-
-    fn stats(&self) -> Stats {
-        let mut stats = self.node.read().measured();
-        stats.add(&self.counted);
-        self.dispatcher.measure(&mut stats);
-        stats.log_lines_left_out += self.observers.log_writer.left_out();
-        stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
-        stats.inputs_waiting =
-            (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
-        stats
     }
 }

@@ -1,8 +1,10 @@
 //! Logs, metrics, events and the history, and the worker threads that keep them off the protocol loop.
 
+pub(crate) mod activity;
 pub(crate) mod blocking;
 pub(crate) mod event_log;
 pub(crate) mod event_queue;
+pub(crate) mod health;
 pub(crate) mod histogram;
 pub(crate) mod history;
 pub(crate) mod log_writer;

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::refused_hosts::RefusedHosts;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
 use crate::logging::line;
@@ -27,6 +28,7 @@ const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Auth {
     pub(crate) senders: Senders,
+    pub(crate) refused_hosts: RefusedHosts,
     sources: SourceLimits,
     refusals: LogThrottle<RefusalReason>,
 }
@@ -35,6 +37,7 @@ impl Auth {
     pub(crate) fn new(cx: &Context) -> Self {
         Auth {
             senders: Senders::new(cx.config().limits.members_max),
+            refused_hosts: RefusedHosts::default(),
             sources: SourceLimits::new(cx.me().instance, cx.now()),
             refusals: LogThrottle::new(REFUSAL_INTERVAL, NOTICES_MAX),
         }

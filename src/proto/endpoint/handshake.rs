@@ -188,6 +188,7 @@ impl Handshake<'_> {
             Err(refused) => refused,
         };
         auth.refuse(cx, from, refused);
+        auth.refused_hosts.note_unreadable(cx.now(), from.ip(), refused);
         if let Some(hint) = RefusalHint::about(refused, has_settled) {
             cx.output(Output::Frame { conn, bytes: hint.to_frame() });
         }

@@ -181,6 +181,7 @@ impl Node {
     fn route_request(&mut self, request: Request) {
         let is_join = request.hello.purpose == Purpose::Join;
         if let Some(refusal) = self.refusal_of(&request) {
+            self.auth.refused_hosts.note_refusal(self.cx.now(), request.from.ip(), &refusal);
             request.refuse(&mut self.cx, refusal, scopes::has_settled(&self.scopes));
             self.close(request.conn);
         } else if is_join && (self.cx.is_shut_out() || greeting_packets::defers_membership(&self.cx)) {
@@ -190,6 +191,7 @@ impl Node {
             self.pending_joins.insert(&mut self.cx, request);
         } else {
             if let Some(number) = request.call_back {
+                self.auth.refused_hosts.note_join(request.from.ip());
                 self.udp.call_back(&mut self.cx, request.sender, number);
             }
             self.welcome(&request);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::idle::{Candidates, Usage};
+use super::load::{InboxLoad, LONG_MIN, Rate};
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
@@ -50,6 +51,8 @@ pub(super) struct Inboxes<W> {
     returning: OrdMap<ConnId, OrdSet<Target>>,
     /// Children whose runs are waiting although their inboxes contain requests.
     held: OrdSet<Target>,
+    /// The inboxes that are long, and those that have been since they were last measured.
+    long: OrdSet<Target>,
     pub(super) candidates: Candidates,
     /// The kinds that are different types, in the scopes that have any.
     pub(super) other_kinds: OrdMap<ScopeId, Arc<OtherKinds>>,
@@ -70,12 +73,14 @@ struct Inbox<W> {
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
     unread: Vec<(ReplyAddress, Ended)>,
     usage: Usage,
+    rate: Rate,
 }
 
 #[derive(Debug)]
 struct Waiting {
     conn: ConnId,
     call: CallNo,
+    since: Time,
     until: Time,
     request: Request,
     /// Whether the caller wants to know when the request is taken.
@@ -97,6 +102,14 @@ impl<W> Inbox<W> {
     /// Ignores the size of the next request, so that a request that was invited back is not returned again.
     fn is_full(&self) -> bool {
         self.waiting.len() >= REQUESTS_MAX || self.bytes >= WAITING_BYTES_MAX
+    }
+
+    /// Returns `None` if it has nothing to do.
+    fn load(&self, now: Time, to: &Target) -> Option<InboxLoad> {
+        let (per_minute, len) = (self.rate.per_minute(now), self.waiting.len());
+        let kind = self.kind.as_ref().filter(|_| per_minute > 0 || len > 0)?.clone();
+        let wait = self.waiting.front().map_or(Duration::ZERO, |first| now.since(first.since));
+        Some(InboxLoad { id: to.id().clone(), kind, per_minute, len, wait })
     }
 
     fn has_room_again(&self) -> bool {
@@ -126,6 +139,7 @@ impl<W> Inboxes<W> {
             open: BucketMap::default(),
             returning: OrdMap::new(),
             held: OrdSet::new(),
+            long: OrdSet::new(),
             candidates: Candidates::default(),
             other_kinds: OrdMap::new(),
             rules,
@@ -146,6 +160,7 @@ impl<W> Inboxes<W> {
             waker: None,
             unread: Vec::new(),
             usage: Usage::default(),
+            rate: Rate::default(),
         };
         if let Some(earlier) = self.open.insert(to.clone(), inbox) {
             self.return_all(&to, earlier, conns);
@@ -164,6 +179,7 @@ impl<W> Inboxes<W> {
             && let Some(mut inbox) = self.open.remove(to)
         {
             self.held.remove(to);
+            self.long.remove(to);
             if has_failed {
                 for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
                     conns.answer(conn, Answer::Ended { call, how: how.after_failure() });
@@ -211,7 +227,7 @@ impl<W> Inboxes<W> {
         match question {
             Question::Ask { call, to, left_ms, seen, request } => {
                 let until = now + Duration::from_millis(left_ms.into());
-                let waiting = Waiting { conn, call, until, request, is_tracked: false };
+                let waiting = Waiting { conn, call, since: now, until, request, is_tracked: false };
                 return self.enqueue(to, waiting, seen, check_mark, conns);
             }
             Question::Withdraw { call, to } => {
@@ -294,6 +310,9 @@ impl<W> Inboxes<W> {
         }
         inbox.bytes += waiting.request.body.len();
         inbox.waiting.push_back(waiting);
+        if inbox.waiting.len() == LONG_MIN {
+            self.long.insert(to);
+        }
         inbox.waker.take().map(CallOutput::Wake)
     }
 
@@ -325,7 +344,7 @@ impl<W> Inboxes<W> {
         }
         let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
         while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && conns.is_choked(waiting.conn)))
-            && let Some(Waiting { conn, call, until, request, is_tracked }) = inbox.remove(at, to, conns)
+            && let Some(Waiting { conn, call, until, request, is_tracked, .. }) = inbox.remove(at, to, conns)
         {
             if !conns.is_open(conn) {
                 continue;
@@ -338,6 +357,7 @@ impl<W> Inboxes<W> {
                 conns.answer(conn, Answer::Taken { call });
             }
             inbox.usage.note_taken();
+            inbox.rate.count(now);
             return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
         // Only a run without a mailbox has a knock left.
@@ -412,6 +432,20 @@ impl<W> Inboxes<W> {
 
     pub(super) fn waiting_len(&self, to: &Target) -> Option<usize> {
         self.open.get(to).map(|inbox| inbox.waiting.len())
+    }
+
+    pub(super) fn count(&mut self, now: Time, to: &Target) {
+        self.open.get_mut(to).into_iter().for_each(|inbox| inbox.rate.count(now));
+    }
+
+    pub(super) fn loads(&self, now: Time, scope: ScopeId, first: usize, max: usize) -> Vec<InboxLoad> {
+        let page = self.open.entries_from(first).take(max).filter(|(to, _)| to.scope() == scope);
+        page.filter_map(|(to, inbox)| inbox.load(now, to)).collect()
+    }
+
+    pub(super) fn long(&mut self, now: Time, scope: ScopeId) -> Vec<InboxLoad> {
+        self.long.retain(|to| self.open.get(to).is_some_and(|inbox| inbox.waiting.len() >= LONG_MIN));
+        self.long.iter().filter(|to| to.scope() == scope).filter_map(|to| self.open.get(to)?.load(now, to)).collect()
     }
 
     /// Returns the number of open inboxes.

@@ -16,6 +16,7 @@ use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYT
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
+use crate::proto::stats::nanos;
 use crate::proto::{ConnId, Rule, Rules, Stats, Time};
 
 /// The least load that a request counts for, in bytes. This also bounds the number of requests.
@@ -36,6 +37,8 @@ pub(super) struct Relays {
     under_way: OrdMap<CallNo, Relay>,
     succeeded: u64,
     failed: u64,
+    /// The total duration of those calls.
+    nanos: u64,
     rules: Rules,
 }
 
@@ -44,6 +47,7 @@ struct Relay {
     conn: ConnId,
     call: CallNo,
     to: Target,
+    began: Time,
     load: usize,
     /// The client's mark, if this node does not know that run and so has not passed it on.
     waived: Option<RunMark>,
@@ -174,13 +178,14 @@ impl Client {
 
 impl Relays {
     pub(super) fn new(rules: Rules) -> Self {
-        Relays { clients: OrdMap::new(), under_way: OrdMap::new(), succeeded: 0, failed: 0, rules }
+        Relays { clients: OrdMap::new(), under_way: OrdMap::new(), succeeded: 0, failed: 0, nanos: 0, rules }
     }
 
     pub(super) fn measure(&self, stats: &mut Stats) {
         stats.clients_connected += self.clients.len() as u64;
         stats.client_calls_succeeded += self.succeeded;
         stats.client_calls_failed += self.failed;
+        stats.client_call_nanos += self.nanos;
     }
 
     pub(super) fn add(&mut self, now: Time, conn: ConnId) {
@@ -224,7 +229,7 @@ impl<C, W> Calls<C, W> {
                     Err(why) => return conns.answer(conn, Answer::Returned { call, why }),
                 };
                 let load = request.body.len().max(LOAD_MIN);
-                let relay = Relay { conn, call, to, load, waived, is_recalled: false };
+                let relay = Relay { began: now, conn, call, to, load, waived, is_recalled: false };
                 let until = now + Duration::from_millis(left_ms.into());
                 let no = Calling { state: lanes, conns, out: outputs }.call(now, (&relay.to, request, until), None);
                 client.add(no, &relay);
@@ -252,12 +257,13 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Reports the result of a relayed call to its client.
-    pub(super) fn end_relay(&mut self, no: CallNo, result: Relayed) {
+    pub(super) fn end_relay(&mut self, now: Time, no: CallNo, result: Relayed) {
         use Undelivered::{InboxFull, NoInbox, NotReached, NotTaken};
 
         let Some(mut relay) = self.relays.under_way.remove(&no) else { return };
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
         let (conn, call, counts) = (relay.conn, relay.call, u64::from(relay.to.node().is_none()));
+        self.relays.nanos = self.relays.nanos.saturating_add(counts * nanos(now.since(relay.began)));
         match result {
             Ok((run, body)) => {
                 self.relays.succeeded += counts;

@@ -6,11 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::requests::*;
-use crate::admin::{
-    ChildSummary, Condition, Counts, DrainProgress, Explanation, HistoryEntry, MemberStatus, NodeReport,
-    OverdueMessages, PlannedMove, Report, ScopeStatus, StuckChild,
-};
-use crate::proto::base::ordered::OrdMap;
+use crate::admin::{DrainProgress, HistoryEntry, NodeReport, OverdueMessages, PlannedMove, StuckChild};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
 use crate::proto::{Command, Node, Page, Reply, ScopeId, Time, rpc};
@@ -22,21 +18,26 @@ use crate::spec::{ARGS_BYTES_MAX, Kind, Spec};
 use crate::status::StoreStatus;
 
 /// About how many items one part of a list has.
-const PART_MAX: usize = 4_096;
-const EXAMPLES_MAX: usize = 100;
+pub(super) const PART_MAX: usize = 4_096;
 const STUCK_MAX: usize = 10_000;
 const NOT_READY: &str = "the node has not settled in this scope, or has left it: try again";
 
-type Answer<T> = Result<T, String>;
+pub(super) type Answer<T> = Result<T, String>;
 
 pub(super) struct Answers<'a>(pub(super) &'a Arc<Dispatcher>);
 
 impl Answers<'_> {
-    async fn read<T: Send + 'static>(&self, read: impl Fn(&Node) -> Option<T> + Send + 'static) -> Answer<T> {
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Node) -> Option<T> + Send + 'static,
+    ) -> Answer<T> {
         self.0.read(read).await.ok().flatten().ok_or_else(|| NOT_READY.into())
     }
 
-    async fn in_loop<T: Send + 'static>(&self, act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static) -> Answer<T> {
+    pub(super) async fn in_loop<T: Send + 'static>(
+        &self,
+        act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
+    ) -> Answer<T> {
         self.0.in_loop(act).await.map_err(|why| why.to_string())
     }
 
@@ -59,8 +60,14 @@ impl Answers<'_> {
         }
     }
 
-    async fn part<T>(&self, items: Vec<T>, left_out: usize, next: Option<usize>) -> Answer<Part<T>> {
-        Ok(Part { by: self.read(|node| Some(node.identity().instance)).await?, items, left_out, next })
+    pub(super) async fn part<T>(&self, items: Vec<T>, left_out: usize, next: Option<usize>) -> Answer<Part<T>> {
+        Ok(Part {
+            by: self.read(|node| Some(node.identity().instance)).await?,
+            items,
+            left_out,
+            next,
+            knows_order: true,
+        })
     }
 
     pub(super) async fn scopes(&self, _: ListScopes) -> Answer<Scopes> {
@@ -77,38 +84,9 @@ impl Answers<'_> {
         self.read(move |node| Some(node.members(scope).into_iter().map(|info| member(node, info)).collect())).await
     }
 
-    pub(super) async fn survey(&self, Survey { scope }: Survey) -> Answer<ScopeStatus> {
-        let (mut children, mut by_node, mut examples) = (Counts::new(), OrdMap::<_, Counts>::new(), Vec::new());
-        let count = |page: Vec<ChildSummary>| {
-            for child in page {
-                let count = children.entry(child.condition).or_default();
-                *count += 1;
-                let doubled_on = child.other_node.as_ref().filter(|_| child.condition == Condition::Doubled);
-                for node in child.info.node.iter().chain(doubled_on) {
-                    *by_node.entry(node.clone()).or_default().entry(child.condition).or_default() += 1;
-                }
-                if child.condition != Condition::Running && *count <= EXAMPLES_MAX {
-                    examples.push(child);
-                }
-            }
-            true
-        };
-        self.walk(None, move |node, end| node.summaries(scope, end, PEEKED_MAX).map(Ok), count).await?;
-        sort_by(&mut examples, |a, b| (a.condition, &a.info.id).cmp(&(b.condition, &b.info.id)));
-        let status = |Member { info, can_answer }| MemberStatus {
-            children: by_node.remove(&info.name).unwrap_or_default(),
-            report: if can_answer { Report::Silent } else { Report::TooOld },
-            info,
-        };
-        let members = self.members(ListMembers { scope }).await?.into_iter().map(status).collect();
-        let name_of = move |node: &Node| node.scope_names().into_iter().find(|name| ScopeId::of(name) == scope);
-        let (scope, node) = self.read(move |node| Some((name_of(node)?, node.name().into()))).await?;
-        Ok(ScopeStatus { scope, node, members, children, examples })
-    }
-
     pub(super) async fn report(&self, GetReport { scope, reads_overdue }: GetReport) -> Answer<NodeReport> {
-        let (stats, store) =
-            self.read(move |node| Some((node.measured_scope(scope)?, node.store_status(scope)))).await?;
+        let (stats, observations) = self.in_loop(move |access| access.observations(scope)).await?.ok_or(NOT_READY)?;
+        let store = self.read(move |node| Some(node.store_status(scope))).await?;
         let mut calls = crate::Stats::default();
         self.0.measure(&mut calls);
         let overdue =
@@ -121,6 +99,7 @@ impl Answers<'_> {
             has_store_problem: !matches!(store, None | Some(StoreStatus::Durable | StoreStatus::Starting)),
             store: store.map(|status| status.to_string().into()),
             overdue_messages: (overdue.count > 0).then_some(overdue),
+            observations: Some(Box::new(observations)),
         };
         // The program and the console of 0.1.2 would say that nothing needs attention.
         if overdue.count > 0 && reads_overdue != Some(true) && !report.has_store_problem {
@@ -134,22 +113,6 @@ impl Answers<'_> {
         Ok(self.in_loop(|access| access.snapshot()).await?.to_string())
     }
 
-    pub(super) async fn find(&self, Find { scope, filter, end }: Find) -> Answer<Part<ChildSummary>> {
-        let (limit, mut found, mut left_out) = (filter.limit.filter(|limit| *limit <= PART_MAX), Vec::new(), 0);
-        let take = |page: Vec<ChildSummary>| {
-            found.extend(page.into_iter().filter(|child| filter.matches(child)));
-            let Some(limit) = limit else { return found.len() < PART_MAX };
-            if found.len() > limit {
-                // The items that were kept are sorted already, which makes this a merge.
-                sort_by(&mut found, |a, b| a.info.id.cmp(&b.info.id));
-                left_out += found.drain(limit..).len();
-            }
-            true
-        };
-        let next = self.walk(end, move |node, end| node.summaries(scope, end, PEEKED_MAX).map(Ok), take).await?;
-        self.part(found, left_out, next).await
-    }
-
     pub(super) async fn plan(&self, ComputePlan { scope, plan, end }: ComputePlan) -> Answer<Part<PlannedMove>> {
         let (plan, mut moves) = (Arc::new(plan), Vec::new());
         let take = |page| {
@@ -158,10 +121,6 @@ impl Answers<'_> {
         };
         let next = self.walk(end, move |node, end| node.plan(scope, &plan, end, PEEKED_MAX), take).await?;
         self.part(moves, 0, next).await
-    }
-
-    pub(super) async fn explain(&self, Explain { scope, id }: Explain) -> Answer<Option<Explanation>> {
-        self.read(move |node| node.explanation(scope, &id)).await
     }
 
     pub(super) async fn spec(&self, GetSpec { scope, id }: GetSpec) -> Answer<Option<Spec>> {
@@ -244,7 +203,8 @@ impl Answers<'_> {
         self.in_loop(move |access| access.histories().timeline(scope, after)).await
     }
 
-    pub(super) async fn inherit(&self, Inherit { scope, legacy }: Inherit) -> Answer<()> {
+    pub(super) async fn inherit(&self, Inherit { scope, legacy, activity }: Inherit) -> Answer<()> {
+        self.in_loop(move |access| access.activity().inherit(activity.unwrap_or_default())).await?;
         self.in_loop(move |access| access.histories().inherit(scope, legacy)).await
     }
 }

@@ -8,10 +8,13 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::requests::*;
-use crate::admin::{ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report, ScopeStatus};
+use crate::admin::{
+    ChildFilter, ChildOrder, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report, ScopeStatus,
+};
 use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered};
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
 use crate::runtime::codec::dynamic;
 use crate::runtime::rpc::{Access, CALL_TIMEOUT, Request};
@@ -98,8 +101,8 @@ impl Admin {
         answers
     }
 
-    /// Returns all parts of a list, and how many items were left out.
-    async fn list<T, R>(&self, request: impl Fn(Option<usize>) -> R) -> Result<(Vec<T>, usize), AdminError>
+    /// Returns all parts of a list as one.
+    async fn list<T, R>(&self, request: impl Fn(Option<usize>) -> R) -> Result<Part<T>, AdminError>
     where
         R: Request<Reply = Part<T>> + Clone,
     {
@@ -113,7 +116,7 @@ impl Admin {
                 all.items.extend(more.items);
                 all.next = more.next;
             }
-            return Ok((all.items, all.left_out));
+            return Ok(all);
         }
         Err(AdminError::Unanswered { node: "this client's node".into() })
     }
@@ -178,7 +181,7 @@ impl Admin {
     pub(in crate::runtime) async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
         let (scope, members) = (self.access.scope, self.roster().await?);
         plan.without.iter().chain(&plan.like).try_for_each(|name| named(&members, name).map(drop))?;
-        let (mut moves, _) = self.list(|end| ComputePlan { scope, plan: plan.clone(), end }).await?;
+        let mut moves = self.list(|end| ComputePlan { scope, plan: plan.clone(), end }).await?.items;
         sort_by_id(&mut moves, |it| &it.id);
         Ok(moves)
     }
@@ -188,9 +191,20 @@ impl Admin {
 impl Admin {
     pub(in crate::runtime) async fn find(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
         let scope = self.access.scope;
-        let (mut children, left_out) = self.list(|end| Find { scope, filter: filter.clone(), end }).await?;
+        let asked = ChildFilter { limit: filter.limit.map(|it| it.saturating_add(filter.offset)), ..filter.clone() };
+        let mut found = self.list(|end| Find { scope, filter: asked.clone(), end }).await?;
+        let has_other_order = found.left_out > 0 && (filter.order != ChildOrder::Id || filter.is_reversed);
+        if !found.knows_order && (has_other_order || filter.ignores_case && filter.text.is_some()) {
+            let all = ChildFilter { text: None, limit: None, ..asked };
+            found = self.list(|end| Find { scope, filter: all.clone(), end }).await?;
+            found.items.retain(|child| filter.matches(child));
+        }
+        let mut children = found.items;
+        // This also removes a child that two pages had.
         sort_by_id(&mut children, |child| &child.info.id);
-        let matched = children.len() + left_out;
+        sort_by(&mut children, |a, b| filter.compare(a, b));
+        let matched = children.len() + found.left_out;
+        children.drain(..filter.offset.min(children.len()));
         children.truncate(filter.limit.unwrap_or(usize::MAX));
         Ok(FoundChildren { children, matched })
     }

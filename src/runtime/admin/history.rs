@@ -148,7 +148,8 @@ pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
     };
     for (scope, heir) in dispatcher.read(heirs).await.unwrap_or_default() {
         let Ok(legacy) = dispatcher.in_loop(move |access| access.histories().legacy(scope)).await else { return };
-        send_legacy(dispatcher, heir, Inherit { scope, legacy });
+        let activity = dispatcher.in_loop(|access| access.activity().take()).await.ok();
+        send_legacy(dispatcher, heir, Inherit { scope, legacy, activity });
     }
 }
 

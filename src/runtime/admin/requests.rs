@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::answers::Answers;
 use crate::admin::{
-    ChildFilter, ChildSummary, DrainProgress, Explanation, HistoryEntry, NodeReport, Plan, PlannedMove, ScopeStatus,
+    BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HistoryEntry, Minute, NodeReport,
+    Plan, PlannedMove, ScopeStatus,
 };
 use crate::proto::rpc::{self, Ended};
 use crate::proto::{InstanceId, ScopeId};
@@ -57,6 +58,10 @@ requests! {
     "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
     "explain" Explain { scope: ScopeId, id: ChildId } -> Option<Explanation>, by explain;
+    /// The recent failures of one child on that node, or of all.
+    "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
+    "busiest" GetBusiest { scope: ScopeId, limit: usize } -> BusyChildren, by busiest;
+    "activity" GetActivity {} -> Vec<Minute>, by activity;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
     "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>, by saved_bytes;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.
@@ -69,7 +74,7 @@ requests! {
     "drain" Drain { is_drained: Option<bool>, by: Option<Arc<str>> } -> DrainProgress, by drain;
     /// The timeline after a position, and the node's current position.
     "timeline" GetTimeline { scope: ScopeId, after: u64 } -> (Vec<HistoryEntry>, u64), by timeline;
-    "inherit" Inherit { scope: ScopeId, legacy: Legacy } -> (), by inherit;
+    "inherit" Inherit { scope: ScopeId, legacy: Legacy, activity: Option<Vec<Minute>> } -> (), by inherit;
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,4 +100,7 @@ pub(super) struct Part<T> {
     /// How many items were counted and not sent.
     pub(super) left_out: usize,
     pub(super) next: Option<usize>,
+    /// `false` from a node of 0.1.2, which knows neither the order of a filter nor that it may ignore case.
+    #[serde(default)]
+    pub(super) knows_order: bool,
 }

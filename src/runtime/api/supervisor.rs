@@ -545,14 +545,14 @@ impl Supervisor {
 
     /// Returns this node's metrics for the scope.
     ///
-    /// The cost is linear in the number of members. It does not depend on the number of children, whose counts are kept up to date.
+    /// The cost is linear in the number of members, and of children that are failing or behind. Healthy children cost nothing.
     ///
     /// # Errors
     /// [`Unavailable::NodeGone`] if the node has left.
     #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
         let scope = self.inner.scope;
-        let stats = self.dispatcher().in_loop(move |access| access.read(|node| node.measured_scope(scope))).await?;
+        let stats = self.dispatcher().in_loop(move |access| access.scope_stats(scope)).await?;
         stats.ok_or(Unavailable::NodeGone)
     }
 

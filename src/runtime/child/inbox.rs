@@ -204,6 +204,9 @@ impl InboxReader {
             let mut message = || mailbox.take().map(|taken| Step::Deliver(Delivery::new(store, taken)));
             if prefers_message { message().or_else(|| call(calls)) } else { call(calls).or_else(message) }
         });
+        if let Some(Some(Step::Deliver(_))) = &step {
+            calls.count_message(now, &self.to);
+        }
         step.unwrap_or_else(|| call(calls))
     }
 }

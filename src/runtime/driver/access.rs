@@ -5,16 +5,18 @@ use std::sync::Arc;
 use tokio::sync::broadcast;
 
 use super::Driver;
+use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::{Node, ScopeId, ScopeSetup, Stats};
+use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{Conversions, Runner};
+use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
 use crate::runtime::store::{SavedStates, Store};
-use crate::spec::Kind;
+use crate::spec::{ChildId, Kind};
 use crate::status::{Event, MemberInfo};
 
 /// What the protocol loop needs to serve a scope.
@@ -58,7 +60,27 @@ impl<'a> LoopAccess<'a> {
     }
 
     pub(crate) fn stats(self) -> Stats {
-        self.0.stats()
+        self.0.snapshot().stats
+    }
+
+    pub(crate) fn scope_stats(self, scope: ScopeId) -> Option<ScopeStats> {
+        Some(self.0.measure_scope(scope)?.0)
+    }
+
+    pub(crate) fn observations(self, scope: ScopeId) -> Option<(ScopeStats, Observations)> {
+        self.0.observations(scope)
+    }
+
+    /// Returns the recent failures of one child on this node, or of all.
+    pub(crate) fn failures(self, scope: ScopeId, of: Option<&ChildId>) -> Vec<(ChildId, Failures)> {
+        let now = self.0.node.read().wall_time(self.0.clock.now());
+        self.0.health.get(&scope).map(|health| health.failures.current(now, of)).unwrap_or_default()
+    }
+
+    /// Returns the activity up to this moment.
+    pub(crate) fn activity(self) -> &'a mut ActivityLog {
+        self.0.record_activity();
+        &mut self.0.activity
     }
 
     pub(crate) fn snapshot(self) -> Snapshot {

@@ -26,6 +26,7 @@ use crate::runtime::net::connections::{Connections, INBOX_MAX};
 use crate::runtime::net::datagrams::Datagrams;
 use crate::runtime::net::keyring;
 use crate::runtime::net::seeds::Seeds;
+use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
 use crate::runtime::observe::workers::Workers;
@@ -238,6 +239,7 @@ fn assemble(
     let mut connections = Connections::new(&config.limits, inbox_sender.clone());
     connections.listen(listener);
     let (name, leave_timeout) = (Arc::<str>::from(node.name()), config.leave_timeout);
+    let activity = ActivityLog::new(node.wall_time(Time::ZERO));
     let histories = Histories::new((name.clone(), instance), node.wall_time(Time::ZERO));
     let (node, lag) = (SharedState::new(node), LoopLag::start(&clock));
     let (calls, bytes_max) = (Calls::new(instance, rules), options.call_bytes_max);
@@ -268,6 +270,8 @@ fn assemble(
         counted: Stats { datagram_buffer_bytes: buffer_bytes as u64, ..Stats::default() },
         observers: Observers::new(&workers, log_writer, standing_sender),
         histories,
+        health: Default::default(),
+        activity,
         inputs: Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime },
         exit: Default::default(),
     };

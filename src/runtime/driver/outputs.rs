@@ -152,6 +152,7 @@ impl Driver {
             me.into_iter().for_each(|me| self.histories.observe(now, scope, &Event::MemberUp(me)));
         }
         self.histories.observe(now, scope, &event);
+        self.health.entry(scope).or_default().observe(now, &self.node.read(), scope, &event);
         self.observers.emit(now, &self.scopes, scope, event);
     }
 
@@ -167,6 +168,7 @@ impl Driver {
     /// Begins a run, records that, and opens its inbox if it is on demand.
     fn begin_run(&mut self, now: Time, start: StartChild, begin: impl FnOnce(&mut Self, StartChild)) {
         Note::of_start(&start).into_iter().for_each(|note| self.histories.record((now, now), start.scope, note));
+        self.health.entry(start.scope).or_default().failures.note_start(self.node.read().wall_time(now), &start);
         let mark = start.spec.is_on_demand().then(|| self.node.read().own_run(start.scope, &start.id)).flatten();
         let inbox = mark.map(|mark| (start.run, mark, start.spec.kind.clone()));
         begin(self, start);

@@ -50,6 +50,10 @@ impl Durations {
         self.counts.iter().sum()
     }
 
+    pub(crate) fn sum_nanos(&self) -> u64 {
+        self.sum_nanos
+    }
+
     pub(crate) fn sum_seconds(&self) -> f64 {
         self.sum_nanos as f64 / 1e9
     }

@@ -13,7 +13,7 @@ use crate::proto::scope::placement::Owners;
 use crate::proto::scope::table::{Entry, Phase, has_run};
 use crate::proto::{InstanceId, Page, Rule};
 use crate::spec::{ChildId, Restart, Spec};
-use crate::status::{ChildState, NotRunning};
+use crate::status::{ChildState, NotRunning, Unplaced};
 
 impl Listing<'_> {
     /// Like [`page`](Self::page), with the condition of each child.
@@ -42,7 +42,13 @@ impl Listing<'_> {
                 _ => (Condition::Starting, None),
             },
         };
-        Some(ChildSummary { info, condition, other_node: other.map(|it| self.0.roster.display_name(it)) })
+        let obstacle = record.filter(|_| info.state == ChildState::Unplaced(Unplaced::NotReady)).and_then(|record| {
+            let candidates = self.0.verdicts(key, record);
+            let possible = [Verdict::NoLease, Verdict::NameConflict, Verdict::NotSettled];
+            possible.into_iter().find(|verdict| candidates.iter().any(|it| it.verdict == *verdict))
+        });
+        let other_node = other.map(|it| self.0.roster.display_name(it));
+        Some(ChildSummary { info, condition, other_node, failures: None, obstacle })
     }
 
     /// Whether a run stays on a member, even if another one owns its child.
@@ -64,6 +70,7 @@ impl Listing<'_> {
         let summary = match (&not_running, record, detail) {
             (_, None, _) => "it was terminated, and its last run has not ended yet".into(),
             (Some(why @ NotRunning::Pending { .. }), _, Some(detail)) => format!("{why}, {detail}"),
+            (Some(NotRunning::Unplaced(_)), ..) if child.obstacle.is_some() => child.reason()?,
             (Some(why), ..) => why.to_string(),
             (None, Some(record), _) => self
                 .held_by_store(key, &child, &record.value.spec)

@@ -1,0 +1,197 @@
+//! What needs attention in a status, causes before their effects. `docs/status.md` says when each item begins and ends.
+
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+use super::{ChildLoad, ChildSummary, Condition, LostMember, RefusedHost, Report, ScopeStatus, Verdict};
+use crate::proto::base::sort::sort_by;
+use crate::spec::ChildId;
+
+/// How many children, members or hosts with one kind of problem are named.
+const NAMED_MAX: usize = 5;
+/// A child may fail of an outage this long before its node reports the store as failing.
+const STORE_REPORT_DELAY: Duration = Duration::from_secs(2);
+
+/// Something that needs the attention of an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Problem {
+    /// What is wrong, in one sentence. Its wording may change.
+    pub text: String,
+    /// A child that has the problem.
+    pub child: Option<ChildId>,
+    /// Which problem it is.
+    #[serde(default)]
+    pub kind: ProblemKind,
+    /// When it began, if that is known.
+    #[serde(default)]
+    pub since: Option<SystemTime>,
+    /// Whether it is probably an effect of the failing store, which is then the first problem. Effects follow it directly.
+    #[serde(default)]
+    pub is_effect: bool,
+}
+
+/// The type of a [`Problem`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ProblemKind {
+    /// The store fails on some members, or they do not all use the same one.
+    Store,
+    /// A member is [lost](ScopeStatus::lost_members).
+    MemberLost,
+    /// A live member does not answer, can't start a kind, or has the name of another.
+    Member,
+    /// A node or a client keeps being refused, for example because its key differs.
+    Refused,
+    /// Children are doubled, unplaced, failing or waiting.
+    Child,
+    /// At least 10 requests wait for a child, the first for a second or longer.
+    Inbox,
+    /// Durable messages are overdue.
+    Messages,
+    /// A problem that another version of haulout has serialized.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl Problem {
+    fn new(kind: ProblemKind, text: String) -> Self {
+        Problem { text, child: None, kind, since: None, is_effect: false }
+    }
+}
+
+/// Keeps the first few of `count` problems, and adds one for the rest. The nouns are for one and for several.
+fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&str; 2], what: &str) -> Vec<Problem> {
+    let mut problems: Vec<_> = named.into_iter().take(NAMED_MAX).collect();
+    let text = match count.saturating_sub(problems.len()) {
+        0 => return problems,
+        1 => format!("1 more {} is {what}", nouns[0]),
+        more => format!("{more} more {} are {what}", nouns[1]),
+    };
+    let (kind, is_effect) = (problems.first().map(|it| it.kind), problems.iter().any(|it| it.is_effect));
+    problems.push(Problem { is_effect, ..Problem::new(kind.unwrap_or_default(), text) });
+    problems
+}
+
+impl ScopeStatus {
+    /// Returns what needs attention, causes first: the store and its effects, members, refused hosts, children, inboxes and messages.
+    /// Children that start, move or stop are no problem, and neither is a node that is drained or has left.
+    pub fn problems(&self) -> Vec<Problem> {
+        let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
+        let mut problems = Vec::from_iter(self.store_problem());
+        let is_outage = problems.iter().any(|store| store.since.is_some());
+        problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
+        problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
+        problems.extend(self.inbox_problems());
+        let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
+        problems
+            .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
+        let rank = |it: &Problem| (it.kind != ProblemKind::Store, !it.is_effect);
+        sort_by(&mut problems, |a, b| rank(a).cmp(&rank(b)));
+        problems
+    }
+
+    fn store_problem(&self) -> Option<Problem> {
+        let affected = self.reports().filter(|(_, report)| report.has_store_problem);
+        let (names, reasons): (Vec<_>, Vec<_>) =
+            affected.filter_map(|(it, report)| Some((&*it.name, report.store.as_deref()?))).unzip();
+        let nodes = match names.len() {
+            count @ 2.. if count == self.members.len() => format!("all {count} members"),
+            ..=NAMED_MAX => names.join(", "),
+            count => format!("{} and {} more", names[..NAMED_MAX].join(", "), count - NAMED_MAX),
+        };
+        let mut text = format!("the store, on {nodes}: {}", reasons.first()?);
+        if let Some(at) = reasons.iter().position(|other| *other != reasons[0]) {
+            text += &format!("; on {}: {}", names[at], reasons[at]);
+        }
+        let since = self.observations().filter_map(|it| it.store_failing_since).min();
+        Some(Problem { since, ..Problem::new(ProblemKind::Store, text) })
+    }
+
+    /// Returns since when the store has been failing on a member.
+    fn outage_on(&self, node: &str) -> Option<SystemTime> {
+        let (_, report) = self.reports().find(|(member, report)| *member.name == *node && report.has_store_problem)?;
+        report.observations.as_ref()?.store_failing_since
+    }
+
+    fn loss_problems(&self) -> Vec<Problem> {
+        let problem = |LostMember { info, at, has_crashed }: &LostMember| {
+            let what = if *has_crashed { "crashed" } else { "stopped responding" };
+            let text = format!("{} {what}, and no node has replaced it", info.name);
+            Problem { since: Some(*at), ..Problem::new(ProblemKind::MemberLost, text) }
+        };
+        let lost = self.lost_members();
+        summarised(lost.iter().map(problem), lost.len(), ["member", "members"], "lost")
+    }
+
+    fn member_problems(&self) -> Vec<Problem> {
+        let own = self.members.iter().filter_map(|member| match (&member.report, &member.info.name) {
+            (Report::Silent, name) => Some(format!("{name} does not answer: it is paused, overloaded or cut off")),
+            (Report::Answered(it), name) if it.kinds_declined > 0 && !it.has_store_problem => {
+                Some(format!("{name} can't start a kind that others run: see its log"))
+            }
+            _ => None,
+        });
+        let names = self.members.windows(2).filter(|pair| pair[0].info.name == pair[1].info.name);
+        let names = names.map(|pair| format!("two members are named {}: rename one", pair[0].info.name));
+        own.chain(names).map(|text| Problem::new(ProblemKind::Member, text)).collect()
+    }
+
+    fn refusal_problems(&self) -> Vec<Problem> {
+        let mut hosts: Vec<_> = self.observations().flat_map(|it| &it.refused).collect();
+        sort_by(&mut hosts, |a, b| (a.ip, &a.reason, a.since).cmp(&(b.ip, &b.reason, b.since)));
+        hosts.dedup_by_key(|it| (it.ip, it.reason.clone()));
+        let problem = |RefusedHost { ip, reason, since }: &RefusedHost| {
+            let text = format!("a node or client at {ip} is being refused: {reason}");
+            Problem { since: Some(*since), ..Problem::new(ProblemKind::Refused, text) }
+        };
+        summarised(hosts.iter().copied().map(problem), hosts.len(), ["host", "hosts"], "being refused")
+    }
+
+    /// Of many children, it names one for each kind and reason.
+    fn child_problems(&self, condition: Condition) -> Vec<Problem> {
+        let (mut causes, count) = (Vec::new(), self.children.get(&condition).copied().unwrap_or_default());
+        let named = self.examples.iter().filter(|child| child.condition == condition).filter_map(|child| {
+            let cause = (&child.info.kind, child.reason()?);
+            let problem = (count <= NAMED_MAX || !causes.contains(&cause)).then(|| self.child_problem(child, &cause.1));
+            causes.push(cause);
+            problem
+        });
+        summarised(named, count, ["child", "children"], condition.as_str())
+    }
+
+    fn child_problem(
+        &self,
+        ChildSummary { info, condition, failures, obstacle, .. }: &ChildSummary,
+        reason: &str,
+    ) -> Problem {
+        let times = failures.filter(|it| it.count > 1).map(|it| format!(" ({} failures in a row)", it.count));
+        let since = if *condition == Condition::Failing { failures.map(|it| it.first) } else { info.since };
+        let outage = info.node.as_deref().and_then(|node| self.outage_on(node));
+        let is_effect = match outage.zip(since) {
+            Some(_) if *condition == Condition::Doubled => false,
+            Some((outage, since)) => outage.duration_since(since).unwrap_or_default() <= STORE_REPORT_DELAY,
+            None => *obstacle == Some(Verdict::NoLease) && self.reports().any(|(_, it)| it.has_store_problem),
+        };
+        let text = format!("{} is {condition}: {reason}{}", info.id, times.unwrap_or_default());
+        Problem { text, child: Some(info.id.clone()), kind: ProblemKind::Child, since, is_effect }
+    }
+
+    fn inbox_problems(&self) -> Vec<Problem> {
+        let mut largest: Vec<_> = self.observations().flat_map(|it| &it.behind).collect();
+        sort_by(&mut largest, |a, b| b.inbox_len.cmp(&a.inbox_len));
+        let problem = |ChildLoad { id, node, inbox_len, inbox_wait, .. }: &ChildLoad| {
+            let text = format!(
+                "{id} is behind: {inbox_len} requests wait in its inbox on {node}, the first for {}s",
+                inbox_wait.as_secs()
+            );
+            let (child, is_effect) = (Some(id.clone()), self.outage_on(node).is_some());
+            Problem { child, is_effect, ..Problem::new(ProblemKind::Inbox, text) }
+        };
+        let count = self.observations().map(|it| it.behind_count).fold(0, usize::saturating_add);
+        summarised(largest.into_iter().map(problem), count, ["child", "children"], "behind: see haulout top")
+    }
+}

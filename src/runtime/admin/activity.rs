@@ -1,0 +1,71 @@
+//! The activity and the busiest children of a scope: what each node answers, and how the answers are combined.
+
+use std::sync::Arc;
+
+use super::answers::{Answer, Answers};
+use super::handle::Admin;
+use super::history::missing;
+use super::requests::{GetActivity, GetBusiest};
+use crate::admin::{Activity, BusyChildren, ChildLoad, Minute};
+use crate::error::AdminError;
+use crate::proto::base::sort::sort_by;
+use crate::runtime::observe::activity::merge;
+use crate::runtime::rpc::{PEEKED_MAX, Request};
+
+const BUSIEST_MAX: usize = 1_000;
+
+/// Adds children to a list, and keeps those with the highest values above zero.
+fn keep_highest(list: &mut Vec<ChildLoad>, more: &[ChildLoad], limit: usize, value: fn(&ChildLoad) -> u64) {
+    list.extend(more.iter().filter(|it| value(it) > 0).cloned());
+    sort_by(list, |a, b| value(b).cmp(&value(a)).then_with(|| a.id.cmp(&b.id)));
+    list.truncate(limit.min(BUSIEST_MAX));
+}
+
+fn add(busiest: &mut BusyChildren, by_rate: &[ChildLoad], by_inbox: &[ChildLoad], limit: usize) {
+    keep_highest(&mut busiest.by_rate, by_rate, limit, |it| it.requests_per_minute);
+    keep_highest(&mut busiest.by_inbox, by_inbox, limit, |it| it.inbox_len as u64);
+}
+
+impl Answers<'_> {
+    pub(super) async fn activity(&self, _: GetActivity) -> Answer<Vec<Minute>> {
+        self.in_loop(|access| access.activity().minutes()).await
+    }
+
+    /// It reads the inboxes in pages, because calls wait meanwhile.
+    pub(super) async fn busiest(&self, GetBusiest { scope, limit }: GetBusiest) -> Answer<BusyChildren> {
+        let node: Arc<str> = self.read(|node| Some(node.name().into())).await?;
+        let (mut busiest, mut next) = (BusyChildren::default(), Some(0));
+        while let Some(first) = next {
+            let page;
+            (page, next) = self.0.with(|calls, now| calls.loads(now, scope, first, PEEKED_MAX));
+            let page = Vec::from_iter(page.into_iter().map(|load| load.on(&node)));
+            add(&mut busiest, &page, &page, limit);
+            tokio::task::yield_now().await;
+        }
+        Ok(busiest)
+    }
+}
+
+impl Admin {
+    /// Returns the answers of all members, and the names of those that have given none.
+    async fn ask_all<R: Request + Clone>(&self, request: R) -> Result<(Vec<R::Reply>, Vec<Arc<str>>), AdminError> {
+        let members = self.roster().await?;
+        let asked = members.iter().filter(|it| it.can_answer).map(|it| (it.info.instance, request.clone())).collect();
+        let answers = self.ask_each(asked).await;
+        let missing = missing(&members, &answers);
+        Ok((answers.into_values().collect(), missing))
+    }
+
+    pub(in crate::runtime) async fn activity(&self) -> Result<Activity, AdminError> {
+        let ((answers, missing), mut minutes) = (self.ask_all(GetActivity {}).await?, Vec::new());
+        answers.iter().for_each(|answer| merge(&mut minutes, answer));
+        Ok(Activity { minutes, missing })
+    }
+
+    pub(in crate::runtime) async fn busiest(&self, limit: usize) -> Result<BusyChildren, AdminError> {
+        let (answers, missing) = self.ask_all(GetBusiest { scope: self.access.scope, limit }).await?;
+        let mut busiest = BusyChildren { missing, ..BusyChildren::default() };
+        answers.iter().for_each(|answer| add(&mut busiest, &answer.by_rate, &answer.by_inbox, limit));
+        Ok(busiest)
+    }
+}

@@ -1,0 +1,158 @@
+//! How a node counts, lists and explains children. The replicated state does not say how often a child has failed lately, so it asks the
+//! nodes of those that may be failing. In a healthy cluster it asks nobody.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::answers::{Answer, Answers, PART_MAX};
+use super::handle::Admin;
+use super::requests::{Explain, Find, GetFailures, ListMembers, Member, Part, Survey};
+use crate::admin::{ChildSummary, Condition, Counts, Explanation, Failures, MemberStatus, Report, ScopeStatus};
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::sort::sort_by;
+use crate::proto::{Node, Page, ScopeId};
+use crate::runtime::observe::health::RECOVERY_MAX;
+use crate::runtime::rpc::{Access, PEEKED_MAX};
+use crate::spec::ChildId;
+use crate::status::NotRunning;
+
+const EXAMPLES_MAX: usize = 100;
+const KINDS_MAX: usize = 1_000;
+
+/// The failures that nodes have reported, by their names.
+type Reported = OrdMap<Arc<str>, OrdMap<ChildId, Failures>>;
+
+impl Answers<'_> {
+    pub(super) async fn failures(&self, GetFailures { scope, id }: GetFailures) -> Answer<Vec<(ChildId, Failures)>> {
+        self.in_loop(move |access| access.failures(scope, id.as_ref())).await
+    }
+
+    /// Asks one member or all, at once. One that does not answer is left out.
+    async fn collect_failures(&self, request: GetFailures, node: Option<&str>) -> Answer<Reported> {
+        let (scope, me) = (request.scope, self.read(|node| Some(node.identity().instance)).await?);
+        let mut members = self.members(ListMembers { scope }).await?;
+        members.retain(|it| it.can_answer && node.is_none_or(|name| *it.info.name == *name));
+        let others = members.iter().filter(|it| it.info.instance != me).map(|it| (it.info.instance, request.clone()));
+        let admin = Admin { access: Access::of_node(self.0, scope), home: Some(me), by: None };
+        let mut answers = admin.ask_each(others.collect()).await;
+        answers.insert(me, self.failures(request).await?);
+        let of = |Member { info, .. }| Some((info.name, answers.remove(&info.instance)?.into_iter().collect()));
+        Ok(members.into_iter().filter_map(of).collect())
+    }
+
+    /// Whether the node of any of these children may have failures to report.
+    async fn may_be_failing(&self, children: &[ChildSummary]) -> Answer<bool> {
+        let failed = || children.iter().filter(|it| it.info.last_error.is_some());
+        if failed().any(|it| it.condition == Condition::Failing) {
+            return Ok(true);
+        }
+        let Some(latest) = failed().filter_map(|it| it.info.since).max() else { return Ok(false) };
+        let now = self.0.with(|_, now| now);
+        let now = self.read(move |node| Some(node.wall_time(now))).await?;
+        // Twice as long, because the clocks may differ.
+        Ok(now.duration_since(latest).unwrap_or_default() < 2 * RECOVERY_MAX)
+    }
+
+    /// Passes pages of children to `take` until it returns `false` or none is left, and returns where the next one begins.
+    async fn walk_children(
+        &self,
+        scope: ScopeId,
+        mut end: Option<usize>,
+        mut take: impl FnMut(Vec<ChildSummary>) -> bool,
+    ) -> Answer<Option<usize>> {
+        let mut reported = None;
+        loop {
+            let Page { mut children, next } = self.read(move |node| node.summaries(scope, end, PEEKED_MAX)).await?;
+            if reported.is_none() && self.may_be_failing(&children).await? {
+                reported = Some(self.collect_failures(GetFailures { scope, id: None }, None).await?);
+            }
+            if let Some(reported) = &reported {
+                children.iter_mut().for_each(|child| add_failures(child, reported));
+            }
+            end = next;
+            if !take(children) || end.is_none() {
+                return Ok(end);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    pub(super) async fn survey(&self, Survey { scope }: Survey) -> Answer<ScopeStatus> {
+        let (mut children, mut by_node, mut examples) = (Counts::new(), OrdMap::<_, Counts>::new(), Vec::new());
+        let mut kinds = BTreeMap::<_, Counts>::new();
+        let count = |page: Vec<ChildSummary>| {
+            for child in page {
+                let count = children.entry(child.condition).or_default();
+                *count += 1;
+                if kinds.len() < KINDS_MAX || kinds.contains_key(&child.info.kind) {
+                    *kinds.entry(child.info.kind.clone()).or_default().entry(child.condition).or_default() += 1;
+                }
+                let doubled_on = child.other_node.as_ref().filter(|_| child.condition == Condition::Doubled);
+                for node in child.info.node.iter().chain(doubled_on) {
+                    *by_node.entry(node.clone()).or_default().entry(child.condition).or_default() += 1;
+                }
+                if child.condition != Condition::Running && *count <= EXAMPLES_MAX {
+                    examples.push(child);
+                }
+            }
+            true
+        };
+        self.walk_children(scope, None, count).await?;
+        sort_by(&mut examples, |a, b| (a.condition, &a.info.id).cmp(&(b.condition, &b.info.id)));
+        let status = |Member { info, can_answer }| MemberStatus {
+            children: by_node.remove(&info.name).unwrap_or_default(),
+            report: if can_answer { Report::Silent } else { Report::TooOld },
+            info,
+        };
+        let members = self.members(ListMembers { scope }).await?.into_iter().map(status).collect();
+        let name_of = move |node: &Node| node.scope_names().into_iter().find(|name| ScopeId::of(name) == scope);
+        let (scope, node) = self.read(move |node| Some((name_of(node)?, node.name().into()))).await?;
+        Ok(ScopeStatus { scope, node, members, children, examples, kinds })
+    }
+
+    /// The asker has added the offset to the limit.
+    pub(super) async fn find(&self, Find { scope, filter, end }: Find) -> Answer<Part<ChildSummary>> {
+        let (limit, mut found, mut left_out) = (filter.limit.filter(|limit| *limit <= PART_MAX), Vec::new(), 0);
+        let take = |page: Vec<ChildSummary>| {
+            found.extend(page.into_iter().filter(|child| filter.matches(child)));
+            let Some(limit) = limit else { return found.len() < PART_MAX };
+            if found.len() > limit {
+                // The items that were kept are sorted already, which makes this a merge.
+                sort_by(&mut found, |a, b| filter.compare(a, b));
+                left_out += found.drain(limit..).len();
+            }
+            true
+        };
+        let next = self.walk_children(scope, end, take).await?;
+        self.part(found, left_out, next).await
+    }
+
+    pub(super) async fn explain(&self, Explain { scope, id }: Explain) -> Answer<Option<Explanation>> {
+        let Some(mut explanation) = self.read(move |node| node.explanation(scope, &id)).await? else { return Ok(None) };
+        let Explanation { child, summary, not_running, since, .. } = &mut explanation;
+        if self.may_be_failing(std::slice::from_ref(child)).await? {
+            let request = GetFailures { scope, id: Some(child.info.id.clone()) };
+            let reported = self.collect_failures(request, child.info.node.as_deref()).await?;
+            add_failures(child, &reported);
+        }
+        if let Some((Failures { count, first, .. }, error)) = child.failures.zip(child.info.last_error.as_ref()) {
+            let times = if count == 1 { "1 failure".into() } else { format!("{count} failures in a row") };
+            let state = match not_running {
+                Some(NotRunning::Backoff { node, .. }) => Some(format!("it is backing off on {node}")),
+                None => Some(summary.clone()),
+                _ => None,
+            };
+            state.into_iter().for_each(|state| *summary = format!("{state}, after {times}; its last error: {error}"));
+            *since = Some(first);
+        }
+        Ok(Some(explanation))
+    }
+}
+
+fn add_failures(child: &mut ChildSummary, reported: &Reported) {
+    let failures = child.info.node.as_ref().and_then(|node| reported.get(node)?.get(&child.info.id)).copied();
+    if child.condition == Condition::Running && failures.is_some_and(|it| it.is_crash_loop()) {
+        child.condition = Condition::Failing;
+    }
+    child.failures = failures.filter(|_| child.condition == Condition::Failing);
+}

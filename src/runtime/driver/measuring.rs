@@ -1,0 +1,74 @@
+//! Combines what the state machine, the dispatcher and the loop itself have measured.
+
+use super::Driver;
+use crate::admin::{Observations, RefusedHost};
+use crate::proto::base::sort::sort_by;
+use crate::proto::rpc::InboxLoad;
+use crate::proto::{ScopeId, ScopeStats, Stats};
+use crate::runtime::observe::snapshot::Snapshot;
+
+/// How many of the inboxes that are behind a report names.
+const BEHIND_MAX: usize = 5;
+
+impl Driver {
+    /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
+    #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
+    pub(super) fn publish(&mut self, now: crate::proto::Time) {
+        if self.observers.metrics.is_due(now) {
+            let snapshot = self.snapshot();
+            self.observers.metrics.publish(now, snapshot);
+        }
+    }
+
+    pub(super) fn snapshot(&mut self) -> Snapshot {
+        let names = Vec::from_iter(self.scopes.iter().map(|(scope, parts)| (*scope, parts.name.clone())));
+        let scopes =
+            Vec::from_iter(names.into_iter().filter_map(|(scope, name)| Some((name, self.measure_scope(scope)?.0))));
+        let mut stats = Stats { scopes: ScopeStats::default(), ..self.node.read().measured() };
+        scopes.iter().for_each(|(_, scope)| stats.scopes.add(scope));
+        stats.add(&self.counted);
+        self.dispatcher.measure(&mut stats);
+        stats.log_lines_left_out += self.observers.log_writer.left_out();
+        stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
+        stats.inputs_waiting =
+            (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
+        let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
+        Snapshot { node: self.name.clone(), stats, scopes, histograms }
+    }
+
+    /// Returns the gauges of a scope, and its inboxes that are behind.
+    pub(super) fn measure_scope(&mut self, scope: ScopeId) -> Option<(ScopeStats, Vec<InboxLoad>)> {
+        let mut stats = self.node.read().measured_scope(scope)?;
+        self.health.entry(scope).or_default().measure(self.clock.now(), &self.node.read(), scope, &mut stats);
+        let behind = self.dispatcher.with(|calls, now| calls.measure_inboxes(now, scope, &mut stats));
+        Some((stats, behind))
+    }
+
+    /// Measuring also lets go of the trouble that has ended, so that happens once a minute even if nobody watches.
+    pub(super) fn record_activity(&mut self) {
+        let Snapshot { stats, histograms: [calls, _], .. } = self.snapshot();
+        self.activity.record(self.clock.now(), &stats, &calls);
+    }
+
+    pub(super) fn observations(&mut self, scope: ScopeId) -> Option<(ScopeStats, Observations)> {
+        let (stats, mut behind) = self.measure_scope(scope)?;
+        sort_by(&mut behind, |a, b| b.len.cmp(&a.len));
+        let (node, health) = (self.node.read(), self.health.get_mut(&scope)?);
+        let now = node.wall_time(self.clock.now());
+        let lost =
+            health.losses.current(now).iter().map(|it| (it.clone(), now.duration_since(it.at).unwrap_or_default()));
+        let refused = node.refused_hosts().map(|(ip, why, since)| RefusedHost {
+            ip,
+            reason: why.into(),
+            since: node.wall_time(since),
+        });
+        let observations = Observations {
+            lost: lost.collect(),
+            refused: refused.collect(),
+            behind_count: behind.len(),
+            behind: behind.into_iter().take(BEHIND_MAX).map(|load| load.on(&self.name)).collect(),
+            store_failing_since: health.store_failing_since,
+        };
+        Some((stats, observations))
+    }
+}

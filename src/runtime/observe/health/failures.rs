@@ -1,0 +1,76 @@
+//! The recent failures of the children on this node.
+
+use std::time::{Duration, SystemTime};
+
+use crate::admin::Failures;
+use crate::proto::StartChild;
+use crate::proto::base::ordered::OrdMap;
+use crate::spec::ChildId;
+use crate::status::reasons::StartReason;
+
+const CHILDREN_MAX: usize = 10_000;
+/// How long a child must run to end its series of failures: at least, and at most.
+const RECOVERY_MIN: Duration = Duration::from_secs(30);
+pub(crate) const RECOVERY_MAX: Duration = Duration::from_secs(600);
+
+struct Series {
+    failures: Failures,
+    longest_run: Duration,
+    /// When the run after the last failure has begun, or will.
+    restarted: SystemTime,
+}
+
+impl Series {
+    fn is_over(&self, now: SystemTime) -> bool {
+        let recovery = if self.failures.is_crash_loop() { self.longest_run.saturating_mul(3) } else { RECOVERY_MAX };
+        now.duration_since(self.restarted).is_ok_and(|ran| ran >= recovery.clamp(RECOVERY_MIN, RECOVERY_MAX))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct FailureLog(OrdMap<ChildId, Series>);
+
+impl FailureLog {
+    pub(super) fn note_failure(&mut self, now: SystemTime, id: &ChildId) {
+        let earlier = self.0.remove(id).filter(|it| !it.is_over(now));
+        let (count, first, longest_run) =
+            earlier.map_or((0, now, Duration::ZERO), |Series { failures, longest_run, restarted }| {
+                (failures.count, failures.first, longest_run.max(now.duration_since(restarted).unwrap_or_default()))
+            });
+        if self.0.len() < CHILDREN_MAX {
+            let failures = Failures { count: count.saturating_add(1), first, last: now, next_retry: None };
+            self.0.insert(id.clone(), Series { failures, longest_run, restarted: now });
+        }
+    }
+
+    pub(super) fn note_backoff(&mut self, until: SystemTime, id: &ChildId) {
+        self.0.get_mut(id).into_iter().for_each(|it| (it.failures.next_retry, it.restarted) = (Some(until), until));
+    }
+
+    /// A restart continues the series. A new spec, or a run on another node, has ended it.
+    pub(crate) fn note_start(&mut self, now: SystemTime, start: &StartChild) {
+        let Some(series) = self.0.get_mut(&start.id) else { return };
+        match start.reason {
+            StartReason::Restarted { .. } | StartReason::Unknown => {
+                series.failures.next_retry.take().inspect(|_| series.restarted = now);
+            }
+            _ => self.forget(&start.id),
+        }
+    }
+
+    pub(super) fn forget(&mut self, id: &ChildId) {
+        self.0.remove(id);
+    }
+
+    /// Also forgets the series that are over, and those of children that are gone.
+    pub(super) fn count_crash_loops(&mut self, now: SystemTime, is_here: impl Fn(&ChildId) -> bool) -> u64 {
+        self.0.retain(|id, series| !series.is_over(now) && is_here(id));
+        self.0.values().filter(|it| it.failures.is_crash_loop()).count() as u64
+    }
+
+    /// Returns the failures of one child, or of all.
+    pub(crate) fn current(&self, now: SystemTime, of: Option<&ChildId>) -> Vec<(ChildId, Failures)> {
+        let selected = of.map_or_else(|| self.0.iter(), |id| self.0.range(id.clone()..=id.clone()));
+        selected.filter(|(_, it)| !it.is_over(now)).map(|(id, it)| (id.clone(), it.failures)).collect()
+    }
+}
