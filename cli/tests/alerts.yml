@@ -28,3 +28,21 @@ tests:
           - exp_labels: { job: j, scope: s, severity: warning }
             exp_annotations: { summary: "3 durable messages of s are overdue. See `haulout messages list --overdue`." }
       - { alertname: HauloutMessagesOverdue, eval_time: 21m, exp_alerts: [] }
+  # Trouble that passes within two minutes raises no alert, and neither does one rejoin.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_members_lost{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
+      - { series: 'haulout_scope_children_crash_looping{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
+      - { series: 'haulout_scope_inboxes_behind{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
+      - { series: 'haulout_hosts_refused{job="j",node="a"}', values: 0x4 1x1 0x4 1x20 }
+      - { series: 'haulout_rejoins_total{job="j",node="a"}', values: 0x4 1x9 2x20 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="HauloutMemberLost"}', value: 1 }
+          - { labels: '{alertname="HauloutNodeRefused"}', value: 1 }
+          - { labels: '{alertname="HauloutNodeRejoining"}', value: 1 }
+          - { labels: '{alertname="HauloutChildrenRestarting"}', value: 1 }
+          - { labels: '{alertname="HauloutInboxesBehind"}', value: 1 }

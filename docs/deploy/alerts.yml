@@ -30,6 +30,40 @@ groups:
         annotations:
           summary: "The store of {{ $labels.scope }} is failing. See `haulout status`."
 
+      - alert: HauloutMemberLost
+        expr: max by (job, scope) (haulout_scope_members_lost) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} members of {{ $labels.scope }} are gone, and no node has replaced them. See `haulout status`."
+
+      - alert: HauloutNodeRefused
+        expr: max by (job) (haulout_hosts_refused) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A node or client keeps being refused for its key, cluster, version or name. See `haulout status`."
+
+      - alert: HauloutNodeRejoining
+        expr: increase(haulout_rejoins_total[30m]) > 1.5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} keeps being declared down while it runs. Check it for pauses and packet loss."
+
+      - alert: HauloutChildrenRestarting
+        expr: sum by (job, scope) (haulout_scope_children_crash_looping) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} children of {{ $labels.scope }} keep failing. See `haulout children --condition failing`."
+
+      - alert: HauloutInboxesBehind
+        expr: sum by (job, scope) (haulout_scope_inboxes_behind) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests pile up for {{ $value }} children of {{ $labels.scope }}. See `haulout top`."
+
       - alert: HauloutMessagesOverdue
         expr: max by (job, scope) (haulout_scope_messages_overdue) > 0
         for: 5m

@@ -4,9 +4,11 @@ mod actors;
 mod bank;
 mod bank_example;
 mod faults;
+mod history;
 mod messages;
 mod reports;
 mod runtime;
+mod status;
 mod store_faults;
 #[path = "../sockets/support/mod.rs"]
 mod support;

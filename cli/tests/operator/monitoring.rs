@@ -12,7 +12,11 @@ async fn the_docs_and_the_alerts_name_metrics_that_exist() {
     let counted = [r#"client_calls_succeeded_total{node="node-a"} 1"#, r#"client_calls_failed_total{node="node-a"} 1"#];
     metrics.expect(0, &[counted[0], counted[1], r#"haulout_clients_connected{node="node-a"}"#]);
     assert!(!metrics.text.contains(r#"store_request_duration_seconds_count{node="node-a"} 0"#));
-    let pages = concat!(include_str!("../../../docs/monitoring.md"), include_str!("../../../docs/deploy/alerts.yml"));
+    let pages = concat!(
+        include_str!("../../../docs/monitoring.md"),
+        include_str!("../../../docs/status.md"),
+        include_str!("../../../docs/deploy/alerts.yml")
+    );
     for name in pages.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|word| word.starts_with("haulout_")) {
         assert!(
             metrics.text.contains(&format!("\n{name}{{")) || metrics.text.contains(&format!("TYPE {name} ")),
