@@ -9,29 +9,33 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
-use haulout::admin::{ChildFilter, Condition, Plan};
+use haulout::admin::{ChildFilter, ChildOrder, Condition, Plan};
 use haulout::{AdminError, ChildId};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::guard::{Guard, Right, Token};
+use crate::guard::{Guard, Right, TOKEN_HEADER, Token};
 use crate::json;
-use crate::overview::Scope;
+use crate::scope::Scope;
 use crate::source::with_handle;
+use crate::stored::Database;
 
-/// How many children a search shows.
+/// How many children a page of the list has at most.
 const FOUND_MAX: usize = 200;
 const SCRIPT: &str = concat!(
     include_str!("page/elements.js"),
+    include_str!("page/activity.js"),
     include_str!("page/overview.js"),
     include_str!("page/timeline.js"),
     include_str!("page/children.js"),
+    include_str!("page/child.js"),
     include_str!("page/app.js"),
 );
 
 pub(crate) struct App {
     pub(crate) guard: Guard,
     pub(crate) scopes: Vec<Scope>,
+    pub(crate) database: Option<Database>,
 }
 
 struct Failure(StatusCode, String);
@@ -63,6 +67,8 @@ pub(crate) fn routes<S: Clone + Send + Sync + 'static>(app: Arc<App>) -> Router<
         .route("/api/overview", get(overview).layer(needing(Right::Read)))
         .route("/api/children", get(children).layer(needing(Right::Read)))
         .route("/api/child", get(child).layer(needing(Right::Read)))
+        .route("/api/activity", get(activity).layer(needing(Right::Read)))
+        .route("/api/stored", get(stored).layer(needing(Right::Read)))
         .route("/api/plan", get(plan).layer(needing(Right::Read)))
         .route("/api/change", post(change).layer(needing(Right::Change)))
         .layer(DefaultBodyLimit::max(4_096))
@@ -79,7 +85,10 @@ async fn admit(State((app, needed)): State<(Arc<App>, Right)>, request: Request,
         Ok(_) if needed == Right::Change && app.guard.change.is_none() => {
             Failure(StatusCode::FORBIDDEN, "this console is read-only".into()).into_response()
         }
-        Ok(_) => Failure(StatusCode::UNAUTHORIZED, "the token is missing or wrong".into()).into_response(),
+        Ok(_) => {
+            let answer = json!({"error": "the token is missing or wrong", "token_header": TOKEN_HEADER});
+            (StatusCode::UNAUTHORIZED, Json(answer)).into_response()
+        }
         Err(why) => Failure(StatusCode::FORBIDDEN, why.into()).into_response(),
     };
     for (name, value) in
@@ -114,6 +123,18 @@ struct Parameters {
     text: Option<String>,
     node: Option<String>,
     condition: Option<Condition>,
+    kind: Option<String>,
+    limit: Option<usize>,
+    #[serde(default)]
+    offset: u32,
+    #[serde(default)]
+    order: ChildOrder,
+    #[serde(default)]
+    reverse: bool,
+    #[serde(default)]
+    ignore_case: bool,
+    #[serde(default)]
+    without_map: bool,
 }
 
 impl App {
@@ -123,36 +144,58 @@ impl App {
     }
 }
 
-/// Returns the id that is shown as this text. An id that is not UTF-8 is shown in hexadecimal.
+/// Returns the id that is shown as this text. The `0xff` of version 0.1.2 still means bytes, if nothing is known of such a text id.
 async fn resolve(scope: &Scope, text: &str) -> Result<ChildId, AdminError> {
-    let id = ChildId::new(text);
+    let id = json::parse_id(text);
     let binary = text.strip_prefix("0x").and_then(json::from_hex).and_then(|bytes| ChildId::new(bytes).ok());
-    match binary.filter(|binary| binary.to_string() == text) {
-        Some(binary) if with_handle!(scope.source, |it| it.explain(&binary).await).is_ok() => Ok(binary),
-        _ => Ok(id?),
+    let binary = match binary.filter(|binary| binary.to_string() == text) {
+        Some(binary) if with_handle!(scope.source, |it| it.explain(&binary).await).is_ok() => binary,
+        _ => return Ok(id?),
+    };
+    match id {
+        Ok(id) if !matches!(scope.child(&id).await, Err(AdminError::NotFound)) => Ok(id),
+        _ => Ok(binary),
     }
 }
 
 async fn scopes(State(app): State<Arc<App>>, Extension(right): Extension<Right>) -> Json<Value> {
     let names: Vec<_> = app.scopes.iter().map(|scope| &scope.name).collect();
-    Json(json!({"scopes": names, "allows_changes": app.guard.change.is_some(), "may_change": right == Right::Change}))
+    Json(json!({
+        "scopes": names,
+        "allows_changes": app.guard.change.is_some(),
+        "may_change": right == Right::Change,
+        "has_store": app.database.is_some(),
+    }))
 }
 
 async fn overview(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
-    Ok(Json(app.scope(&query.scope)?.overview().await?))
+    Ok(Json(app.scope(&query.scope)?.overview(!query.without_map).await?))
+}
+
+async fn activity(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    Ok(Json(app.scope(&query.scope)?.activity().await?))
 }
 
 async fn children(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let mut filter = ChildFilter::default();
     (filter.text, filter.node, filter.conditions) = (query.text, query.node, Vec::from_iter(query.condition));
-    filter.limit = Some(FOUND_MAX);
-    Ok(Json(json::found(&with_handle!(app.scope(&query.scope)?.source, |it| it.find_children(filter).await)?)))
+    (filter.kind, filter.ignores_case) = (query.kind, query.ignore_case);
+    (filter.order, filter.is_reversed) = (query.order, query.reverse);
+    (filter.offset, filter.limit) = (query.offset as usize, Some(query.limit.unwrap_or(FOUND_MAX).min(FOUND_MAX)));
+    Ok(Json(app.scope(&query.scope)?.children(filter).await?))
 }
 
 async fn child(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let scope = app.scope(&query.scope)?;
     let id = resolve(scope, &query.id.unwrap_or_default()).await?;
-    Ok(Json(json::description(&id, &with_handle!(scope.source, |it| it.describe(&id).await)?)))
+    Ok(Json(scope.child(&id).await?))
+}
+
+async fn stored(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    let none = || Failure(StatusCode::NOT_FOUND, "this console has no store".into());
+    let (scope, database) = (app.scope(&query.scope)?, app.database.as_ref().ok_or_else(none)?);
+    let id = resolve(scope, &query.id.unwrap_or_default()).await?;
+    Ok(Json(scope.stored(database, &id).await?))
 }
 
 /// Counts what draining a node would move.
@@ -191,5 +234,6 @@ async fn change(State(app): State<Arc<App>>, Json(Change { scope, action, target
         Action::Drain => drop(it.drain(&target).await?),
         Action::Undrain => it.undrain(&target).await?,
     });
+    scope.invalidate().await;
     Ok(Json(json!({})))
 }

@@ -1,13 +1,17 @@
-//! Decides who may read and change: the tokens, and the checks of `Host` and `Origin`.
+//! Decides who may read and change: the tokens, the checks of `Host` and `Origin`, and the signs of a proxy.
 
 use std::fmt;
 use std::net::IpAddr;
 
-use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::Version;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 
 const TOKEN_CHARS_MIN: usize = 16;
+/// The page sends its token here, which leaves `Authorization` to a proxy.
+pub(crate) const TOKEN_HEADER: &str = "x-haulout-token";
+const PROXY_ADVICE: &str = "this request seems to come through a proxy, and this console has no token: \
+    start it with --allow-host NAME, where NAME is the proxy's host name, and use the token that it prints";
 
 /// A secret that a browser must present. `Debug` does not show it.
 #[derive(Clone)]
@@ -92,32 +96,61 @@ pub(crate) struct Guard {
 impl Guard {
     /// Returns what a request may do, or why it is refused.
     pub(crate) fn check(&self, request: &Parts) -> Result<Right, &'static str> {
-        let header = |name| request.headers.get(name).map(|value| value.to_str().unwrap_or_default());
-        let host = header(HOST).or(request.uri.authority().map(Authority::as_str)).unwrap_or_default();
+        let host = header(request, "host").or(request.uri.authority().map(Authority::as_str)).unwrap_or_default();
         if !host.parse::<Authority>().is_ok_and(|it| self.is_own(it.host()) && !host.contains('@')) {
             return Err(
                 "this console does not serve that host name: allow it with --allow-host or Console::allow_host",
             );
         }
-        let is_same = |origin: &str| origin.split_once("://").is_some_and(|(_, it)| it.eq_ignore_ascii_case(host));
-        if !header(ORIGIN).is_none_or(is_same) {
+        let bearer = header(request, "authorization").and_then(|value| value.strip_prefix("Bearer "));
+        let given = [header(request, TOKEN_HEADER), bearer];
+        let is_given = |token: &Token| given.iter().flatten().any(|it| token.matches(it.as_bytes()));
+        let right = match &self.read {
+            _ if self.change.as_ref().is_some_and(is_given) => Right::Change,
+            None if is_proxied(request, host) => return Err(PROXY_ADVICE),
+            Some(token) if !is_given(token) => Right::Page,
+            _ => Right::Read,
+        };
+        if !header(request, "origin").is_none_or(|origin| self.is_own_origin(request, authority(origin), host)) {
             return Err("this console does not answer pages of other sites");
         }
-        let given =
-            header(AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer ")).unwrap_or_default().as_bytes();
-        Ok(if self.change.as_ref().is_some_and(|token| token.matches(given)) {
-            Right::Change
-        } else if self.read.as_ref().is_none_or(|token| token.matches(given)) {
-            Right::Read
-        } else {
-            Right::Page
-        })
+        Ok(right)
+    }
+
+    /// A proxy may drop the port from `Host`, or replace all of it. That is tolerated only where every request needs a token.
+    fn is_own_origin(&self, request: &Parts, origin: &str, host: &str) -> bool {
+        let is_named = |origin: Authority| {
+            self.hosts.iter().map(String::as_str).chain([host]).any(|name| name.eq_ignore_ascii_case(origin.host()))
+        };
+        // Browsers send this header only over TLS and to loopback.
+        let is_same = header(request, "sec-fetch-site").map(|site| site == "same-origin");
+        origin.eq_ignore_ascii_case(host)
+            || self.read.is_some() && is_same.unwrap_or_else(|| origin.parse().is_ok_and(is_named))
     }
 
     fn is_own(&self, host: &str) -> bool {
         host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok()
             || self.hosts.iter().map(String::as_str).chain(["localhost"]).any(|name| name.eq_ignore_ascii_case(host))
     }
+}
+
+fn header<'a>(request: &'a Parts, name: &str) -> Option<&'a str> {
+    request.headers.get(name).map(|value| value.to_str().unwrap_or_default())
+}
+
+/// Returns the host and port of a URL.
+fn authority(url: &str) -> &str {
+    url.split('/').nth(2).unwrap_or_default()
+}
+
+/// Whether a request shows signs of a proxy. nginx adds no header by default, but uses HTTP/1.0, which no browser does.
+fn is_proxied(request: &Parts, host: &str) -> bool {
+    let is_added = |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
+    let is_elsewhere = |page| !authority(page).eq_ignore_ascii_case(host);
+    request.version < Version::HTTP_11
+        || request.headers.keys().any(|name| is_added(name.as_str()))
+        // Any site may link to the page, but only the page asks for data.
+        || request.uri.path() != "/" && header(request, "referer").is_some_and(is_elsewhere)
 }
 
 #[cfg(test)]
@@ -140,6 +173,17 @@ mod tests {
         assert_eq!([READ, CHANGE].map(with), [Some(Right::Read), Some(Right::Change)]);
         assert_eq!(["", &READ[..16], &format!("{READ}0")].map(with), [Some(Right::Page); 3]);
         assert!(Token::new("short").is_err() && !format!("{:?}", Token::new(READ)).contains(READ));
+    }
+
+    #[test]
+    fn a_proxy_may_rewrite_the_host_and_use_basic_authentication() {
+        for host in ["ops.example", "127.0.0.1:8080"] {
+            let from = |origin, other| check(&[("host", host), ("origin", origin), (TOKEN_HEADER, CHANGE), other]);
+            let basic = ("authorization", "Basic YTpi");
+            assert_eq!(from("http://ops.example:81", basic), Some(Right::Change));
+            assert_eq!(from("http://other.example:81", basic), None);
+            assert_eq!(from("https://ops.example:82", ("sec-fetch-site", "same-site")), None);
+        }
     }
 
     #[test]

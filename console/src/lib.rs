@@ -8,7 +8,7 @@
 //!
 //! # fn example(supervisor: haulout::Supervisor, secret: &str) -> Result<(), haulout::BoxError> {
 //! let console = Console::new(Token::new(secret)?).scope(supervisor).allow_host("jobs.internal");
-//! let app: axum::Router = axum::Router::new().nest("/console", console.router());
+//! let app: axum::Router = axum::Router::new().nest_service("/console", console.router::<()>());
 //! // Open http://jobs.internal/console#token=SECRET
 //! # Ok(()) }
 //! ```
@@ -23,8 +23,10 @@ mod api;
 mod guard;
 #[doc(hidden)]
 pub mod json;
-mod overview;
+mod scope;
+mod shared;
 mod source;
+mod stored;
 
 use std::sync::Arc;
 
@@ -39,24 +41,41 @@ pub use source::Source;
 pub struct Console {
     guard: guard::Guard,
     sources: Vec<Source>,
+    database: Option<stored::Database>,
 }
 
 impl Console {
     /// Creates a console that shows the cluster to browsers that have this token.
     pub fn new(token: Token) -> Self {
-        Console { guard: guard::Guard { read: Some(token), change: None, hosts: Vec::new() }, sources: Vec::new() }
+        Console {
+            guard: guard::Guard { read: Some(token), change: None, hosts: Vec::new() },
+            sources: Vec::new(),
+            database: None,
+        }
     }
 
     /// Creates a console that needs no token for reading. Only for a listener of its own on loopback.
     #[doc(hidden)]
     pub fn on_loopback() -> Self {
-        Console { guard: guard::Guard { read: None, change: None, hosts: Vec::new() }, sources: Vec::new() }
+        Console {
+            guard: guard::Guard { read: None, change: None, hosts: Vec::new() },
+            sources: Vec::new(),
+            database: None,
+        }
     }
 
     /// Adds a scope, by a supervisor or a client. Like any supervisor, the router keeps the node from leaving when the service drops its
     /// other handles, so call `Node::leave`.
     pub fn scope(mut self, source: impl Into<Source>) -> Self {
         self.sources.push(source.into());
+        self
+    }
+
+    /// Shows each child's saved state and pending messages **to everybody who may read**. `cluster` is the `Config::cluster` of the nodes.
+    ///
+    /// The store is read every 3 s at most for each child whose page is open. If it fails, only that part of the page is missing.
+    pub fn store(mut self, store: haulout::Store, cluster: impl Into<String>) -> Self {
+        self.database = Some(stored::Database { store, cluster: cluster.into() });
         self
     }
 
@@ -73,9 +92,10 @@ impl Console {
         self
     }
 
-    /// Returns the routes. They work at any path.
+    /// Returns the routes. They work at any path. Mount them with `Router::nest_service`, which serves the page with and without a
+    /// trailing slash. `Router::nest` serves only the path that it is given.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
-        let scopes = self.sources.into_iter().map(overview::Scope::new).collect();
-        api::routes(Arc::new(api::App { guard: self.guard, scopes }))
+        let scopes = self.sources.into_iter().map(scope::Scope::new).collect();
+        api::routes(Arc::new(api::App { guard: self.guard, scopes, database: self.database }))
     }
 }

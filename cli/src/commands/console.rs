@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use haulout::Store;
 use haulout_console::{Console, Token};
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -10,9 +11,25 @@ use crate::arguments;
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 
+/// Does not wait for the database, because the console is needed most in an outage.
+fn open(url: Option<String>) -> std::result::Result<Store, String> {
+    let from_env =
+        || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
+    let url = url.or_else(|| from_env()?.into_string().ok());
+    let path = url.as_deref().and_then(|url| url.trim().strip_prefix("sqlite:"));
+    match path.map(|path| path.strip_prefix("//").unwrap_or(path)) {
+        Some(path) if !std::path::Path::new(path).exists() => Err(format!("there is no SQLite file {path}")),
+        _ => url
+            .as_ref()
+            .map_or_else(Store::builder_from_env, Store::builder)
+            .connect_lazy()
+            .map_err(|it| it.to_string()),
+    }
+}
+
 pub(super) async fn serve(
     context: &Context,
-    arguments::Console { listen, allow_changes, allow_host }: arguments::Console,
+    arguments::Console { listen, allow_changes, allow_host, show_state, database }: arguments::Console,
 ) -> Result {
     let cannot_listen = |error| {
         Failure::usage(format_args!("cannot listen on {listen}: {error}; choose another address with --listen"))
@@ -28,6 +45,13 @@ pub(super) async fn serve(
     console = change.iter().cloned().fold(console, Console::allow_changes);
     console = allow_host.into_iter().fold(console, Console::allow_host);
     console = context.clients("console").await?.into_iter().fold(console, Console::scope);
+    // The variables alone are not enough: a console that shares the service's environment must not expose its data unasked.
+    if show_state || database.store.is_some() {
+        match open(database.store) {
+            Ok(store) => console = console.store(store, context.config()?.cluster),
+            Err(why) => crate::output::warn(&format!("saved states and messages are not shown: {why}")),
+        }
+    }
 
     if addr.ip().is_unspecified() {
         addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });

@@ -37,7 +37,7 @@ impl Browser {
         browser
     }
 
-    async fn send(&mut self, method: &str, parameters: Value) -> Value {
+    pub(crate) async fn send(&mut self, method: &str, parameters: Value) -> Value {
         self.sent += 1;
         let mut message = json!({"id": self.sent, "method": method, "params": parameters});
         if !self.session.is_null() {

@@ -1,5 +1,8 @@
 //! The console: who may use it, and what its page shows.
 
+mod investigation;
+mod proxy;
+
 use haulout_console::{Console, Token};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -48,10 +51,14 @@ async fn it_is_read_only_and_private_unless_told_otherwise() {
     let (_console, urls) = start(&cluster, "").await;
     let local = parts(&urls["url"]);
     assert_eq!((status(local, READ, "").await, status(local, CHANGE, "").await), (200, 403));
+    assert_eq!(status(local, "GET /api/stored?scope=jobs&id=job-1", "").await, 404, "HAULOUT_STORE is not enough");
+    for sign in ["via: 1.1 proxy", "x-forwarded-for: 127.0.0.1", "referer: https://ops.example/console/"] {
+        assert_eq!(status(local, READ, &format!("host: {}\r\n{sign}", local.0)).await, 403, "{sign}");
+    }
     assert_eq!(status(local, READ, "host: other.example").await, 403);
     assert_eq!(status(local, READ, &format!("host: {}\r\norigin: http://other.example", local.0)).await, 403);
 
-    let (_console, urls) = start(&cluster, "--allow-changes --allow-host ops.example").await;
+    let (_console, urls) = start(&cluster, "--allow-changes --allow-host ops.example --store mistyped").await;
     let (reader, changer) = (parts(&urls["url"]), parts(&urls["url_for_changes"]));
     for (who, expected) in [((reader.0, ""), [200, 401, 401]), (reader, [200, 200, 401]), (changer, [200, 200, 200])] {
         let ask = async |request| status(who, request, "host: ops.example").await;
@@ -72,12 +79,7 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
     browser.shows("node-c").await;
 
     let (id, node) = guide::kill_a_node_and_read_what_happened(&mut cluster).await;
-    let cards =
-        format!("[...document.querySelectorAll('[data-child={id}]')].map((it) => it.closest('.node').dataset.node)");
-    until("the map has it elsewhere", async || {
-        browser.evaluate(&cards).await.eq(&json!([node])).then_some(()).ok_or(cards.clone())
-    })
-    .await;
+    browser.shows("MEMBERS node-c crashed 1.4.0").await;
     browser.choose("Timeline").await;
     browser.shows("ALL EVENTS").await;
     browser.shows("node-c crashed").await;
@@ -86,6 +88,7 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
     browser.press(&format!("/{id}")).await;
     browser.shows(&format!("WITH “{}” IN THE ID", id.to_uppercase())).await;
     browser.choose(&id).await;
+    browser.shows(&format!("Node {node}")).await;
     browser.shows("was taken over from node-c").await;
     browser.choose("Restart").await;
     browser.shows(&format!("Restart {id}?")).await;
@@ -114,7 +117,8 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
 async fn overdue_messages_need_attention_once() {
     const PROBLEM: &str = "2 durable messages are overdue, the oldest by 3h: see haulout messages list --overdue";
     let cluster = bank::start(&["node-a", "node-b"], 1).await;
-    let ((_console, urls), mut browser) = (start(&cluster, "").await, Browser::start(&cluster.folder).await);
+    let ((_console, urls), mut browser) =
+        (start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
     browser.open(urls["url"].as_str().unwrap()).await;
     browser.shows(PROBLEM).await;
     for node in ["node-a", "node-b"] {
@@ -123,25 +127,49 @@ async fn overdue_messages_need_attention_once() {
     }
     cluster.run("haulout status").await.expect(1, &[&format!("attention: - {PROBLEM} Scope bank"), "Store: works"]);
     let status = &cluster.json("haulout status").await["scopes"][0];
-    assert_eq!(status["problems"], json!([{"text": PROBLEM, "child": null}]));
+    assert_eq!(Vec::from_iter(status["problems"].as_array().unwrap().iter().map(|it| &it["text"])), [PROBLEM]);
     assert!(status["messages_overdue"] == 2 && status["overdue_seconds_max"].as_f64() >= Some(10_000.0), "{status}");
 
+    browser.evaluate("location.hash = '#/child?id=account/alice'").await;
+    for phrase in [r#"SAVED STATE { "cents": 100 }"#, r#"Request credit {"cents":1,"#, "(overdue)", "Alarm bonus-0"] {
+        browser.shows(phrase).await;
+    }
+    browser.choose("Overview").await;
     cluster.run("haulout messages delete $(haulout messages list --overdue --quiet)").await.expect(0, &["Deleted 2"]);
     browser.shows("Nothing needs attention").await;
     cluster.run("haulout status --json").await.expect(0, &[r#""messages_overdue":0"#]);
     assert_eq!(browser.errors, [Value::Null; 0]);
 }
 
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Order {
+    number: u64,
+}
+
+impl haulout::Child for Order {
+    const KIND: &'static str = "order";
+
+    async fn run(self, ctx: haulout::ChildContext) -> Result<(), haulout::BoxError> {
+        ctx.stopping().await;
+        Ok(())
+    }
+}
+
 #[tokio::test]
 #[ignore = "needs chromium"]
-async fn a_mounted_console_asks_for_its_token() {
+async fn a_mounted_console_asks_for_its_token_and_shows_exact_arguments() {
     const SECRET: &str = "0123456789abcdef";
     let node = haulout::Node::builder(haulout::Config::default()).start().await.unwrap();
-    let console = Console::new(Token::new(SECRET).unwrap()).scope(node.scope("jobs").join().await.unwrap());
+    let jobs = node.scope("jobs").kind::<Order>().join().await.unwrap();
+    let console = Console::new(Token::new(SECRET).unwrap()).scope(jobs.clone());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
-    tokio::spawn(axum::serve(listener, axum::Router::new().nest("/ops/console", console.router())).into_future());
+    tokio::spawn(
+        axum::serve(listener, axum::Router::new().nest_service("/ops/console", console.router::<()>())).into_future(),
+    );
     assert_eq!(status((&addr, ""), "GET /ops/console/api/scopes", "").await, 401);
+
+    assert_eq!(status((&addr, ""), "GET /ops/console/", "").await, 200);
 
     let folder = Cluster::without_nodes();
     let mut browser = Browser::start(&folder.folder).await;
@@ -150,5 +178,8 @@ async fn a_mounted_console_asks_for_its_token() {
     browser.press(&format!("{SECRET}\n")).await;
     browser.shows("0 children on 1 member").await;
     browser.shows("read-only").await;
+    jobs.start_child(haulout::ChildSpec::new("order", &Order { number: (1 << 53) + 1 }).unwrap()).await.unwrap();
+    browser.open(&format!("http://{addr}/ops/console/#/child?id=order")).await;
+    browser.shows(r#""number": 9007199254740993"#).await;
     assert_eq!(browser.errors, [Value::Null; 0]);
 }

@@ -4,17 +4,20 @@ const POLL_MS = 1000;
 // A request that takes longer means that the cluster or the console is not answering.
 const SLOW_MS = 3500;
 
-const app = { scope: null, scopes: null, mayChange: false, overview: null, previous: null, turn: 0, timer: 0 };
+const app = { scope: null, scopes: null, mayChange: false, overview: null, previous: null, extra: null, paint: null, turn: 0, timer: 0 };
 const find = (selector) => document.querySelector(selector);
 
-async function request(path, parameters = {}, body = null) {
+async function request(path, parameters = {}, body = null, asBearer = false) {
   const query = new URLSearchParams(Object.entries({ scope: app.scope, ...parameters }).filter(([, value]) => value));
   const headers = { "content-type": "application/json" };
-  if (/^[!-~]+$/.test(sessionStorage.token ?? "")) headers.authorization = `Bearer ${sessionStorage.token}`;
+  const token = /^[!-~]+$/.test(sessionStorage.token ?? "") && sessionStorage.token;
+  if (token) Object.assign(headers, asBearer ? { authorization: `Bearer ${token}` } : { "x-haulout-token": token });
   const options = { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal: AbortSignal.timeout(30_000) };
-  const response = await fetch(`${location.pathname.replace(/\/+$/, "")}/api/${path}?${query}`, options).catch(() => null);
+  const response = await fetch(`${location.origin}${location.pathname.replace(/\/+$/, "")}/api/${path}?${query}`, options).catch(() => null);
   const answer = await response?.json().catch(() => null);
   if (response?.ok && answer) return answer;
+  // During a rolling update, an instance of 0.1.2 may answer.
+  if (response?.status === 401 && answer && !answer.token_header && token && !asBearer) return request(path, parameters, body, true);
   throw Object.assign(new Error(answer?.error ?? "the console does not answer"), { status: response?.status });
 }
 
@@ -35,8 +38,8 @@ async function askForToken(question, cancel) {
 }
 
 async function loadScopes() {
-  const { scopes, may_change, allows_changes } = await request("scopes");
-  [app.scopes, app.mayChange] = [scopes, may_change];
+  const { scopes, may_change, allows_changes, has_store } = await request("scopes");
+  [app.scopes, app.mayChange, app.hasStore] = [scopes, may_change, has_store];
   find("#scope").replaceChildren(...scopes.map((name) => el("option", { value: name }, name)));
   const unlock = el("button", { onclick: () => askForToken("Changes need the token that the console has printed.", true).then(refresh) }, "Unlock");
   find("#rights").replaceChildren(may_change ? el("span.soft", "changes allowed") : allows_changes ? unlock : el("span.soft", "read-only"));
@@ -50,30 +53,52 @@ function showLink(problem) {
   morphChildren(find("#link"), [el("span", problem ? "lost" : "live")]);
 }
 
-async function content(page, parameters, overview) {
-  const [text, node, condition, id] = ["text", "node", "condition", "id"].map((name) => parameters.get(name));
-  if (page === "timeline") return () => timelinePage(overview, parameters);
+// Asks for a part that the page does not wait for. Its `answer` is filled in later, and may be an error.
+function extra(path, parameters) {
+  const key = href(path, parameters);
+  const part = app.extra?.key === key ? app.extra : (app.extra = { key });
+  part.pending ??= request(path, parameters).catch((error) => ({ error: error.message })).then((answer) => {
+    [part.answer, part.pending] = [answer, null];
+    app.paint?.();
+  });
+  return part;
+}
+
+// Resolves to a function that builds the page from the overview.
+async function content(page, parameters) {
+  if (page === "timeline") return (overview) => timelinePage(overview, parameters);
   if (page === "children") {
-    const found = await request("children", { text, node, condition: CONDITIONS.includes(condition) && condition });
-    return () => childrenPage(overview, parameters, found);
+    const filter = filterOf(parameters);
+    const found = await request("children", { ...filter, limit: PAGE_SIZE, ignore_case: true });
+    return (overview) => childrenPage(overview, filter, found);
   }
-  if (page !== "child") return () => overviewPage(overview);
-  const child = await request("child", { id }).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
-  return () => (child ? childPage(child) : [el("h1", id), el("section", el("p", "No such child is known, and no member remembers one."))]);
+  if (page !== "child") {
+    const activity = extra("activity");
+    return (overview) => overviewPage(overview, activity.answer);
+  }
+  const id = parameters.get("id");
+  const stored = app.hasStore && extra("stored", { id });
+  const child = await request("child", { id }).catch((error) => (error.status === 404 ? { id, history: [], missing: [] } : Promise.reject(error)));
+  return () => childPage(child, stored?.answer);
 }
 
 async function render(turn) {
   const [page, parameters] = route();
   if (!app.scopes) await loadScopes();
   const scope = app.scopes.includes(parameters.get("scope")) ? parameters.get("scope") : app.scopes[0];
-  if (scope !== app.scope) [app.scope, app.overview, app.previous] = [scope, null, null];
-  const overview = await request("overview");
-  const build = await content(page, parameters, overview);
+  if (scope !== app.scope) [app.scope, app.overview, app.previous, app.paint] = [scope, null, null, null];
+  const tab = ([name, title]) => el("a", { href: href(name), "aria-current": (name === page || (name === "children" && page === "child")) && "page" }, title);
+  // A new page is shown with the last overview, because a paused member delays the next.
+  const show = (build) => {
+    if (turn !== app.turn) return;
+    app.paint = () => app.overview && morphChildren(find("main"), build(app.overview).flat(2));
+    morphChildren(find("#tabs"), [["", "Overview"], ["children", "Children"], ["timeline", "Timeline"]].map(tab));
+    app.paint();
+  };
+  const [overview] = await Promise.all([request("overview", { without_map: true }), content(page, parameters).then(show)]);
   if (turn !== app.turn) return;
   if (overview.at !== app.overview?.at) [app.previous, app.overview] = [app.overview, overview];
-  const tab = ([name, title]) => el("a", { href: href(name), "aria-current": (name === page || (name === "children" && page === "child")) && "page" }, title);
-  morphChildren(find("#tabs"), [["", "Overview"], ["children", "Children"], ["timeline", "Timeline"]].map(tab));
-  morphChildren(find("main"), build().flat(2));
+  app.paint();
   find("#scope").value = scope;
   document.title = `${overview.problems.length ? `(${overview.problems.length}) ` : ""}${visible(scope)} · haulout`;
   showLink(null);
@@ -95,7 +120,7 @@ async function refresh() {
 function search() {
   const [page, parameters] = route();
   const kept = page === "children" ? Object.fromEntries(parameters) : {};
-  const target = href("children", { ...kept, text: find("#search input").value.trim() });
+  const target = href("children", { ...kept, offset: 0, text: find("#search input").value.trim() });
   if (page === "children") location.replace(target);
   else location.assign(target);
 }
@@ -116,7 +141,7 @@ document.onvisibilitychange = () => document.hidden || refresh();
 window.onhashchange = () => {
   const input = find("#search input");
   if (document.activeElement !== input) input.value = route()[1].get("text") ?? "";
-  if (find("main").contains(document.activeElement)) find("main").focus({ preventScroll: true });
+  if (document.activeElement?.matches("main :not(select)")) find("main").focus({ preventScroll: true });
   scrollTo(0, 0);
   refresh();
 };

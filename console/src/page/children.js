@@ -1,4 +1,7 @@
-// The search for children, the page of a member, and the page of one child.
+// The list of children, and the page of a member.
+
+const PAGE_SIZE = 100;
+const COLUMNS = { id: "Id", kind: "Kind", condition: "Condition", node: "Node", since: "For", restarts: "Restarts" };
 
 function changeButton(label, action, target, question) {
   const onclick = async () => {
@@ -35,62 +38,58 @@ function memberPanel(member) {
   ];
 }
 
-function childrenPage(overview, parameters, found) {
-  const filter = Object.fromEntries(["text", "node", "condition"].map((name) => [name, parameters.get(name)]));
+function filterOf(parameters) {
+  const { text, kind, node, condition, order, reverse, offset } = Object.fromEntries(parameters);
+  return {
+    text, kind, node,
+    condition: CONDITIONS.includes(condition) && condition,
+    order: Object.hasOwn(COLUMNS, order) ? order : "condition",
+    reverse: reverse === "true",
+    offset: Math.max(0, offset | 0),
+  };
+}
+
+function filters({ kinds = [], members }, filter) {
+  const select = (name, values) => {
+    const onchange = (event) => location.assign(href("children", { ...filter, offset: 0, [name]: event.target.value }));
+    const options = [...new Set([...values, filter[name]])].filter(Boolean).map((value) => el("option", { value, selected: value === filter[name] }, value));
+    return el("select", { "aria-label": COLUMNS[name], onchange }, el("option", { value: "" }, `Any ${name}`), options);
+  };
+  const allKinds = [...kinds.map((it) => it.kind), ...members.flatMap((it) => it.kinds)].sort();
+  return el("div.row", select("kind", allKinds), select("node", members.map((it) => it.name)), select("condition", CONDITIONS));
+}
+
+function pager(filter, { matched, children }) {
+  const link = (title, offset) => el("a", { href: href("children", { ...filter, offset: Math.max(0, offset) }) }, title);
+  const end = filter.offset + children.length;
+  return children.length < matched && el("div.row.end",
+    filter.offset > 0 && link("Previous", Math.min(filter.offset, matched) - PAGE_SIZE),
+    children.length > 0 && el("span.soft", `${number(filter.offset + 1)}–${number(end)} of ${number(matched)}`),
+    end < matched && link("Next", end));
+}
+
+function childRow({ id, kind, condition, node, since, restarts, failures, reason, last_error }) {
+  const retry = failures?.next_retry && ` · next retry ${moment(failures.next_retry)}`;
+  return el("tr", el("td", childLink(id)), el("td", kind), el("td.tight", badge(condition)), el("td", nodeLink(node)),
+    el("td.tight", age(failures?.first ?? since)), el("td.tight.restarts", restarts > 0 && number(restarts)), el("td.soft", reason ?? last_error, retry));
+}
+
+function childrenPage(overview, filter, found) {
   const member = overview.members.find((it) => it.name === filter.node);
-  const choice = (condition) =>
-    el("a", { href: href("children", { ...filter, condition }), "aria-current": condition === filter.condition && "true" }, condition ?? "all");
-  const row = (child) =>
-    el("tr", el("td", childLink(child.id)), el("td", child.kind), el("td.tight", badge(child.condition)), el("td", nodeLink(child.node)),
-      el("td.tight", age(child.since)), el("td.tight", number(child.restarts)), el("td.soft", child.node ? child.last_error : child.state));
-  const left = found.matched - found.children.length;
+  const heading = ([order, title]) => {
+    const isChosen = order === filter.order;
+    const target = href("children", { ...filter, order, offset: 0, reverse: isChosen && !filter.reverse });
+    return el("a", { href: target, "aria-current": isChosen && "true" }, title, isChosen && (filter.reverse ? " ↑" : " ↓"));
+  };
   const what = [filter.text && `with “${filter.text}” in the id`, filter.node && `on ${filter.node}`].filter(Boolean).join(" ");
   return [
+    el("div.row", filters(overview, filter), pager(filter, found)),
     member ? memberPanel(member) : [],
-    el("nav.row", { "aria-label": "Condition" }, [null, ...CONDITIONS].map(choice)),
     section(
       `${plural(found.matched, "child", "children")} ${what}`,
-      found.matched > 0 && table(["Id", "Kind", "Condition", "Node", "For", "Restarts", "Last error"], found.children.map(row)),
-      left > 0 && el("p.soft", `${number(left)} more are not shown. Narrow the search, or use haulout children.`),
-      filter.text && !found.matched && el("p", "If it has ended, the history may know it: ", childLink(filter.text)),
+      found.matched > 0 && table([...Object.entries(COLUMNS).map(heading), "Reason or last error"], found.children.map(childRow), "table.children"),
+      filter.text && !found.matched && el("p", "If it has ended or is idle, try its page: ", childLink(filter.text)),
     ),
-  ];
-}
-
-function argumentsOf({ arguments: value, arguments_error: error, spec }) {
-  if (error) return el("p.soft", `${plural(spec.argument_bytes, "byte", "bytes")}: ${error}`);
-  return el("pre", JSON.stringify(value, null, 2).split("\n").map((line) => [line, document.createTextNode("\n")]));
-}
-
-function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing: names, ...rest }) {
-  const child = explanation?.child;
-  const buttons = spec && [
-    changeButton("Restart", "restart", id, () => `Restart ${id}?`),
-    changeButton("Terminate", "terminate", id, () => `Terminate ${id}? It will not run again until somebody starts it.`),
-  ];
-  const summary = explanation?.summary ?? "it does not exist any more, or is an idle actor or on-demand child";
-  const since = explanation?.since && el("span.soft", ` Since ${clock(explanation.since)}, ${age(explanation.since)} ago.`);
-  const isWell = !child || ["running", "moving", "starting", "stopping"].includes(child.condition);
-  const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
-  const details = facts([
-    ["Kind", child?.kind],
-    ["Node", nodeLink(child?.node)],
-    ["Restarts there", child?.node && number(child.restarts)],
-    ["Last error", child?.last_error],
-    ["Epoch", child?.node && child.epoch],
-    ["Inbox", inbox == null ? null : plural(inbox, "request", "requests")],
-    ["Saved state", saved_bytes == null ? null : saved_bytes ? plural(saved_bytes, "byte", "bytes") : "none"],
-    ["Policy", spec && `${spec.restart}, shutdown ${spec.shutdown}`],
-    ["Options", spec?.options.join(", ")],
-  ]);
-  const left = [
-    details.childNodes.length > 0 && section("Details", details),
-    spec && section("Arguments", argumentsOf({ ...rest, spec })),
-    spec && section("Candidates, in order", table(["", "Member", "Verdict"], explanation?.candidates.map(candidate) ?? [])),
-  ];
-  return [
-    el("div.row", el("h1", id), child && badge(child.condition), el("span.row.end", buttons)),
-    el(isWell ? "section.calm" : "section.attention", el("p", { id: "summary" }, `${summary[0].toUpperCase()}${summary.slice(1)}.`, since)),
-    el("div.split.even", el("div.stack", left), section("What has happened", events(history, false), missing(names))),
+    el("div.row", pager(filter, found)),
   ];
 }

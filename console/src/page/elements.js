@@ -44,14 +44,21 @@ function span(seconds) {
 // By the console's clock, because that of the browser may be off.
 const age = (time) => time && span((Date.parse(app.overview.at) - Date.parse(time)) / 1000);
 
+// In UTC, like the logs and the command line.
 function clock(time) {
-  const date = new Date(time);
-  const day = date.toDateString() === new Date().toDateString() ? "" : `${date.toLocaleDateString("en", { month: "short", day: "numeric" })} `;
-  return day + date.toLocaleTimeString("en-GB");
+  const text = new Date(time).toISOString();
+  return `${app.overview.at.startsWith(text.slice(0, 10)) ? "" : `${text.slice(0, 10)} `}${text.slice(11, 19)} UTC`;
 }
 
-function table(headings, rows) {
-  return el("table", el("thead", el("tr", headings.map((heading) => el("th", { scope: "col" }, heading)))), el("tbody", rows));
+function moment(time) {
+  const seconds = (Date.parse(time) - Date.parse(app.overview.at)) / 1000;
+  return time && `${clock(time)}, ${Math.abs(seconds) < 1 ? "now" : seconds > 0 ? `in ${span(seconds)}` : `${span(-seconds)} ago`}`;
+}
+
+const code = (text) => el("pre", text.split("\n").map((line) => [line, document.createTextNode("\n")]));
+
+function table(headings, rows, name = "table") {
+  return el(name, el("thead", el("tr", headings.map((heading) => el("th", { scope: "col" }, heading)))), el("tbody", rows));
 }
 
 function facts(pairs) {
@@ -64,9 +71,11 @@ function morph(old, fresh) {
   if (old instanceof Text) return void (old.data === fresh.data || (old.data = fresh.data));
   for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (name !== "style" && old.getAttribute(name) !== value) old.setAttribute(name, value);
-  if (old.style.left !== fresh.style.left) old.style.left = fresh.style.left;
-  old.onclick = fresh.onclick;
+  if (old.style.cssText !== fresh.style.cssText) old.style.cssText = fresh.style.cssText;
+  [old.onclick, old.onchange] = [fresh.onclick, fresh.onchange];
+  const { value } = fresh;
   morphChildren(old, [...fresh.childNodes]);
+  if (old instanceof HTMLSelectElement && old.value !== value) old.value = value;
 }
 
 function morphChildren(parent, fresh) {

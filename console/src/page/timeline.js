@@ -5,15 +5,16 @@ const LANES = {
   Crashes: ["member_crashed", "member_down", "store_failed", "store_recovered"],
   Deploys: ["member_joined", "member_left", "drained", "undrained"],
   Moves: ["moved", "taken_over"],
-  Failures: ["failed", "declined", "ran_twice"],
+  Failures: ["failed", "declined", "ran_twice", "removed", "state_lost"],
   Commands: ["start_requested", "terminated", "updated", "restart_requested", "applied"],
 };
 const MARKS = {
   member_crashed: "failing", member_down: "failing", store_failed: "failing", failed: "failing", declined: "unplaced", ran_twice: "doubled",
   moved: "moving", taken_over: "moving", member_joined: "running", store_recovered: "running", undrained: "running", started: "running",
-  drained: "waiting", member_left: "stopping", stopped: "stopping",
+  state_lost: "failing", removed: "unplaced", drained: "waiting", member_left: "stopping", stopped: "stopping",
 };
 
+const lastOf = (entry) => Date.parse(entry.last_at ?? entry.at);
 const mark = (entry, attributes = {}) => el(`span.cell.${MARKS[entry.event] ?? "starting"}`, attributes);
 
 // Lists events, the latest first. `names` says whether each names its child.
@@ -22,7 +23,9 @@ function events(entries, names) {
     const isOfMember = !entry.child && (entry.event.startsWith("member_") || entry.event.endsWith("drained"));
     const isMove = LANES.Moves.includes(entry.event);
     const text = isMove ? entry.text.replace("moved here", "moved") : entry.text;
-    const repeats = entry.child && entry.count > 1 && ` (${number(entry.count)} times)`;
+    const seconds = (lastOf(entry) - Date.parse(entry.at)) / 1000;
+    const extent = [entry.child && entry.count > 1 && `${number(entry.count)} times`, seconds >= 1 && `over ${span(seconds)}`].filter(Boolean);
+    const repeats = extent.length > 0 && el("span", { title: `until ${clock(lastOf(entry))}` }, ` (${extent.join(" ")})`);
     const relation = isMove ? "now on" : LANES.Commands.includes(entry.event) ? "through" : "on";
     const where = !isOfMember && entry.node && el("span.soft", ` · ${relation} ${entry.node}`);
     const sentence = el("span", names && entry.child && [childLink(entry.child), " "], isOfMember ? el("b", text) : text, repeats, where);
@@ -32,25 +35,27 @@ function events(entries, names) {
 }
 
 // Folds what would crowd a short list: the same failure of one child, and the children that one node has lost within seconds.
+// A folded entry has the time of its first event.
 function digest(entries) {
   const latest = new Map();
   const shown = [];
-  for (const entry of entries.toReversed()) {
+  for (const entry of entries) {
     const isMove = LANES.Moves.includes(entry.event);
     const key = JSON.stringify(isMove ? [entry.event, entry.member] : [entry.event, entry.child, entry.text]);
     const same = (isMove || (entry.event === "failed" && entry.child)) && latest.get(key);
-    if (!same || (isMove && Date.parse(same.at) - Date.parse(entry.at) > 10_000)) {
+    if (!same || (isMove && Date.parse(entry.at) - lastOf(same) > 10_000)) {
       latest.set(key, { ...entry });
       shown.push(latest.get(key));
       continue;
     }
     same.count += entry.count;
+    same.last_at = new Date(Math.max(lastOf(same), lastOf(entry))).toISOString();
     if (isMove && (!same.child || same.child !== entry.child)) {
       const verb = entry.event === "moved" ? "moved" : "were taken over";
       Object.assign(same, { child: null, node: null, text: `${number(same.count)} children ${verb} from ${entry.member ?? "other nodes"}` });
     }
   }
-  return shown.reverse();
+  return shown;
 }
 
 function lanes(timeline, until) {
@@ -64,7 +69,7 @@ function lanes(timeline, until) {
     el("a", { href: href("timeline", { lane: name }) }, name),
     el("div.lane", { "aria-hidden": true }, timeline.filter((entry) => shown.includes(entry.event)).map(place)),
   ];
-  const axis = el("div.axis.soft", [0, 1, 2, 3].map((part) => el("span", clock(from + ((to - from) * part) / 4))), el("span", "now"));
+  const axis = el("div.axis.soft", [0, 2].map((part) => el("span", clock(from + ((to - from) * part) / 4))), el("span", "now"));
   return el("div.lanes", Object.entries(LANES).map(lane), el("span"), axis);
 }
 

@@ -1,0 +1,57 @@
+//! Finding one child among many, on a phone.
+
+use haulout::{ChildId, ChildSpec};
+
+use super::*;
+
+const FOLDED: &str = "events(digest([[0, 601], [9, 1]].map(([second, count]) => \
+    ({ event: 'taken_over', member: 'c', count, at: `2026-01-01T03:00:0${second}Z` })))).textContent";
+
+#[tokio::test]
+#[ignore = "needs chromium"]
+async fn children_are_found_and_shown_exactly() {
+    let cluster = Cluster::start(&[("node-a", "jobs")]).await;
+    let client = cluster.client("jobs").await;
+    let rooms = (0..210).map(|number| format!("Room-{number:03}").into_bytes());
+    for id in rooms.chain([vec![0xff], b"0xff".into()]) {
+        client.start_child(ChildSpec::raw(ChildId::new(id).unwrap(), "echo", "").unwrap()).await.unwrap();
+    }
+    cluster.run(r#"haulout start zed job '{"target": "", "error": "broken"}'"#).await.expect(0, &[]);
+    cluster.run(r#"haulout call job-1 count '{"by": 9007199254740993}'"#).await.expect(0, &[]);
+    let ((_console, urls), mut browser) =
+        (start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
+    let phone = json!({"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": true});
+    browser.send("Emulation.setDeviceMetricsOverride", phone).await;
+    browser.open(urls["url"].as_str().unwrap()).await;
+    browser.shows("Mean latency").await;
+    for (page, phrase) in [
+        ("", "echo 212 running"),
+        ("children", "Restarts zed job failing"),
+        ("children?kind=job&condition=running&node=node-a", "30 CHILDREN ON"),
+        ("children?text=rOOM&offset=200", "Restarts Room-200"),
+        ("children?text=room&order=id&reverse=true", "Restarts Room-209"),
+        ("child?id=0xff", "0xff running"),
+        ("child?id=bytes:%25FF", "bytes:%FF running"),
+        ("child?id=zed", "Next retry"),
+        ("child?id=job-1", "9007199254740993"),
+        ("timeline", "ALL EVENTS"),
+    ] {
+        browser.evaluate(&format!("location.hash = '#/{page}'")).await;
+        browser.shows(phrase).await;
+        assert_eq!(browser.evaluate("document.documentElement.scrollWidth").await, 360, "{page}");
+    }
+    has(browser.evaluate(FOLDED).await.as_str().unwrap(), "03:00:00 UTC602 children were taken over from c (over 9 s)")
+        .unwrap();
+
+    let effects =
+        "attention({ problems: [{ text: 'a' }, { text: 'b', is_effect: true }] }).querySelector('.effect').textContent";
+    assert_eq!(browser.evaluate(effects).await, "b");
+
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (_console, urls) =
+        start(&cluster, &format!("--store postgres://app@{}/app", silent.local_addr().unwrap())).await;
+    browser.open(&format!("{}#/child?id=job-1", urls["url"].as_str().unwrap())).await;
+    browser.shows(r#""target": "db:5432""#).await;
+    browser.shows("SAVED STATE Not available").await;
+    assert_eq!(browser.errors, [Value::Null; 0]);
+}

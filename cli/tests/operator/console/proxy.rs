@@ -1,0 +1,57 @@
+//! The console behind nginx: with the documented recipe, with the defaults of nginx, and with `Host $host`.
+
+use super::*;
+
+const RECIPE: &str = include_str!("../../../../docs/deploy/console.nginx.conf");
+
+/// Starts nginx as a single process in front of a console, and returns its address.
+async fn nginx(cluster: &Cluster, console: &str) -> (Child, String) {
+    let addr = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let recipe = RECIPE.replace("127.0.0.1:8080", console);
+    let paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {it};")).concat();
+    let config = format!(
+        "daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
+        http {{ access_log off; {paths} server {{ listen {addr};
+            {recipe}
+            location /default/ {{ proxy_pass http://{console}/; }}
+            location /host/ {{ proxy_pass http://{console}/; proxy_set_header Host $host; }}
+        }} }}"
+    );
+    std::fs::write(cluster.folder.join("nginx.conf"), config).unwrap();
+    std::fs::write(cluster.folder.join("console.htpasswd"), "ana:{PLAIN}secret\n").unwrap();
+    let (process, _) = cluster.spawn(r#"env PATH="$PATH:/usr/sbin" nginx -p "$PWD" -c nginx.conf"#);
+    until("nginx listens", async || TcpStream::connect(&addr).await.map(drop).map_err(|it| it.to_string())).await;
+    (process, addr)
+}
+
+#[tokio::test]
+#[ignore = "needs chromium and nginx"]
+async fn behind_nginx_it_works_with_a_token_and_refuses_without() {
+    let cluster = Cluster::start(&[("node-a", "jobs")]).await;
+    let ((_console, urls), mut browser) = (start(&cluster, "").await, Browser::start(&cluster.folder).await);
+    let (_nginx, addr) = nginx(&cluster, parts(&urls["url"]).0).await;
+    for path in ["default", "host"] {
+        assert_eq!(status((&addr, ""), &format!("GET /{path}/api/scopes"), "").await, 403);
+    }
+    browser.open(&format!("http://ana:secret@{addr}/console/")).await;
+    browser.shows("start it with --allow-host").await;
+
+    let (_console, urls) = start(&cluster, "--allow-changes --allow-host ops.example").await;
+    let (console, token) = parts(&urls["url_for_changes"]);
+    let (_nginx, addr) = nginx(&cluster, console).await;
+    for path in ["default", "host"] {
+        let (request, headers) =
+            (format!("POST /{path}/api/change"), "host: ops.example:81\r\norigin: http://ops.example:81");
+        for (token, expected) in [("", 401), (token, 200)] {
+            assert_eq!(status((&addr, token), &request, headers).await, expected, "{path}");
+        }
+    }
+    browser.open(&format!("http://ana:secret@{addr}/console#token={token}")).await;
+    browser.shows("30 children on 1 member").await;
+    browser.evaluate("location.hash = '#/child?id=job-2'").await;
+    browser.shows("ARGUMENTS").await;
+    browser.choose("Restart").await;
+    browser.shows("Restart job-2?").await;
+    browser.choose("Restart").await;
+    browser.shows("(console)").await;
+}

@@ -1,0 +1,73 @@
+// The page of one child.
+
+function argumentsOf({ arguments: value, arguments_text: text, arguments_error: error, spec }) {
+  if (error) return el("p.soft", `${plural(spec.argument_bytes, "byte", "bytes")}: ${error}`);
+  return code(text ?? JSON.stringify(value, null, 2));
+}
+
+function savedState(state) {
+  if (!state) return el("p.soft", "None.");
+  return state.text ? code(state.text) : el("p.soft", `${plural(state.bytes, "byte", "bytes")}, too large or not JSON. Use haulout state get --raw.`);
+}
+
+function pendingMessages({ first, more }) {
+  const item = (it) =>
+    el("li", facts([
+      ["Request", [el("b", it.request), " ", it.text ?? "(not JSON)"]],
+      ["Alarm", it.alarm],
+      ["Due", [moment(it.due), it.is_overdue && el("b", " (overdue)")]],
+      ["Attempts", it.attempts || null],
+      ["Last error", it.last_error],
+      ["Next retry", moment(it.retry_at)],
+      ["Id", it.id],
+    ]));
+  const rest = more && el("p.soft", `These are the first ${first.length}. Use haulout messages list --child for all.`);
+  return first.length ? [el("ul.messages", { tabindex: 0 }, first.map(item)), rest] : el("p.soft", "None.");
+}
+
+function storedPart(title, stored, field, show) {
+  const error = stored?.error ?? stored?.[field]?.error;
+  return app.hasStore && section(title, !stored || error ? el("p.soft", error ? `Not available: ${error}` : "Loading…") : show(stored[field]));
+}
+
+// Failures and restarts are counted over different periods, so only one of the two is shown.
+function failureFacts({ failures, node, restarts }) {
+  if (!failures) return [["Restarts on this node", node && number(restarts)]];
+  const { count, first, last, next_retry } = failures;
+  return [["Failures in a row", number(count)], ["First failure", moment(first)], ["Last failure", moment(last)], ["Next retry", moment(next_retry)]];
+}
+
+function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing: names, ...rest }, stored) {
+  const child = explanation?.child;
+  const buttons = spec && [
+    changeButton("Restart", "restart", id, () => `Restart ${id}?`),
+    changeButton("Terminate", "terminate", id, () => `Terminate ${id}? It will not run again until somebody starts it.`),
+  ];
+  const summary = explanation?.summary ?? "it does not exist, or is an idle actor or on-demand child";
+  const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
+  const isWell = !child || ["running", "moving", "starting", "stopping"].includes(child.condition);
+  const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
+  const details = facts([
+    ["Kind", child?.kind],
+    ["Node", nodeLink(child?.node)],
+    ...failureFacts(child ?? {}),
+    ["Last error", child?.last_error],
+    ["Epoch", child?.node && child.epoch],
+    ["Inbox", inbox == null ? null : plural(inbox, "request", "requests")],
+    ["Saved state", saved_bytes == null ? null : saved_bytes ? plural(saved_bytes, "byte", "bytes") : "none"],
+    ["Policy", spec && `${spec.restart}, shutdown ${spec.shutdown}`],
+    ["Options", spec?.options.join(", ")],
+  ]);
+  const left = [
+    details.childNodes.length > 0 && section("Details", details),
+    spec && section("Arguments", argumentsOf({ ...rest, spec })),
+    storedPart("Saved state", stored, "state", savedState),
+    spec && section("Candidates, in order", table(["", "Member", "Verdict"], explanation?.candidates.map(candidate) ?? [])),
+  ];
+  const right = [storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];
+  return [
+    el("div.row", el("h1", id), child && badge(child.condition), el("span.row.end", buttons)),
+    el(isWell ? "section.calm" : "section.attention", el("p", { id: "summary" }, `${summary[0].toUpperCase()}${summary.slice(1)}.`, since)),
+    el("div.split.even", el("div.stack", left), el("div.stack", right)),
+  ];
+}

@@ -1,0 +1,87 @@
+//! What the store has of one child: its saved state and its pending messages, bounded in size and time.
+
+use std::time::Duration;
+
+use haulout::messages::PendingMessage;
+use haulout::store::{SavedState, StoreError};
+use haulout::{ChildId, Store};
+use serde_json::{Value, json};
+
+use crate::json::{self, Lenient};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// A larger state is not decoded, because that would hold up a thread of the service.
+const DECODED_BYTES_MAX: usize = 1 << 20;
+const STATE_TEXT_BYTES_MAX: usize = 32 << 10;
+const MESSAGE_TEXT_BYTES_MAX: usize = 1 << 10;
+const MESSAGES_MAX: usize = 20;
+
+#[derive(Debug)]
+pub(crate) struct Database {
+    pub(crate) store: Store,
+    pub(crate) cluster: String,
+}
+
+impl Database {
+    /// Each part has its own error, because a role may be allowed to read only one of the tables.
+    pub(crate) async fn read(&self, scope: &str, id: &ChildId) -> Value {
+        let Database { store, cluster } = self;
+        let saved = part(async {
+            Ok(match store.saved_states(cluster, scope).get(id.as_bytes()).await? {
+                Some(saved) => state(&saved),
+                None if store.scopes(cluster).await?.iter().any(|it| it == scope) => Value::Null,
+                None => json!({"error": format!("the console's store has no scope {scope} of the cluster {cluster}")}),
+            })
+        });
+        let pending = part(async {
+            let page = store.messages(cluster, scope).page(Some(id), None).await?;
+            let first: Value = page.iter().take(MESSAGES_MAX).map(message).collect();
+            Ok(json!({"first": first, "more": page.len() > MESSAGES_MAX}))
+        });
+        let (saved, pending) = tokio::join!(saved, pending);
+        json!({"state": saved, "messages": pending})
+    }
+}
+
+async fn part(read: impl Future<Output = Result<Value, StoreError>>) -> Value {
+    match tokio::time::timeout(TIMEOUT, read).await {
+        Ok(result) => result.unwrap_or_else(|error| json!({"error": error.to_string()})),
+        Err(_) => json!({"error": format!("the store has not answered within {TIMEOUT:?}")}),
+    }
+}
+
+/// Values are sent as text, because JavaScript rounds integers beyond 2^53.
+fn state(saved: &SavedState) -> Value {
+    let bytes = saved.bytes().len();
+    let value = (bytes <= DECODED_BYTES_MAX).then(|| saved.decode().ok()).flatten();
+    json!({"bytes": bytes, "text": value.map(|Lenient(value)| truncated(format!("{value:#}"), STATE_TEXT_BYTES_MAX))})
+}
+
+fn message(message: &PendingMessage) -> Value {
+    json!({
+        "id": message.id().to_string(),
+        "request": message.name(),
+        "alarm": message.alarm(),
+        "due": json::time(message.due()),
+        "is_overdue": message.overdue().is_some(),
+        "attempts": message.attempts(),
+        "retry_at": message.retry_at().map(json::time),
+        "last_error": message.error().map(|it| truncated(it.into(), MESSAGE_TEXT_BYTES_MAX)),
+        "text": message.decode().map(|Lenient(value)| truncated(value.to_string(), MESSAGE_TEXT_BYTES_MAX)),
+    })
+}
+
+fn truncated(text: String, bytes_max: usize) -> String {
+    match (0..=bytes_max).rev().find_map(|end| text.get(..end)) {
+        Some(start) if start.len() < text.len() => format!("{start}… ({} more bytes)", text.len() - start.len()),
+        _ => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn text_is_truncated_between_characters() {
+        assert_eq!([3, 4, 5].map(|max| super::truncated("äö".into(), max)), ["ä… (2 more bytes)", "äö", "äö"]);
+    }
+}
