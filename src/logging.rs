@@ -7,6 +7,9 @@
 //! A thread-local default subscriber would be simpler, but once one has been set, `tracing` stops forwarding to the `log` crate in the
 //! whole process.
 
+#[cfg(feature = "runtime")]
+pub(crate) mod repeats;
+
 use std::cell::OnceCell;
 use std::fmt::{self, Display};
 
@@ -16,8 +19,11 @@ use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 /// A log line with its captured values. Calling it writes the line.
 pub(crate) type Line = Box<dyn FnOnce() + Send>;
 
+/// Takes a line, and its message if it is a warning.
+type Sink = Box<dyn Fn(Option<&'static str>, Line)>;
+
 thread_local! {
-    static SINK: OnceCell<Box<dyn Fn(Line)>> = const { OnceCell::new() };
+    static SINK: OnceCell<Sink> = const { OnceCell::new() };
 }
 
 /// The log targets. Users filter on them, so they are stable and documented in the operator's guide.
@@ -45,11 +51,15 @@ macro_rules! line {
     ($target:ident, [$($name:ident $(= $value:expr)?),*], $level:ident!($($line:tt)*)) => {
         if $crate::logging::is_on($crate::logging::line!(@level $level)) {
             $($crate::logging::line!(@copy $name $(= $value)?);)*
-            $crate::logging::write(move || tracing::$level!(target: $crate::logging::target::$target, $($line)*));
+            let warning = $crate::logging::line!(@warning $level $($line)*);
+            $crate::logging::write(warning, move || tracing::$level!(target: $crate::logging::target::$target, $($line)*));
         }
     };
     (@copy $name:ident) => { let $name = $name.to_owned(); };
     (@copy $name:ident = $value:expr) => { let $name = $value; };
+    (@warning warn $message:tt $(,)?) => { Some($message) };
+    (@warning warn $field:tt $($rest:tt)+) => { $crate::logging::line!(@warning warn $($rest)+) };
+    (@warning $level:ident $($line:tt)*) => { None };
     (@level error) => { tracing::Level::ERROR };
     (@level warn) => { tracing::Level::WARN };
     (@level info) => { tracing::Level::INFO };
@@ -89,11 +99,11 @@ fn is_forwarded(level: Level) -> bool {
     level <= log::STATIC_MAX_LEVEL && level <= log::max_level()
 }
 
-/// Passes a line to this thread's sink, or writes it directly if there is none.
-pub(crate) fn write(line: impl FnOnce() + Send + 'static) {
+/// Passes a line to this thread's sink, or writes it directly if there is none. The sink folds lines with the same `warning`.
+pub(crate) fn write(warning: Option<&'static str>, line: impl FnOnce() + Send + 'static) {
     // The sink is already gone while a thread exits.
     let _ = SINK.try_with(|sink| match sink.get() {
-        Some(take) => take(Box::new(line)),
+        Some(take) => take(warning, Box::new(line)),
         None => line(),
     });
 }
@@ -103,7 +113,7 @@ pub(crate) fn write(line: impl FnOnce() + Send + 'static) {
 /// # Panics
 /// If this thread already has a sink.
 #[cfg(feature = "runtime")]
-pub(crate) fn redirect_to(take: impl Fn(Line) + 'static) {
+pub(crate) fn redirect_to(take: impl Fn(Option<&'static str>, Line) + 'static) {
     SINK.with(|sink| assert!(sink.set(Box::new(take)).is_ok(), "this thread already has a log sink"));
 }
 

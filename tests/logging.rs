@@ -147,7 +147,7 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
 
     start(&supervisor, "poor", "fails").await;
     next_event(&mut events, |event| matches!(event, Event::ChildExited { .. })).await;
-    let line = lines.with("child failed; see").expect("it is logged");
+    let line = lines.with("child failed; see its error scope=\"jobs\"").expect("it is logged");
     for part in ["WARN", "node{name=\"n1\"}", "scope=\"jobs\"", "child=poor", "error=no database"] {
         assert!(line.contains(part), "{part:?} in {line:?}");
     }
@@ -343,4 +343,24 @@ async fn a_child_that_does_not_stop_in_time_is_warned_of() {
     supervisor.wait_until_running("deaf-child", LONG).await.unwrap();
     supervisor.terminate_child("deaf-child").await.unwrap();
     logged(&lines, &["WARN", "did not stop in time", "child=deaf-child"]).await;
+}
+
+/// Goal: like warnings are folded, and none is missing from the count. Method: 200 children fail once.
+#[tokio::test]
+async fn many_like_warnings_are_counted_in_one_line() {
+    let lines = lines();
+    let config = Config { name: Some("folds".into()), settle_timeout: Some(Duration::ZERO), ..Config::default() };
+    let node = Node::builder(config).start().await.unwrap();
+    let supervisor = node.scope("many").kind_fn("fails", |_, _| async { Err("boom".into()) }).join().await.unwrap();
+    let mut events = supervisor.events();
+    for number in 0..200 {
+        start(&supervisor, &format!("job-{number}"), "fails").await;
+        next_event(&mut events, |event| matches!(event, Event::ChildCompleted { .. })).await;
+    }
+    node.leave().await.unwrap();
+    let text = String::from_utf8_lossy(&lines.written.lock().unwrap()).into_owned();
+    let warnings = text.lines().filter(|it| it.contains("\"folds\"") && it.contains("child failed; see"));
+    let times = |line: &str| line.split(' ').find_map(|it| it.strip_prefix("times=")?.parse().ok()).unwrap_or(1);
+    let counts: Vec<u64> = warnings.map(times).collect();
+    assert!(counts.iter().sum::<u64>() == 200 && counts.len() < 50, "{counts:?}");
 }

@@ -58,9 +58,15 @@ pub enum HistoryEvent {
     StoreFailed,
     /// The store works again on a node.
     StoreRecovered,
+    /// A child was removed although nobody terminated it, or its spec lost to a concurrent start. `detail` says why. An idle child is
+    /// recorded as `Stopped` instead, and one that is done as `Completed`.
+    Removed = 23,
+    /// A state was not handed over to the next run, or a last save was not confirmed. `detail` says why.
+    StateLost = 24,
     /// An event of a later version of haulout.
+    // serde needs it last, and its discriminant is released.
     #[serde(other)]
-    Unknown,
+    Unknown = 22,
 }
 
 /// Something that a node has done or observed. `Display` gives a sentence without the time and the node.
@@ -69,6 +75,9 @@ pub enum HistoryEvent {
 pub struct HistoryEntry {
     /// When it happened, or when the first of those that it stands for did.
     pub at: SystemTime,
+    /// When the last of those that it stands for happened. `None` for a single event, and for a summary from a node of 0.1.2.
+    #[serde(default)]
+    pub last_at: Option<SystemTime>,
     /// The node that has recorded it.
     pub node: Arc<str>,
     /// What happened.
@@ -121,6 +130,8 @@ impl HistoryEntry {
             Undrained => with(format!("{member} was undrained"), " by "),
             StoreFailed => with("the store failed".into(), ": "),
             StoreRecovered => "the store works again".into(),
+            Removed => with(format!("{was} removed"), ": "),
+            StateLost => with("lost state".into(), ": "),
             Unknown => with("something unknown happened".into(), ": "),
         }
     }
@@ -128,6 +139,14 @@ impl HistoryEntry {
     /// Whether it is about one child or many.
     pub fn is_about_children(&self) -> bool {
         self.event <= HistoryEvent::RestartRequested
+            || matches!(self.event, HistoryEvent::Removed | HistoryEvent::StateLost)
+    }
+
+    /// Adds the count and the times of a similar entry.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn absorb(&mut self, other: &HistoryEntry) {
+        self.last_at = Some(self.last_at.unwrap_or(self.at).max(other.last_at.unwrap_or(other.at)));
+        (self.at, self.count) = (self.at.min(other.at), self.count.saturating_add(other.count));
     }
 }
 

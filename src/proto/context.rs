@@ -30,11 +30,12 @@ use super::membership::Membership;
 use super::packet::{Codec, Sender};
 use super::simulation::Sites;
 use super::{
-    FaultSites, Identity, InstanceId, Output, Reply, RequestId, Rule, Rules, RunId, STATE_TIMEOUT, ScopeId, Site,
+    FaultSites, Identity, InstanceId, Loss, Output, Reply, RequestId, Rule, Rules, RunId, STATE_TIMEOUT, ScopeId, Site,
     Stats, Time,
 };
 use crate::config::{Config, ConfigError};
 use crate::proto::base::ordered::OrdSet;
+use crate::spec::ChildId;
 use crate::status::{Blocked, Event};
 
 /// How often a [`Notice`] is repeated, for operators who missed it.
@@ -87,6 +88,8 @@ pub(crate) struct Context {
     sites: Sites,
     rng: ChaCha8Rng,
     outputs: VecDeque<Output>,
+    /// `None` unless the caller takes them.
+    losses: Option<Vec<(ScopeId, ChildId, Loss)>>,
     stats: Stats,
     notices: LogThrottle<Notice>,
     subcommands: Subcommands,
@@ -130,6 +133,7 @@ impl Context {
             sites: Sites::new(params.fault_sites, params.instance),
             rng,
             outputs: VecDeque::new(),
+            losses: None,
             stats: Stats::default(),
             notices: LogThrottle::new(NOTICE_INTERVAL, NOTICES_MAX),
             subcommands: Subcommands::default(),
@@ -283,6 +287,21 @@ impl Context {
 
     pub(crate) fn event(&mut self, scope: ScopeId, event: Event) {
         self.outputs.push_back(Output::Event { scope, event });
+    }
+
+    pub(crate) fn keep_losses(&mut self) {
+        self.losses.get_or_insert_default();
+    }
+
+    /// Reports a loss to the history. Only the node that causes or counts it does, so that the cluster records it once.
+    pub(crate) fn note_loss(&mut self, scope: ScopeId, id: &ChildId, loss: Loss) {
+        if let Some(losses) = &mut self.losses {
+            losses.push((scope, id.clone(), loss));
+        }
+    }
+
+    pub(crate) fn take_losses(&mut self) -> Vec<(ScopeId, ChildId, Loss)> {
+        self.losses.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Subscribes a scope to [`notify_scopes`](Self::notify_scopes).

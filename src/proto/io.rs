@@ -1,5 +1,6 @@
 //! The inputs and outputs of the state machine.
 
+use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -529,6 +530,15 @@ pub enum Output {
         /// The connection that was silent.
         conn: ConnId,
     },
+}
+
+/// What is gone, and why. It is only for the history: see [`Node::take_losses`](super::Node::take_losses).
+#[derive(Clone, Debug)]
+pub enum Loss {
+    /// This node has removed a child that nobody terminated.
+    Child(Cow<'static, str>),
+    /// A child's state is lost.
+    State(&'static str),
 }
 
 /// A child to run.

@@ -30,7 +30,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey, ClaimState, Desired, Record};
 use crate::proto::transport::state_transfer::{Content, Missing};
-use crate::proto::{Epoch, InstanceId, Rule};
+use crate::proto::{Epoch, InstanceId, Loss, Rule, ScopeId};
 use crate::spec::Restart;
 use crate::status::reasons::{StartReason, StateStatus};
 
@@ -121,7 +121,8 @@ fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
     is_listed || is_kept_update || new_spec.is_same(old_spec)
 }
 
-fn count_loss(cx: &mut Context, key: &ChildKey, reason: &'static str) {
+fn count_loss(cx: &mut Context, scope: ScopeId, key: &ChildKey, reason: &'static str) {
+    cx.note_loss(scope, key.id(), Loss::State(reason));
     cx.count().states_lost += 1;
     line!(
         SCOPE,
@@ -192,11 +193,16 @@ impl Transfers<'_> {
     }
 
     /// Records that a run ends without the state that it should have handed over. A start that fails passes on what it was given.
-    pub(super) fn hold_missing_state(&mut self, key: &ChildKey, missing: Missing) {
+    pub(super) fn hold_missing_state(&mut self, cx: &mut Context, key: &ChildKey, missing: Missing) {
         if let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Starting && !run.discards_state())
             && !self.states.held.contains_key(key)
         {
             self.states.hold(key, run.epoch(), Content::Missing(missing), None);
+            // A run that fails by itself is recorded as failed, and an idle one has no successor.
+            if missing == Missing::Unsaved && run.phase() == Phase::Stopping && !run.is_stopped_as_idle() {
+                let loss = Loss::State("the run failed or was aborted before handing it over");
+                cx.note_loss(self.table.scope(), key.id(), loss);
+            }
         }
     }
 
@@ -210,6 +216,7 @@ impl Transfers<'_> {
         let had_state = self.states.held.get(key).is_some_and(|held| matches!(held.content, Content::State(_)));
         run.history().has_dropped_state = had_state && run.phase() == Phase::Starting;
         self.states.hold(key, run.epoch(), Content::Missing(Missing::Counted), None);
+        cx.note_loss(self.table.scope(), key.id(), Loss::State("the next run could not decode it"));
         cx.count().states_lost += 1;
         line!(
             SCOPE,
@@ -242,7 +249,12 @@ impl Transfers<'_> {
             Content::Missing(Missing::Unsaved) => (None, StateStatus::Unknown),
             Content::Missing(missing) => {
                 if std::mem::replace(missing, Missing::Counted) == Missing::Lost {
-                    count_loss(cx, key, "the previous run could not hand it over, or the transfer failed");
+                    count_loss(
+                        cx,
+                        self.table.scope(),
+                        key,
+                        "the previous run could not hand it over, or the transfer failed",
+                    );
                 }
                 (None, StateStatus::Lost)
             }
@@ -271,7 +283,7 @@ impl Transfers<'_> {
         if !self.is_last_run(cx, key, held.epoch) {
             let is_desired = self.table.live(key).is_some();
             if self.states.drop_held(key).is_some_and(|held| held.counts_here()) && is_desired {
-                count_loss(cx, key, "the child has started on another node without it");
+                count_loss(cx, self.table.scope(), key, "the child has started on another node without it");
             }
         }
     }

@@ -11,6 +11,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
 use crate::proto::{InstanceId, Node, ScopeId};
+use crate::runtime::observe::history::SendLegacy;
 use crate::runtime::rpc::{Access, Dispatcher};
 
 /// How long a leaving node may wait for another one to take its history.
@@ -127,7 +128,7 @@ pub(super) fn folded(entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
         let is_same = (next.event, &next.node, &next.member, &next.detail)
             == (first.event, &first.node, &first.member, &first.detail);
         if is_same {
-            (first.at, first.count) = (next.at, first.count.saturating_add(next.count));
+            first.absorb(next);
         }
         is_same
     });
@@ -147,10 +148,17 @@ pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
         node.scope_names().iter().filter_map(|name| heir(ScopeId::of(name))).collect::<Vec<_>>()
     };
     for (scope, heir) in dispatcher.read(heirs).await.unwrap_or_default() {
-        let Ok(legacy) = dispatcher.in_loop(move |access| access.histories().legacy(scope)).await else { return };
+        let send_rest = sender(dispatcher.clone(), scope, heir);
+        let Ok(legacy) = dispatcher.in_loop(move |access| access.histories().pass_on(scope, send_rest)).await else {
+            return;
+        };
         let activity = dispatcher.in_loop(|access| access.activity().take()).await.ok();
         send_legacy(dispatcher, heir, Inherit { scope, legacy, activity });
     }
+}
+
+fn sender(dispatcher: Arc<Dispatcher>, scope: ScopeId, heir: InstanceId) -> SendLegacy {
+    Box::new(move |legacy| send_legacy(&dispatcher, heir, Inherit { scope, legacy, activity: None }))
 }
 
 /// Not part of the `async fn`, so that a service does not compile the request's serializer and deserializer again.

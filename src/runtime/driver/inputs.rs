@@ -148,6 +148,7 @@ impl Driver {
                 self.stores.add(name, store, has_messages);
             }
             self.histories.add_scope(parts.name.clone());
+            self.node.write().keep_losses();
             self.scopes.insert(scope, parts);
         }
         self.pending.insert(request, Pending { reply, deadline: None, joining: new.then_some(scope), note: None });

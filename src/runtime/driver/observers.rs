@@ -55,11 +55,12 @@ impl Observers {
             send(scopes, scope, event);
         }
         self.log_writer.report_dropped(now);
+        self.log_writer.report_repeats(Some(now));
     }
 
     /// Returns when [`end_turn`](Self::end_turn) must be called even if nothing else happens.
     pub(super) fn poll_timeout(&self) -> Option<Time> {
-        self.events.poll_timeout()
+        self.events.poll_timeout().into_iter().chain(self.log_writer.poll_timeout()).min()
     }
 
     /// Resolves when the log has made progress while events are waiting for it.
@@ -72,6 +73,7 @@ impl Observers {
 
     /// Waits a limited time for the log to write all lines.
     pub(super) async fn flush_log(&self) {
+        self.log_writer.report_repeats(None);
         let _ = timeout(LOG_WAIT_MAX, self.log_writer.done()).await;
     }
 

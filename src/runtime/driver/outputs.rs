@@ -59,10 +59,25 @@ impl Driver {
         let mut has_performed = false;
         loop {
             // A separate statement, so that the lock is released before the output is performed.
-            let Some(output) = self.node.write().poll_output() else { return has_performed };
+            let Some(output) = self.node.write().poll_output() else { break };
             has_performed = true;
             self.perform(now, output);
         }
+        self.record_losses(now);
+        has_performed
+    }
+
+    fn record_losses(&mut self, now: Time) {
+        let losses = self.node.write().take_losses();
+        for (scope, id, loss) in losses {
+            self.histories.record((now, now), scope, Note::of_loss(&id, loss));
+        }
+    }
+
+    /// Sends the rest of the history, as the last call of a leaving node.
+    fn pass_history_on(&mut self, now: Time) {
+        self.record_losses(now);
+        self.histories.pass_rest_on();
     }
 
     fn perform(&mut self, now: Time, output: Output) {
@@ -88,6 +103,7 @@ impl Driver {
             Output::NoCalls { host } => self.dispatcher.unreachable(host),
             Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
             Output::DrainCalls => {
+                self.pass_history_on(now);
                 self.exit.drains_calls = true;
                 self.upgrades.iter_mut().for_each(|(conn, upgrade)| upgrade.is_closing |= *conn >= ConnId::accepted(0));
                 self.dispatcher.drain_all();
@@ -122,7 +138,11 @@ impl Driver {
             Output::Event { scope, event } => self.emit(now, scope, event),
             Output::Members { scope } => self.publish_members(scope),
             Output::Standing(standing) => self.observers.standing.replace(standing),
-            Output::Left => self.exit.left = true,
+            Output::Left => {
+                // A leave that has timed out does not drain its calls.
+                self.pass_history_on(now);
+                self.exit.left = true;
+            }
         }
     }
 

@@ -10,15 +10,15 @@ use crate::proto::Time;
 use crate::spec::ChildId;
 use crate::status::{Event, MemberInfo, NotRunning, Outcome, SilentMember, StoreStatus};
 
-/// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk. Warnings and errors have a
-/// limit of their own, so that other lines can't crowd them out.
+/// The rate limit for event lines: more than anyone reads. Without it, a failing batch could fill a disk. Errors have a limit of their
+/// own, so that other lines can't crowd them out. Warnings need none, because the log writer folds them.
 const LINES_PER_SECOND_MAX: u32 = 50;
 
 /// The rate-limited event log of one node.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
     since: Time,
-    /// The lines below and from the level WARN.
+    /// The lines below and at the level ERROR.
     lines: [u32; 2],
     left_out: u64,
 }
@@ -27,10 +27,10 @@ impl EventLog {
     /// Logs an event of a scope.
     pub(crate) fn event(&mut self, now: Time, scope: &str, event: &Event) {
         self.advance(now);
-        let level = level_of(event);
-        if logging::is_on(level) && self.try_acquire(level) {
+        let (level, warning) = level_of(event);
+        if logging::is_on(level) && (warning.is_some() || self.try_acquire(level)) {
             let (scope, event) = (scope.to_owned(), event.clone());
-            logging::write(move || write(&scope, &event));
+            logging::write(warning, move || write(&scope, &event));
         }
     }
 
@@ -62,7 +62,7 @@ impl EventLog {
 
     /// Counts a line against the rate limit, and returns whether it may be written.
     fn try_acquire(&mut self, level: Level) -> bool {
-        let lines = &mut self.lines[usize::from(level <= Level::WARN)];
+        let lines = &mut self.lines[usize::from(level == Level::ERROR)];
         let has_room = *lines < LINES_PER_SECOND_MAX;
         if has_room {
             *lines += 1;
@@ -73,12 +73,12 @@ impl EventLog {
     }
 }
 
-/// Defines the line of each event. The loop needs only its level, and a worker thread writes it.
+/// Defines the line of each event. The loop needs only its level and the message of a warning, and a worker thread writes it.
 macro_rules! event_lines {
     (in $scope:ident: $($event:pat => $level:ident!($($line:tt)*),)*) => {
         #[allow(unused_variables, reason = "the patterns bind the values of the line")]
-        fn level_of(event: &Event) -> Level {
-            match event { $($event => line!(@level $level),)* }
+        fn level_of(event: &Event) -> (Level, Option<&'static str>) {
+            match event { $($event => (line!(@level $level), line!(@warning $level $($line)*)),)* }
         }
 
         fn write($scope: &str, event: &Event) {
@@ -167,7 +167,7 @@ mod tests {
         let now = Time::from_nanos(5_000_000_000);
         log.advance(now);
         let taken = (0..LINES_PER_SECOND_MAX + 7).filter(|_| log.try_acquire(Level::INFO)).count();
-        assert_eq!((taken, log.left_out, log.try_acquire(Level::WARN)), (LINES_PER_SECOND_MAX as usize, 7, true));
+        assert_eq!((taken, log.left_out, log.try_acquire(Level::ERROR)), (LINES_PER_SECOND_MAX as usize, 7, true));
         log.advance(now + Duration::from_secs(1));
         assert!(log.try_acquire(Level::INFO));
         assert_eq!(log.left_out, 0);

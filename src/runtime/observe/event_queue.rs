@@ -93,7 +93,7 @@ mod tests {
         let (scope, mut queue) = (ScopeId::of("jobs"), EventQueue::default());
         let line = || {
             let (go_on, released) = mpsc::channel::<()>();
-            logging::write(move || {
+            logging::write(None, move || {
                 let _ = released.recv_timeout(LONG);
             });
             go_on

@@ -31,6 +31,8 @@ const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The notable entries of the timeline and of the stories.
 pub(crate) type Legacy = [Vec<HistoryEntry>; 2];
+/// Sends entries to the member that keeps the history of a leaving node.
+pub(crate) type SendLegacy = Box<dyn Fn(Legacy) + Send + Sync>;
 
 /// The notable and the routine entries of one view, each with its position in this node's history.
 struct View {
@@ -75,14 +77,24 @@ struct ScopeHistory {
     bursts: Bursts,
     is_settled: bool,
     is_store_failing: bool,
+    /// During a leave, the position up to which the history has been passed on, and where the rest goes.
+    heir: Option<(u64, SendLegacy)>,
 }
 
 impl ScopeHistory {
+    /// Returns the latest notable entries after a position.
+    fn legacy(&self, after: u64) -> Legacy {
+        [&self.timeline, &self.stories].map(|view| {
+            let latest = view.entries[0].iter().rev().filter(|(position, _)| *position > after);
+            latest.take(PASSED_ON_MAX).map(|(_, it)| it.clone()).collect()
+        })
+    }
+
     fn publish(&mut self, entry: HistoryEntry, is_routine: bool) {
         use HistoryEvent::*;
         // The other events have lines of their own, with other levels.
         let is_logged = match entry.event {
-            Moved | TakenOver | Restarted | Completed => true,
+            Moved | TakenOver | Restarted | Completed | Removed => true,
             StartRequested | Terminated | Updated | RestartRequested | Applied | Drained | Undrained => true,
             Started | Stopped => !is_routine,
             _ => false,
@@ -121,7 +133,8 @@ impl Histories {
 
     pub(crate) fn add_scope(&mut self, name: Arc<str>) {
         let (timeline, stories, bursts) = (View::new(TIMELINE_MAX), View::new(STORIES_MAX), Bursts::default());
-        let history = ScopeHistory { name, timeline, stories, bursts, is_settled: false, is_store_failing: false };
+        let history =
+            ScopeHistory { name, timeline, stories, bursts, is_settled: false, is_store_failing: false, heir: None };
         self.scopes.insert(ScopeId::of(&history.name), history);
     }
 
@@ -136,7 +149,8 @@ impl Histories {
         let Note { event, child, kind, member, detail, subject, is_routine } = note;
         let (at, node, origin) =
             (self.wall_at_zero + at.since(Time::ZERO), self.node.0.clone(), (self.node.1, self.position));
-        let entry = HistoryEntry { at, node, event, child, kind, count: 1, member, detail, origin, subject };
+        let entry =
+            HistoryEntry { at, last_at: None, node, event, child, kind, count: 1, member, detail, origin, subject };
         trace(Trace::History(&entry));
         if entry.child.is_none() {
             return history.publish(entry, is_routine);
@@ -196,15 +210,36 @@ impl Histories {
 
     /// Returns all entries about one child. The timeline remembers a command after many moves have displaced its story.
     pub(crate) fn story(&self, scope: ScopeId, id: &ChildId) -> Vec<HistoryEntry> {
-        let views = self.scopes.get(&scope).into_iter().flat_map(|history| [&history.stories, &history.timeline]);
-        let entries = views.flat_map(|view| view.select(|_, entry| entry.child.as_ref() == Some(id)));
-        entries.map(|entry| (entry.origin, entry)).collect::<OrdMap<_, _>>().into_values().collect()
+        let Some(history) = self.scopes.get(&scope) else { return Vec::new() };
+        let is_about = |entry: &HistoryEntry| entry.child.as_ref() == Some(id);
+        let story = history.stories.select(|_, entry| is_about(entry));
+        // A summary is numbered after the entries that it stands for, and would count them again.
+        let is_in_story = |entry: &HistoryEntry| {
+            story.iter().any(|it| (it.event, it.origin.0) == (entry.event, entry.origin.0) && it.origin <= entry.origin)
+        };
+        let mut entries = history.timeline.select(|_, entry| is_about(entry) && !is_in_story(entry));
+        entries.extend(story);
+        entries
     }
 
-    /// Returns what this node passes on when it leaves.
-    pub(crate) fn legacy(&self, scope: ScopeId) -> Legacy {
-        let latest = |view: &View| view.entries[0].iter().rev().take(PASSED_ON_MAX).map(|(_, it)| it.clone()).collect();
-        self.scopes.get(&scope).map(|history| [latest(&history.timeline), latest(&history.stories)]).unwrap_or_default()
+    /// Returns what this node passes on when it begins to leave. [`pass_rest_on`](Self::pass_rest_on) gives later entries to `send_rest`.
+    pub(crate) fn pass_on(&mut self, scope: ScopeId, send_rest: SendLegacy) -> Legacy {
+        self.end_bursts(None);
+        let Some(history) = self.scopes.get_mut(&scope) else { return Legacy::default() };
+        history.heir = Some((self.position, send_rest));
+        history.legacy(0)
+    }
+
+    /// Sends what was recorded or inherited during the leave, if anything.
+    pub(crate) fn pass_rest_on(&mut self) {
+        self.end_bursts(None);
+        for history in self.scopes.values_mut() {
+            let Some((after, send)) = history.heir.take() else { continue };
+            let rest = history.legacy(after);
+            if rest.iter().any(|entries| !entries.is_empty()) {
+                send(rest);
+            }
+        }
     }
 
     /// Keeps what a leaving node has passed on.

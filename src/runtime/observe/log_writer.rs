@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use tracing::{Span, error_span};
 
 use super::workers::{DeliveryQueue, Workers};
+use crate::logging::repeats::Repeats;
 use crate::logging::{self, Line, line, target};
 use crate::proto::Time;
 use crate::runtime::sync::lock;
@@ -54,6 +55,7 @@ pub(crate) struct LogWriter {
     /// Dropped lines that no warning has mentioned yet.
     unreported: AtomicU64,
     last_report: Mutex<Time>,
+    repeats: Mutex<Repeats>,
 }
 
 #[derive(Default)]
@@ -82,16 +84,18 @@ impl LogWriter {
             let _counted = Counted(&counts);
             span.get().in_scope(line);
         });
-        let (submitted, left_out, unreported, last_report) = Default::default();
-        Arc::new(LogWriter { queue, submitted, written, left_out, unreported, last_report })
+        let (submitted, left_out, unreported, last_report, repeats) = Default::default();
+        Arc::new(LogWriter { queue, submitted, written, left_out, unreported, last_report, repeats })
     }
 
     /// Redirects the lines of this thread to a worker thread.
     pub(crate) fn begin(workers: &Workers, span: NodeSpan) -> Arc<Self> {
         let writer = LogWriter::new(workers, span);
         let takes = Arc::downgrade(&writer);
-        logging::redirect_to(move |line| {
-            if let Some(writer) = takes.upgrade() {
+        logging::redirect_to(move |warning, line| {
+            if let Some(writer) = takes.upgrade()
+                && warning.is_none_or(|it| lock(&writer.repeats).admit(it))
+            {
                 writer.take(line);
             }
         });
@@ -139,6 +143,21 @@ impl LogWriter {
         }
     }
 
+    /// Returns when [`report_repeats`](Self::report_repeats) is due.
+    pub(crate) fn poll_timeout(&self) -> Option<Time> {
+        lock(&self.repeats).poll_timeout().map(|due| Time::ZERO + due)
+    }
+
+    /// Sums up the bursts of warnings that have ended by `now`, or all.
+    pub(crate) fn report_repeats(&self, now: Option<Time>) {
+        let ended = lock(&self.repeats).take_ended(now.map(|now| now.since(Time::ZERO)));
+        for (warning, times) in ended {
+            self.take(Box::new(move || {
+                tracing::warn!(target: target::NODE, times, warning, "a warning was repeated; see its earlier lines");
+            }));
+        }
+    }
+
     /// Logs the number of dropped lines, if the queue has room.
     pub(crate) fn report_dropped(&self, now: Time) {
         let left_out = self.unreported.load(Ordering::Relaxed);
@@ -168,13 +187,13 @@ mod tests {
         let workers = Workers::start(0).unwrap();
         let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
         let (go_on, released) = mpsc::channel::<()>();
-        logging::write(move || {
+        logging::write(None, move || {
             let _ = released.recv();
         });
         let (writes, written) = mpsc::channel();
         for number in 1..WAITING_MAX + 7 {
             let writes = writes.clone();
-            logging::write(move || writes.send(number).unwrap());
+            logging::write(None, move || writes.send(number).unwrap());
         }
         assert_eq!((writer.submitted(), writer.left_out()), (WAITING_MAX, 7));
         let now = Time::ZERO + REPORT_INTERVAL;

@@ -12,7 +12,7 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::compat::restore_arguments;
 use crate::proto::scope::desired::{Applying, Step};
-use crate::proto::{Page, Reply, RequestId, Rule, Wakeup};
+use crate::proto::{Loss, Page, Reply, RequestId, Rule, Wakeup};
 use crate::spec::{ChildSet, ChildSpec, Revision};
 
 #[cfg(test)]
@@ -141,6 +141,8 @@ impl Api<'_> {
         });
         applying.unanswered += unlisted.len();
         for key in unlisted {
+            let reason = format!("not in revision {} of the set", applying.set.revision().number);
+            cx.note_loss(self.table.scope(), key.id(), Loss::Child(reason.into()));
             let request = cx.subcommands().next(id);
             self.terminate_child(cx, request, key, 0);
         }

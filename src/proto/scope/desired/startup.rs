@@ -18,7 +18,7 @@ use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
 
 use crate::proto::scope::delivery::Notices;
 use crate::proto::scope::table::{RUNS_PER_STARTUP_VERSION, Table};
-use crate::proto::{Dot, InstanceId, Rule, ScopeId, Time, Wakeup};
+use crate::proto::{Dot, InstanceId, Loss, Rule, ScopeId, Time, Wakeup};
 use crate::spec::{ChildId, ChildSpec, Restart};
 use crate::status::Event;
 
@@ -309,6 +309,13 @@ impl Writer<'_> {
         for key in &keys {
             if let Some(removed) = self.table.remove_desired(key) {
                 let dot = removed.dot;
+                if !removed.is_ended() {
+                    cx.note_loss(
+                        self.table.scope(),
+                        key.id(),
+                        Loss::Child("no longer listed as a start-up child".into()),
+                    );
+                }
                 self.changed(cx, key, Some(removed));
                 self.delivery().queue_removal(cx, key, dot, Notices::new());
             }

@@ -186,8 +186,7 @@ impl Durability<'_> {
 
     fn current_status(&self, cx: &Context) -> StoreStatus {
         let status = &self.state.status;
-        let mut failures = self.channels().filter_map(|channel| channel.failing(cx.now()));
-        let failure = failures.find(|(since, _)| cx.now().since(*since) >= FAILING_MIN).map(|(_, error)| error);
+        let failure = self.channels().find_map(|channel| channel.failing_for(cx.now(), FAILING_MIN));
         let failure = failure.or(self.store.saves.health.failing().map(|(error, _)| error));
         match (&status.other, failure, &status.without) {
             (Some(node), ..) => StoreStatus::OtherStore { node: node.clone() },

@@ -11,7 +11,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::table::Phase;
-use crate::proto::{Epoch, Output, Rule};
+use crate::proto::{Epoch, Loss, Output, Rule};
 use crate::status::reasons::StopReason;
 
 /// After this many consecutive backoffs, about 15 s by default, an on-demand child is removed. A call that still waits starts it again.
@@ -69,15 +69,16 @@ impl Runner<'_> {
             let backoffs = run.past().map_or(0, |history| history.backoffs);
             backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec().is_on_demand()
         });
-        let is_removed = keeps_failing && self.remove_unused(cx, key);
+        let is_removed = keeps_failing && self.remove_unused(cx, key, "started on demand, and kept failing");
         cx.count().removed_failing += u64::from(is_removed);
         is_removed
     }
 
     /// Removes a child that has no run at the moment, unless that is unsafe or the store is failing. Returns whether it has.
-    pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+    pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
         let is_removed = self.may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now()));
         if is_removed {
+            cx.note_loss(self.table.scope(), key.id(), Loss::Child(reason.into()));
             self.writer().remove(cx, key, Some(Notice::Idle));
             self.end_run(cx, key);
         }

@@ -224,7 +224,7 @@ impl Runner<'_> {
         limit.retry = RETRY.after(limit.retry);
         let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
         for (since, key) in slow.cloned().collect::<Vec<_>>() {
-            if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key) {
+            if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key, "no room within on_demand_max") {
                 self.report_full(cx, kind);
             } else {
                 self.note_wait(cx, &key, WaitingFor::Room);

@@ -10,7 +10,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store::{Action, Findings, Wakes};
 use crate::proto::scope::table::{Phase, Run, Wait};
-use crate::proto::{Output, Rule, RunId};
+use crate::proto::{Loss, Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};
 use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
@@ -37,6 +37,7 @@ impl Runner<'_> {
     pub(crate) fn end_temporary(&mut self, cx: &mut Context, key: &ChildKey) {
         if self.table.run(key).is_some_and(|run| run.start_wait().is_some()) {
             cx.count().temporaries_ended += 1;
+            cx.note_loss(self.table.scope(), key.id(), Loss::Child("temporary, and has run on another node".into()));
             self.writer().remove(cx, key, None);
             self.end_run(cx, key);
         }
@@ -143,6 +144,7 @@ impl Runner<'_> {
     fn remove_other_kind(&mut self, cx: &mut Context, key: &ChildKey) {
         self.stop_run(cx, key, StopReason::Superseded { by: None });
         if self.table.live(key).map(|record| record.dot) == self.table.run(key).map(|run| run.version()) {
+            cx.note_loss(self.table.scope(), key.id(), Loss::Child("the saved state belongs to another kind".into()));
             self.writer().remove(cx, key, Some(Notice::Idle));
         }
     }

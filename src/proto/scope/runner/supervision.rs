@@ -11,7 +11,7 @@ use crate::proto::scope::table::{Downtime, Permission, Phase, PreviousRun, Run, 
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
-use crate::proto::{ChildEvent, Epoch, InstanceId, Output, Rule, RunId, StartChild, Time};
+use crate::proto::{ChildEvent, Epoch, InstanceId, Loss, Output, Rule, RunId, StartChild, Time};
 use crate::spec::{Restart, Shutdown};
 use crate::status::reasons::{StartReason, StopReason};
 use crate::status::{Event, Outcome};
@@ -24,6 +24,16 @@ pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
     error.cloned().unwrap_or_else(|| Arc::from("ended before it had started"))
 }
 
+/// Returns why a temporary child is removed, given the reason for which another child would start again.
+fn end_of_temporary(reason: &StartReason) -> String {
+    match reason {
+        StartReason::Moved { from } => format!("temporary, and {from} stopped it for a leave, a drain or a move"),
+        StartReason::TakenOver { from, crashed: true } => format!("temporary, and {from} crashed"),
+        StartReason::TakenOver { from, crashed: false } => format!("temporary, and {from} stopped responding"),
+        _ => "temporary, and its only run has ended".into(),
+    }
+}
+
 impl Runner<'_> {
     /// Starts a child for which all members have given permission, except the `silent` ones.
     pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, silent: Vec<InstanceId>) {
@@ -31,6 +41,7 @@ impl Runner<'_> {
         let epoch = Epoch { birth: record.birth, run: record.value.run };
         if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
             cx.count().temporaries_ended += 1;
+            cx.note_loss(self.table.scope(), key.id(), Loss::Child(end_of_temporary(&self.start_reason(key)).into()));
             self.stop_waiting(cx, key);
             return self.writer().remove(cx, key, None);
         }
@@ -186,8 +197,8 @@ impl Runner<'_> {
             _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),
-            ChildEvent::StateRefused => self.transfers().hold_missing_state(key, Missing::Lost),
-            ChildEvent::StateUnsaved => self.transfers().hold_missing_state(key, Missing::Unsaved),
+            ChildEvent::StateRefused => self.transfers().hold_missing_state(cx, key, Missing::Lost),
+            ChildEvent::StateUnsaved => self.transfers().hold_missing_state(cx, key, Missing::Unsaved),
             ChildEvent::UsesState => self.transfers().note_stateful(key),
             ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
             ChildEvent::MayIdle => self.table.run_mut(key).into_iter().for_each(Run::note_idle_timeout),

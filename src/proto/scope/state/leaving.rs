@@ -8,7 +8,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::roster::is_staying;
 use crate::proto::transport::state_transfer::{Content, Missing, Stage};
-use crate::proto::{InstanceId, Rule};
+use crate::proto::{InstanceId, Loss, Rule};
 use crate::spec::ChildId;
 
 /// How many children a log line names.
@@ -111,7 +111,10 @@ impl Transfers<'_> {
         self.drop_outdated_states(cx);
         let (mut lost, mut interrupted) = (Vec::new(), Vec::new());
         for (key, held) in self.states.held.iter().filter(|(key, _)| !self.is_safe_elsewhere(key)) {
-            cx.count().states_lost += u64::from(held.counts_here());
+            if held.counts_here() {
+                cx.count().states_lost += 1;
+                cx.note_loss(self.table.scope(), key.id(), Loss::State("its node left before another one took it"));
+            }
             if matches!(held.content, Content::State(_)) {
                 lost.push(key.id().clone());
                 let is_sending = |owner| self.stage_to(cx, key, owner) == Some(Stage::Sending);

@@ -72,7 +72,7 @@ impl Transfers<'_> {
         // No run will start that could count it.
         if content == Content::Missing(Missing::Lost) && self.table.owner(key).is_none() {
             content = Content::Missing(Missing::Counted);
-            count_loss(cx, key, "its node has left, and no other node can run the child");
+            count_loss(cx, self.table.scope(), key, "its node has left, and no other node can run the child");
         }
         let is_state = matches!(content, Content::State(_));
         self.retain_partials(key, |sender, other| other.epoch > epoch || !is_state && sender != from);

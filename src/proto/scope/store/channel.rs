@@ -164,6 +164,15 @@ impl Channel {
         self.failing.as_ref().filter(|_| is_recent).map(|(since, error)| (*since, error))
     }
 
+    /// Returns the last error if requests have kept failing for `duration`. The time after a failure counts only while a retry is
+    /// pending, because another channel may have taken the work over. A much later request is not a retry.
+    pub(crate) fn failing_for(&self, now: Time, duration: Duration) -> Option<&StoreError> {
+        let (since, error) = self.failing.as_ref()?;
+        let next = self.in_flight.map_or(now, |request| request.sent);
+        let until = if self.is_busy() { now } else { now.min(self.ready_at) };
+        (next.since(self.ready_at) < FAILURE_AGE_MAX && until.since(*since) >= duration).then_some(error)
+    }
+
     /// Returns the error for something that has waited too long for this channel.
     pub(crate) fn error(&self, now: Time) -> StoreError {
         self.failing(now).map_or(StoreError::Timeout, |(_, error)| error.clone())

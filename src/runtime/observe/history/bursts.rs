@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::admin::{HistoryEntry, HistoryEvent};
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
-use crate::spec::Kind;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::spec::{ChildId, Kind};
 
 /// How many entries of a burst name their child.
 const NAMED_MAX: u32 = 5;
@@ -24,6 +24,8 @@ struct Burst {
     last: Time,
     named: u32,
     summary: Option<HistoryEntry>,
+    /// The children in the summary, for events that one child may repeat quickly.
+    children: OrdSet<ChildId>,
 }
 
 impl Burst {
@@ -46,14 +48,28 @@ impl Bursts {
         if self.0.len() >= BURSTS_MAX && !self.0.contains_key(&key) {
             key = (entry.event, is_routine, None, None, None);
         }
-        let burst = self.0.entry(key).or_insert(Burst { began: now, last: now, named: 0, summary: None });
+        let burst = self.0.entry(key).or_insert(Burst {
+            began: now,
+            last: now,
+            named: 0,
+            summary: None,
+            children: OrdSet::new(),
+        });
         (burst.last, burst.named) = (now, burst.named.saturating_add(1));
+        if burst.named > NAMED_MAX
+            && matches!(entry.event, HistoryEvent::Failed | HistoryEvent::Declined | HistoryEvent::Restarted)
+        {
+            burst.children.extend(entry.child.clone());
+        }
         match &mut burst.summary {
             _ if burst.named <= NAMED_MAX => return true,
             None => burst.summary = Some(entry.clone()),
             Some(summary) => {
-                summary.count += 1;
+                summary.absorb(entry);
                 summary.child.take_if(|child| Some(&*child) != entry.child.as_ref());
+                if burst.children.len() > 1 {
+                    summary.count = burst.children.len() as u64;
+                }
                 summary.kind.take_if(|kind| Some(&*kind) != entry.kind.as_ref());
                 summary.member.take_if(|member| Some(&*member) != entry.member.as_ref());
                 summary.detail.take_if(|detail| Some(&*detail) != entry.detail.as_ref());

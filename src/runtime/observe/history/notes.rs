@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::admin::HistoryEvent;
-use crate::proto::{Command, InstanceId, Reply, ScopeId, StartChild};
+use crate::proto::{Command, InstanceId, Loss, Reply, ScopeId, StartChild};
 use crate::spec::{ChildId, Kind};
 use crate::status::reasons::{StartReason, StopReason};
 use crate::status::{Event, MemberInfo, Outcome, StoreStatus};
@@ -68,6 +68,13 @@ impl Note {
         })
     }
 
+    pub(crate) fn of_loss(id: &ChildId, loss: Loss) -> Self {
+        match loss {
+            Loss::Child(reason) => Note::new(HistoryEvent::Removed, Some(id), Some(reason.into())),
+            Loss::State(reason) => Note::new(HistoryEvent::StateLost, Some(id), Some(reason.into())),
+        }
+    }
+
     pub(super) fn of_event(event: &Event) -> Option<Self> {
         use HistoryEvent::*;
         Some(match event {
@@ -79,6 +86,9 @@ impl Note {
             }
             Event::DuplicateResolved { id, lasted } => {
                 Note::new(RanTwice, Some(id), Some(format!("{lasted:.1?}").into()))
+            }
+            Event::StartLost { id, .. } => {
+                Note::new(Removed, Some(id), Some("replaced by a concurrent start with another spec".into()))
             }
             Event::MemberUp(member) => {
                 let version = (!member.version.is_empty()).then(|| (*member.version).into());

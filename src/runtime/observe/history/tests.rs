@@ -66,7 +66,7 @@ fn a_follower_gets_what_a_node_has_inherited() {
     stop(&mut leaving, 0, 1);
     stop(&mut staying, 5, 2);
     let (_, position) = staying.timeline(scope(), 0);
-    staying.inherit(scope(), leaving.legacy(scope()));
+    staying.inherit(scope(), leaving.pass_on(scope(), Box::new(drop)));
     assert_eq!(staying.timeline(scope(), position).0, leaving.timeline(scope(), 0).0);
     assert_eq!(staying.story(scope(), &id(1)), leaving.story(scope(), &id(1)));
 }

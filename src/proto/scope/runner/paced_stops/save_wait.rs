@@ -8,7 +8,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::runner::Runner;
 use crate::proto::scope::table::{Phase, Run};
-use crate::proto::{Output, Rule, RunId, Time};
+use crate::proto::{Loss, Output, Rule, RunId, Time};
 use crate::spec::{ChildId, Shutdown};
 use crate::status::reasons::StopReason;
 
@@ -144,6 +144,7 @@ impl Runner<'_> {
         }
         if wait.is_unsaved || wait.is_saving && is_aborted {
             cx.count().stops_unsaved += 1;
+            cx.note_loss(self.table.scope(), key.id(), Loss::State("stopped before the store confirmed the last save"));
             stops.unlogged.push(key.id().clone());
             stops.lost_in_leave.extend(cx.is_draining().then(|| key.id().clone()));
             self.set_stops_timer(cx);
