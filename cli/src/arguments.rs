@@ -2,21 +2,26 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::builder::PossibleValuesParser;
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use haulout::admin::Condition;
 use haulout::messages::MessageId;
+use haulout_console::json;
+
+const EVENTS: &str = "started moved taken_over restarted stopped failed declined completed ran_twice removed state_lost start_requested \
+                      terminated updated restart_requested applied member_joined member_left member_crashed member_down drained \
+                      undrained store_failed store_recovered";
 
 const EXIT_CODES: &str = "\
 Exit codes:
   0  fine
   1  something needs attention: a problem, or a child that can't run or move
   2  wrong command line, configuration or input
-  3  no such child, node, state or message
+  3  no such scope, child, node, state or message
   4  no answer; a change may have been made
-  5  refused; nothing was changed";
+  5  refused, as for a wrong key or cluster; nothing was changed";
 
 /// Inspects and changes a running haulout cluster.
 ///
@@ -33,7 +38,7 @@ pub(crate) struct Cli {
 #[derive(Args)]
 #[command(next_help_heading = "Options of all commands")]
 pub(crate) struct Common {
-    /// The configuration of a node, in TOML [default: the HAULOUT_* variables]
+    /// The configuration of a node in TOML, alone or in a table `haulout` [default: the HAULOUT_* variables]
     #[arg(short, long, global = true, value_name = "FILE")]
     pub(crate) config: Option<String>,
     /// A node to connect to, instead of the configured seeds
@@ -56,6 +61,12 @@ pub(crate) enum Command {
     Status,
     /// Lists children
     Children(Children),
+    /// Lists the busiest children and the largest inboxes
+    Top {
+        /// At most this many of each in each scope, up to 1000
+        #[arg(long, default_value = "10", value_parser = clap::value_parser!(u16).range(1..=1000))]
+        limit: u16,
+    },
     /// Shows one child and what has happened to it, also after it has ended
     Describe { id: String },
     /// Explains why a child runs where it does, or nowhere
@@ -82,11 +93,7 @@ pub(crate) enum Command {
     /// Lets a drained node run children again
     Undrain { node: String },
     /// Shows crashes, deploys, moves, failures and commands
-    Events {
-        /// Goes on printing them as they happen
-        #[arg(short, long)]
-        follow: bool,
-    },
+    Events(Events),
     /// Prints the metrics of a node, in the text format of Prometheus
     Metrics { node: String },
     /// Reads or deletes the saved state of a child
@@ -114,6 +121,9 @@ pub(crate) enum Command {
 pub(crate) struct Children {
     /// Only those whose id contains this
     pub(crate) text: Option<String>,
+    /// Matches TEXT in upper and lower case alike
+    #[arg(short, long)]
+    pub(crate) ignore_case: bool,
     /// Only those of this kind
     #[arg(long)]
     pub(crate) kind: Option<String>,
@@ -124,12 +134,56 @@ pub(crate) struct Children {
     #[arg(long, alias = "state", value_delimiter = ',')]
     #[arg(value_parser = PossibleValuesParser::new(Condition::ALL.iter().map(|it| it.as_str())))]
     pub(crate) condition: Vec<String>,
+    /// The order
+    #[arg(long, default_value = "id")]
+    pub(crate) sort: Sort,
+    /// Reverses the order
+    #[arg(short, long)]
+    pub(crate) reverse: bool,
     /// At most this many. The others are counted
     #[arg(long)]
     pub(crate) limit: Option<usize>,
     /// Only the ids, one per line
     #[arg(short, long)]
     pub(crate) quiet: bool,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(crate) enum Sort {
+    Id,
+    /// The most urgent first
+    Condition,
+    Kind,
+    Node,
+    /// The most first
+    Restarts,
+    /// The latest change first
+    Since,
+}
+
+#[derive(Args)]
+pub(crate) struct Events {
+    /// Goes on printing them as they happen, also for scopes that appear later
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    /// Only those since then: 15m, or a time in UTC such as 09:14 or 2026-03-01T09:14:00Z
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| since(text, json::now()))]
+    pub(crate) since: Option<SystemTime>,
+    /// At most this many of the past, the latest ones
+    #[arg(long)]
+    pub(crate) limit: Option<usize>,
+    /// Only those that name this child
+    #[arg(long, value_name = "ID")]
+    pub(crate) child: Option<String>,
+    /// Only those on or about this node
+    #[arg(long)]
+    pub(crate) node: Option<String>,
+    /// Only those of children of this kind
+    #[arg(long)]
+    pub(crate) kind: Option<String>,
+    /// Only those of these types
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(EVENTS.split(' ')))]
+    pub(crate) event: Vec<String>,
 }
 
 #[derive(Args)]
@@ -325,6 +379,9 @@ pub(crate) enum Store {
         /// What to do with messages and alarms [default: add them if that is safe, and otherwise import nothing]
         #[arg(long, value_name = "ACTION")]
         messages: Option<ImportMessages>,
+        /// Imports a file that has more or fewer entries than were exported
+        #[arg(long)]
+        allow_count_mismatch: bool,
         /// The cluster that the file is of, if that is not the configured one
         #[arg(long, value_name = "NAME")]
         from_cluster: Option<String>,
@@ -344,6 +401,36 @@ pub(crate) struct Console {
     /// A host name under which it is reached, as through a proxy. Reading then needs a token
     #[arg(long, value_name = "NAME")]
     pub(crate) allow_host: Vec<String>,
+    /// Shows saved states and pending messages to all who may read. --store implies it
+    #[arg(long)]
+    pub(crate) show_state: bool,
+    #[command(flatten)]
+    pub(crate) database: Database,
+}
+
+impl Cli {
+    /// Parses the program's arguments. A negative number is an ordinary id, and never a flag.
+    pub(crate) fn from_arguments() -> Result<Cli, clap::Error> {
+        fn with_negative_ids(command: clap::Command) -> clap::Command {
+            let is_id = |arg: &clap::Arg| ["id", "child", "text"].contains(&arg.get_id().as_str());
+            let command = command.mut_args(|arg| if is_id(&arg) { arg.allow_negative_numbers(true) } else { arg });
+            command.mut_subcommands(with_negative_ids)
+        }
+        Cli::from_arg_matches(&with_negative_ids(Cli::command()).try_get_matches()?)
+    }
+}
+
+/// Reads a duration before now, or a time as the program prints it. A time of day is the last one that has passed.
+fn since(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
+    if let Ok(ago) = humantime::parse_duration(text) {
+        return Ok(now.checked_sub(ago).unwrap_or(SystemTime::UNIX_EPOCH));
+    }
+    let parse = |text: &str| {
+        ["", ":00", " 00:00:00"].iter().find_map(|rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok())
+    };
+    let today = parse(&format!("{} {text}", &json::timestamp(now)[..10]));
+    let time = today.map(|time| if time > now { time - Duration::from_secs(86_400) } else { time });
+    time.or_else(|| parse(text)).ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
 }
 
 fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {
@@ -362,4 +449,31 @@ fn max_restarts(text: &str) -> Result<(u32, Duration), &'static str> {
 
 fn label(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(name, value)| (name.into(), value.into())).ok_or("write it like zone=east")
+}
+
+#[cfg(test)]
+mod tests {
+    use haulout::admin::HistoryEvent;
+
+    use super::*;
+
+    #[test]
+    fn since_takes_durations_and_printed_times() {
+        let now = humantime::parse_rfc3339("2026-03-02T03:00:00Z").unwrap();
+        let read = |text| since(text, now).ok().map(json::timestamp);
+        for text in ["3h", "00:00", "00:00:00", "2026-03-02", "2026-03-02 00:00:00", "2026-03-02T00:00:00.000Z"] {
+            assert_eq!(read(text).as_deref(), Some("2026-03-02T00:00:00.000Z"), "{text}");
+        }
+        assert_eq!(read("23:50").as_deref(), Some("2026-03-01T23:50:00.000Z"));
+        for text in ["", "15", "25:00", "2026-03-02T00:00:00+02:00", "2026-03-02T00:00:00.000+02:00"] {
+            assert_eq!(read(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_events_are_those_of_the_library() {
+        for name in EVENTS.split(' ') {
+            assert_ne!(serde_json::from_value::<HistoryEvent>(name.into()).unwrap(), HistoryEvent::Unknown, "{name}");
+        }
+    }
 }

@@ -7,6 +7,7 @@ mod events;
 mod members;
 mod status;
 mod store;
+mod top;
 
 use std::process::ExitCode;
 
@@ -20,6 +21,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
     match command {
         Command::Status => status::status(context).await,
         Command::Children(filter) => children::list(context, filter).await,
+        Command::Top { limit } => top::top(context, limit.into()).await,
         Command::Describe { id } => children::describe(context, context.id(&id)?).await,
         Command::Explain { id } => children::explain(context, context.id(&id)?).await,
         Command::Plan(plan) => members::plan(context, plan).await,
@@ -30,7 +32,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Call(call) => changes::call(context, call).await,
         Command::Drain { node, timeout } => members::drain(context, &node, timeout).await,
         Command::Undrain { node } => members::undrain(context, &node).await,
-        Command::Events { follow } => events::events(context, follow).await,
+        Command::Events(options) => events::events(context, options).await,
         Command::Metrics { node } => members::metrics(context, &node).await,
         Command::State(command) => store::state(context, command).await,
         Command::Messages(command) => store::messages::run(context, command).await,

@@ -1,6 +1,8 @@
 //! What every command needs: the output, the configuration, and clients for the chosen scopes.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use haulout::{ChildId, Client, Config};
 use haulout_console::json;
@@ -9,7 +11,12 @@ use crate::arguments::Common;
 use crate::failure::{Failure, Result};
 use crate::output::Output;
 
+/// Each search for new scopes opens a connection and asks every node.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
+
 pub(crate) struct Context {
+    /// It is read once, because the file may be a pipe.
+    config: OnceLock<Config>,
     common: Common,
     pub(crate) out: Output,
 }
@@ -28,12 +35,13 @@ fn operator(tool: &str) -> String {
 
 impl Context {
     pub(crate) fn new(common: Common) -> Self {
-        Context { out: Output { is_json: common.json }, common }
+        Context { out: Output { is_json: common.json }, common, config: OnceLock::new() }
     }
 
     pub(crate) fn id(&self, text: &str) -> Result<ChildId> {
-        if !self.common.hex {
-            return Ok(ChildId::new(text)?);
+        // Scripts pass the printed form of a byte id with --hex.
+        if !self.common.hex || json::parse_id(text).is_ok_and(|id| id.as_bytes() != text.as_bytes()) {
+            return Ok(json::parse_id(text)?);
         }
         let bytes = json::from_hex(text.strip_prefix("0x").unwrap_or(text));
         Ok(ChildId::new(
@@ -42,7 +50,12 @@ impl Context {
     }
 
     pub(crate) fn config(&self) -> Result<Config> {
-        haulout::doctor::program::load(self.common.config.as_deref(), crate::output::warn).map_err(Failure::usage)
+        if let Some(config) = self.config.get() {
+            return Ok(config.clone());
+        }
+        let config = haulout::doctor::program::load(self.common.config.as_deref(), crate::output::warn)
+            .map_err(Failure::usage)?;
+        Ok(self.config.get_or_init(|| config).clone())
     }
 
     /// Returns the configuration with seeds. That of a node has none if the nodes find each other through a store.
@@ -76,6 +89,24 @@ impl Context {
             clients.push(Client::connect_as_operator(config.clone(), scope, &operator(tool)).await?);
         }
         Ok(clients)
+    }
+
+    /// Connects to each scope that appears besides the `known` ones, unless `--scope` names one. Only a wrong configuration ends it.
+    pub(crate) async fn watch_scopes(&self, mut known: Vec<String>, found: impl Fn(Client)) -> Result {
+        let config = self.client_config()?;
+        loop {
+            tokio::time::sleep(DISCOVERY_INTERVAL).await;
+            // The clients of the known scopes report an outage.
+            for scope in self.scopes(&config).await.unwrap_or_default() {
+                if !known.contains(&scope)
+                    && let Ok(client) =
+                        Client::connect_as_operator(config.clone(), &scope, &operator("command line")).await
+                {
+                    known.push(scope);
+                    found(client);
+                }
+            }
+        }
     }
 
     /// Connects to the scope that `--scope` names, or else to the only one.

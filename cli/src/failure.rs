@@ -54,7 +54,13 @@ impl From<SpecError> for Failure {
 
 impl From<ConnectError> for Failure {
     fn from(error: ConnectError) -> Self {
-        Failure::new(if matches!(error, ConnectError::Setup(_)) { Exit::Usage } else { Exit::Unanswered }, error)
+        let exit = match error {
+            ConnectError::Setup(_) => Exit::Usage,
+            _ if error.is_unknown_scope() => Exit::NotFound,
+            _ if error.is_mismatch() => Exit::Refused,
+            _ => Exit::Unanswered,
+        };
+        Failure::new(exit, error)
     }
 }
 

@@ -9,15 +9,13 @@ mod values;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 use crate::arguments::{Cli, Command};
 use crate::context::Context;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
 fn main() -> ExitCode {
-    let Cli { common, command } = match Cli::try_parse() {
+    let Cli { common, command } = match Cli::from_arguments() {
         Ok(cli) => cli,
         Err(error) if error.use_stderr() && std::env::args_os().any(|word| word == "--json") => {
             Output { is_json: true }.error(Exit::Usage, error.to_string().trim_start_matches("error: ").trim_end());

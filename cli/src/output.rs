@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use haulout_console::json;
+use haulout_console::json::{self, is_unsafe};
 use serde_json::{Value, json};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
@@ -44,12 +44,6 @@ impl Write for Stdout {
     fn flush(&mut self) -> io::Result<()> {
         Stdout::unless_closed(io::stdout().flush(), ())
     }
-}
-
-/// Whether a character could drive a terminal, or reorder the text around it.
-fn is_unsafe(it: char) -> bool {
-    it.is_control()
-        || matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 fn escaped(text: &str) -> String {
@@ -216,6 +210,11 @@ pub(crate) fn age(since: SystemTime) -> String {
 pub(crate) fn clock(time: SystemTime) -> String {
     let (time, now) = (json::timestamp(time), json::timestamp(json::now()));
     if time[..10] == now[..10] { time[11..19].into() } else { format!("{} {}", &time[..10], &time[11..19]) }
+}
+
+/// Formats a time of the past with its age, such as `09:14:02 UTC, 12m ago`.
+pub(crate) fn moment(time: SystemTime) -> String {
+    format!("{} UTC, {} ago", clock(time), age(time))
 }
 
 pub(crate) fn children(count: usize) -> String {

@@ -1,6 +1,8 @@
 //! The answers of a cluster as JSON, for the page and for `haulout --json`. Scripts rely on the names, so only add to them.
 #![allow(missing_docs, reason = "each function is named after what it converts")]
 
+mod ids;
+
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
@@ -8,9 +10,12 @@ use haulout::admin::{
     Activity, BusyChildren, ChildDescription, ChildLoad, ChildSummary, Condition, Counts, Explanation, Failures,
     FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, Problem, Report, ScopeStatus,
 };
+use haulout::messages::PendingMessage;
 use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};
+
+pub use self::ids::{id_text, is_unsafe, parse_id, with_id_text};
 
 /// The last second that RFC 3339 can express.
 const YEAR_9999: Duration = Duration::from_secs(253_402_300_799);
@@ -65,8 +70,8 @@ fn member(member: &MemberStatus) -> Value {
 
 fn problem(problem: &Problem) -> Value {
     json!({
-        "text": problem.text,
-        "child": problem.child.as_ref().map(ToString::to_string),
+        "text": with_id_text(&problem.text, problem.child.as_ref()),
+        "child": problem.child.as_ref().map(id_text),
         "kind": problem.kind,
         "since": problem.since.map(time),
         "is_effect": problem.is_effect,
@@ -99,7 +104,7 @@ fn failures(Failures { count, first, last, next_retry, .. }: Failures) -> Value 
 
 fn load(load: &ChildLoad) -> Value {
     json!({
-        "id": load.id.to_string(),
+        "id": id_text(&load.id),
         "kind": load.kind,
         "node": load.node,
         "requests_per_minute": load.requests_per_minute,
@@ -123,7 +128,7 @@ pub fn activity(activity: &Activity) -> Value {
 
 pub fn child(child @ ChildSummary { info, condition, other_node, .. }: &ChildSummary) -> Value {
     json!({
-        "id": info.id.to_string(),
+        "id": id_text(&info.id),
         "kind": info.kind,
         "condition": condition,
         "state": info.state.to_string(),
@@ -160,9 +165,10 @@ pub fn explanation(explanation: &Explanation) -> Value {
 pub fn entry(entry: &HistoryEntry) -> Value {
     json!({
         "at": time(entry.at),
+        "last_at": entry.last_at.map(time),
         "node": entry.node,
         "event": entry.event,
-        "child": entry.child.as_ref().map(ToString::to_string),
+        "child": entry.child.as_ref().map(id_text),
         "kind": entry.kind,
         "count": entry.count,
         "member": entry.member,
@@ -203,7 +209,7 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
     let (arguments, error) =
         arguments.map_or((None, None), |it| (it.clone().ok().map(|it| it.0), it.err().map(|it| it.to_string())));
     json!({
-        "id": id.to_string(),
+        "id": id_text(id),
         "explanation": description.explanation.as_ref().map(explanation),
         "spec": description.spec.as_ref().map(|it| spec(it.spec())),
         "arguments": arguments,
@@ -213,6 +219,32 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
         "history": description.history.iter().map(entry).collect::<Value>(),
         "missing": description.missing,
     })
+}
+
+/// An import compares these fields with the bytes, so they never change.
+///
+/// `value` is missing if JSON can't express the request, because `null` is a request too.
+pub fn exported_message(message: &PendingMessage) -> Value {
+    let mut all = json!({
+        "id": message.id().to_string(),
+        "child": message.to().to_string(),
+        "alarm": message.alarm(),
+        "request": message.name(),
+        "due": time(message.due()),
+        "attempts": message.attempts(),
+        "last_error": message.error(),
+        "retry_at": message.retry_at().map(time),
+    });
+    message.decode().into_iter().for_each(|Lenient(value)| all["value"] = value);
+    all
+}
+
+pub fn message(message: &PendingMessage) -> Value {
+    let mut all = exported_message(message);
+    all["child"] = id_text(message.to()).into();
+    all["overdue_seconds"] = json!(message.overdue().map(|late| late.as_secs_f64()));
+    all["starts_kind"] = json!(message.starts_kind());
+    all
 }
 
 /// Any value as JSON would have it: keys become text, and bytes a list of numbers. What JSON can't express is an error.

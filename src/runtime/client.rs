@@ -23,6 +23,9 @@ use crate::status::{ChildInfo, MemberInfo, NotRunning};
 /// The maximum number of attempts at a listing. A listing starts over when the client switches to another node.
 const LISTINGS_MAX: usize = 3;
 
+/// How the error for an unknown scope begins. Programs for earlier releases expect `NoNode`, so it has no variant of its own.
+const UNKNOWN_SCOPE: &str = "none has joined the scope";
+
 /// A handle to call, start, terminate, list and watch the children of one scope from outside the cluster. Cheap to clone.
 ///
 /// A client is not a member: it runs no children, listens on no port, and no node waits for it or monitors it. It keeps one TCP connection
@@ -86,8 +89,7 @@ impl Client {
             Err(ConnectError::NoNode(why)) => {
                 let mut scopes = discover(config.clone()).await.map_err(|_| ConnectError::NoNode(why))?;
                 let names = scopes.keys().map(|name| &**name).collect::<Vec<_>>().join(", ");
-                let unknown =
-                    || ConnectError::NoNode(format!("none has joined the scope {scope}, only {names}").into());
+                let unknown = || ConnectError::NoNode(format!("{UNKNOWN_SCOPE} {scope}, only {names}").into());
                 connect(scopes.remove(&scope).ok_or_else(unknown)?).await?
             }
             gateway => gateway?,
@@ -277,6 +279,18 @@ impl Client {
     pub(super) fn admin(&self) -> Admin {
         let by = self.operator.clone().unwrap_or_else(|| "a client".into());
         Admin { access: self.access(), home: None, by: Some(by) }
+    }
+}
+
+impl ConnectError {
+    /// Whether a seed has refused the client because their keys or cluster names differ. That seed will refuse a retry too.
+    pub fn is_mismatch(&self) -> bool {
+        matches!(self, ConnectError::NoNode(why) if !self.is_unknown_scope() && handshake::names_mismatch(why))
+    }
+
+    /// Whether [`Client::connect_as_operator`] has reached the cluster, and found no node that has joined the scope.
+    pub fn is_unknown_scope(&self) -> bool {
+        matches!(self, ConnectError::NoNode(why) if why.starts_with(UNKNOWN_SCOPE))
     }
 }
 

@@ -1,23 +1,35 @@
 //! `children`, `describe` and `explain`.
 
 use std::io;
+use std::time::SystemTime;
 
 use haulout::ChildId;
-use haulout::admin::{ChildDescription, ChildFilter, ChildSummary, Condition, Explanation};
-use haulout_console::json;
+use haulout::admin::{ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures};
+use haulout_console::json::{self, id_text};
 
 use super::events::{note_missing, sentence};
-use crate::arguments::Children;
+use crate::arguments::{Children, Sort};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
-use crate::output::{Output, age, children, clock, row};
+use crate::output::{Output, age, children, clock, moment, row, span};
 
 pub(super) async fn list(
     context: &Context,
-    Children { text, kind, node, condition, limit, quiet }: Children,
+    Children { text, ignore_case, kind, node, condition, sort, reverse, limit, quiet }: Children,
 ) -> Result {
     let (mut filter, out) = (ChildFilter::default(), &context.out);
+    // The nodes search an id as the library shows it.
+    let text = text.map(|text| json::parse_id(&text).map_or(text, |id| id.to_string()));
     (filter.text, filter.kind, filter.node, filter.limit) = (text, kind, node.clone(), limit);
+    (filter.ignores_case, filter.is_reversed) = (ignore_case, reverse);
+    filter.order = match sort {
+        Sort::Id => ChildOrder::Id,
+        Sort::Condition => ChildOrder::Condition,
+        Sort::Kind => ChildOrder::Kind,
+        Sort::Node => ChildOrder::Node,
+        Sort::Restarts => ChildOrder::Restarts,
+        Sort::Since => ChildOrder::Since,
+    };
     filter.conditions =
         Condition::ALL.iter().copied().filter(|it| condition.iter().any(|name| name == it.as_str())).collect();
     let client = context.client().await?;
@@ -33,18 +45,22 @@ pub(super) async fn list(
     if out.is_json {
         return Ok(out.json(&json::found(&found)).map(|()| Exit::Fine)?);
     } else if quiet {
-        found.children.iter().try_for_each(|child| out.unwrapped(&child.info.id))?;
+        found.children.iter().try_for_each(|child| out.unwrapped(id_text(&child.info.id)))?;
     } else if found.matched == 0 {
         out.note("No child matches.");
     } else {
-        let child = |ChildSummary { info, condition, .. }: &ChildSummary| {
+        let child = |ChildSummary { info, condition, failures, .. }: &ChildSummary| {
             row![
-                info.id,
+                id_text(&info.id),
                 info.kind,
                 condition,
                 info.node.as_deref().unwrap_or("-"),
-                info.since.map_or("-".into(), age),
-                info.restarts
+                failures.map(|it| it.first).or(info.since).map_or("-".into(), age),
+                failures.and_then(|it| it.next_retry).map_or(info.restarts.to_string(), |at| format!(
+                    "{}, next {}",
+                    info.restarts,
+                    countdown(at)
+                ))
             ]
         };
         let heading = row!["ID", "KIND", "CONDITION", "NODE", "FOR", "RESTARTS"];
@@ -56,9 +72,20 @@ pub(super) async fn list(
     Ok(Exit::Fine)
 }
 
+fn countdown(until: SystemTime) -> String {
+    until.duration_since(json::now()).map_or("now".into(), |left| format!("in {}", span(left)))
+}
+
+fn failure_times(failures: Option<Failures>) -> Vec<Vec<String>> {
+    let Some(Failures { first, last, next_retry, .. }) = failures else { return Vec::new() };
+    let mut rows = vec![row!["first failure", moment(first)], row!["last failure", moment(last)]];
+    rows.extend(next_retry.map(|at| row!["next retry", format!("{} UTC, {}", clock(at), countdown(at))]));
+    rows
+}
+
 fn print_summary(out: &Output, Explanation { child, summary, since, .. }: &Explanation) -> io::Result<()> {
-    let since = since.map_or(String::new(), |since| format!(" Since {} UTC, {} ago.", clock(since), age(since)));
-    out.text(format_args!("{} is {}: {summary}.{since}", child.info.id, child.condition))
+    let since = since.map_or(String::new(), |since| format!(" Since {}.", moment(since)));
+    out.text(format_args!("{} is {}: {summary}.{since}", id_text(&child.info.id), child.condition))
 }
 
 pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
@@ -67,6 +94,7 @@ pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
         out.json(&json::explanation(&explanation))?;
     } else {
         print_summary(out, &explanation)?;
+        out.table(2, &failure_times(explanation.child.failures))?;
         out.text("")?;
         out.text("Candidates, in order:")?;
         let candidates = (1..).zip(&explanation.candidates).map(|(number, it)| row![number, it.node, it.verdict]);
@@ -82,7 +110,9 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     }
     match &description.explanation {
         Some(explanation) => print_summary(out, explanation)?,
-        None => out.text(format_args!("{id} does not exist any more, or is an idle actor or on-demand child."))?,
+        None => {
+            out.text(format_args!("{} does not exist any more, or is an idle actor or on-demand child.", id_text(&id)))?
+        }
     }
     out.table(2, &details(&description))?;
     out.text("")?;
@@ -114,12 +144,15 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
             ["restart", "shutdown"].map(|name| value[name].as_str().unwrap_or_default().to_owned());
         [restart, format!("shutdown {shutdown}")].into_iter().chain(options).collect::<Vec<_>>().join(", ")
     };
+    let failures = description.explanation.as_ref().and_then(|it| it.child.failures);
+    let is_backing_off = failures.is_some_and(|it| it.next_retry.is_some());
+    let pending = if is_backing_off { ", and 1 pending for the last failure" } else { "" };
     let details = [
         ("kind", info.map(|info| info.kind.to_string())),
         ("node", run.and_then(|run| run.node.as_deref()).map(str::to_owned)),
         ("uptime", run.filter(|run| run.state == haulout::ChildState::Running).and_then(|run| run.since).map(age)),
         ("epoch", run.map(|run| run.epoch.to_string())),
-        ("restarts", run.map(|run| format!("{} on this node", run.restarts))),
+        ("restarts", run.map(|run| format!("{} on this node{pending}", run.restarts))),
         ("last error", run.and_then(|run| run.last_error.as_deref()).map(str::to_owned)),
         ("spec", spec.map(policy)),
         ("arguments", spec.map(arguments)),
@@ -129,5 +162,6 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
             description.saved_bytes.map(|bytes| if bytes == 0 { "none".into() } else { format!("{bytes} bytes") }),
         ),
     ];
-    details.into_iter().filter_map(|(name, value)| Some(row![name, value?])).collect()
+    let details = details.into_iter().filter_map(|(name, value)| Some(row![name, value?]));
+    failure_times(failures).into_iter().chain(details).collect()
 }

@@ -1,20 +1,22 @@
 //! `events`.
 
-use std::sync::Arc;
+mod lines;
+
+use std::io;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use haulout::admin::HistoryEntry;
+use haulout::{ChildId, Client};
 use haulout_console::json;
 
+pub(super) use self::lines::sentence;
+use crate::arguments::Events;
 use crate::context::Context;
 use crate::failure::{Exit, Result};
 use crate::output::{Output, clock, row};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-
-pub(super) fn sentence(entry: &HistoryEntry, text: String) -> String {
-    if entry.child.is_some() && entry.count > 1 { format!("{text} ({} times)", entry.count) } else { text }
-}
 
 pub(super) fn note_missing(out: &Output, members: &[Arc<str>]) {
     if !members.is_empty() {
@@ -25,21 +27,35 @@ pub(super) fn note_missing(out: &Output, members: &[Arc<str>]) {
     }
 }
 
-pub(super) async fn events(context: &Context, follows: bool) -> Result {
-    let (clients, out) = (context.clients("command line").await?, &context.out);
-    let mut histories: Vec<_> = clients.iter().map(|client| (client.scope(), client.history())).collect();
-    let (mut missing, mut is_lost, mut node_width) = (Vec::new(), false, 0);
+pub(super) async fn events(context: &Context, options: Events) -> Result {
+    let child = options.child.as_deref().map(|id| context.id(id)).transpose()?;
+    let (clients, (sender, receiver)) = (context.clients("command line").await?, mpsc::channel());
+    let known = clients.iter().map(|client| client.scope().to_owned()).collect();
+    // The receiver lives as long as this closure.
+    let add = |client| drop(sender.send(client));
+    clients.into_iter().for_each(add);
+    let follows = options.follow;
+    let printer = Printer { out: &context.out, options, child, node_width: 0, has_noted_summaries: false };
+    tokio::select! {
+        result = read(&receiver, printer) => result,
+        result = context.watch_scopes(known, add), if follows => result,
+    }
+}
+
+async fn read(clients: &mpsc::Receiver<Client>, mut printer: Printer<'_>) -> Result {
+    let (out, follows) = (printer.out, printer.options.follow);
+    let (mut histories, mut missing, mut is_lost) = (Vec::new(), Vec::new(), false);
     loop {
-        let (mut entries, mut error) = (Vec::new(), None);
-        for (scope, history) in &mut histories {
+        histories.extend(clients.try_iter().map(|client| (client.clone(), client.history())));
+        let (mut entries, mut error, names_scopes) = (Vec::new(), None, histories.len() > 1);
+        for (client, history) in &mut histories {
+            let scope = client.scope();
             match history.read().await {
-                Ok(new) => entries.extend(new.into_iter().map(|entry| (*scope, entry))),
+                Ok(new) => entries.extend(new.into_iter().map(|entry| (scope, entry))),
                 Err(failed) => error = Some(failed),
             }
         }
-        entries.sort_by_key(|(_, entry)| entry.at);
-        node_width = entries.iter().map(|(_, entry)| entry.node.chars().count()).fold(node_width, usize::max);
-        print(out, &entries, (clients.len() > 1, node_width))?;
+        printer.print(entries, names_scopes)?;
         let mut now_missing: Vec<_> = histories.iter().flat_map(|(_, history)| history.missing()).cloned().collect();
         now_missing.sort();
         now_missing.dedup();
@@ -58,21 +74,55 @@ pub(super) async fn events(context: &Context, follows: bool) -> Result {
     }
 }
 
-fn print(
-    out: &Output,
-    entries: &[(&str, HistoryEntry)],
-    (names_scopes, node_width): (bool, usize),
-) -> std::io::Result<()> {
-    if out.is_json {
-        return entries.iter().try_for_each(|(scope, entry)| {
-            let mut value = json::entry(entry);
-            value["scope"] = (*scope).into();
-            out.json(&value)
+struct Printer<'a> {
+    out: &'a Output,
+    options: Events,
+    child: Option<ChildId>,
+    node_width: usize,
+    has_noted_summaries: bool,
+}
+
+impl Printer<'_> {
+    fn filter(&mut self, entries: &mut Vec<(&str, HistoryEntry)>) {
+        let Events { since, node, kind, event, .. } = &self.options;
+        entries.retain(|(_, it)| {
+            since.is_none_or(|since| it.last_at.unwrap_or(it.at) >= since)
+                && node.as_deref().is_none_or(|node| *it.node == *node || it.member.as_deref() == Some(node))
+                && kind.as_deref().is_none_or(|kind| it.kind.as_ref().is_some_and(|own| own.as_str() == kind))
+                && (event.is_empty() || event.iter().any(|name| serde_json::json!(it.event) == *name))
         });
+        if self.child.is_some() {
+            let has_summaries = entries.iter().any(|(_, it)| it.child.is_none() && it.is_about_children());
+            if has_summaries && !std::mem::replace(&mut self.has_noted_summaries, true) {
+                self.out.note(
+                    "Events of many children at once name only a few. `haulout describe` has all of this child's.",
+                );
+            }
+            entries.retain(|(_, it)| it.child == self.child);
+        }
     }
-    let line = |(scope, entry): &(&str, HistoryEntry)| {
-        let text = if names_scopes { format!("{scope}: {entry}") } else { entry.to_string() };
-        row![clock(entry.at), format!("{:node_width$}", entry.node), sentence(entry, text)]
-    };
-    out.table(0, &entries.iter().map(line).collect::<Vec<_>>())
+
+    /// Prints those that match. The limit applies only to the first call, which has the past.
+    fn print(&mut self, mut entries: Vec<(&str, HistoryEntry)>, names_scopes: bool) -> io::Result<()> {
+        self.filter(&mut entries);
+        entries.sort_by_key(|(_, entry)| entry.at);
+        let limit = self.options.limit.take().unwrap_or(usize::MAX);
+        if self.out.is_json {
+            return entries[entries.len().saturating_sub(limit)..].iter().try_for_each(|(scope, entry)| {
+                let mut value = json::entry(entry);
+                value["scope"] = (*scope).into();
+                self.out.json(&value)
+            });
+        }
+        if entries.is_empty() && !self.options.follow {
+            self.out.note("No event matches.");
+        }
+        let lines = lines::folded(&entries);
+        self.node_width = lines.iter().map(|line| line.node().chars().count()).fold(self.node_width, usize::max);
+        let rows = lines[lines.len().saturating_sub(limit)..].iter().map(|line| {
+            let text = if names_scopes { format!("{}: {}", line.scope, line.text()) } else { line.text() };
+            row![clock(line.first.at), format!("{:1$}", line.node(), self.node_width), text]
+        });
+        self.out.table(0, &rows.collect::<Vec<_>>())
+    }
 }

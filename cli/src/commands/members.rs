@@ -5,7 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use haulout::admin::{DrainProgress, Plan, PlannedMove};
-use haulout::{AdminError, Client};
+use haulout::{AdminError, Client, Kind, MemberInfo};
+use haulout_console::json::id_text;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -19,8 +20,12 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns a client of a scope that a node has joined. If there is none, its requests fail with the names of the members.
 async fn client_with(context: &Context, node: &str) -> Result<Client> {
+    choose_client(context.clients("command line").await?, node).await
+}
+
+async fn choose_client(clients: Vec<Client>, node: &str) -> Result<Client> {
     let mut last = None;
-    for client in context.clients("command line").await? {
+    for client in clients {
         if client.members().await?.iter().any(|member| *member.name == *node) {
             return Ok(client);
         }
@@ -48,11 +53,18 @@ pub(super) async fn plan(context: &Context, arguments::Plan { without, with, lik
         plans.push((client.scope(), client.plan(plan).await?));
     }
     if context.out.is_json {
-        let child = |it: &PlannedMove| json!({"id": it.id.to_string(), "kind": it.kind, "from": it.from, "to": it.to});
+        let child = |it: &PlannedMove| json!({"id": id_text(&it.id), "kind": it.kind, "from": it.from, "to": it.to});
         let scope = |(scope, moves): &(&str, Vec<_>)| json!({"scope": scope, "moves": moves.iter().map(child).collect::<Value>()});
         context.out.json(&json!({"scopes": plans.iter().map(scope).collect::<Value>()}))?;
     } else {
-        plans.iter().try_for_each(|(scope, moves)| print_plan(&context.out, scope, moves))?;
+        plans.iter().try_for_each(|(scope, moves)| print_summary(&context.out, scope, moves))?;
+        for (scope, moves) in plans.iter().filter(|(_, moves)| !moves.is_empty()) {
+            context.out.text("")?;
+            if plans.len() > 1 {
+                context.out.text(format_args!("Scope {scope}:"))?;
+            }
+            print_moves(&context.out, moves)?;
+        }
     }
     if !without.is_empty() && !standbys.is_empty() {
         context.out.note(format_args!(
@@ -63,21 +75,17 @@ pub(super) async fn plan(context: &Context, arguments::Plan { without, with, lik
     Ok(Exit::attention_if(plans.iter().flat_map(|(_, moves)| moves).any(|it| it.to.is_none())))
 }
 
-/// Prints the summary last, where a long list does not scroll it away.
-fn print_plan(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result<()> {
+/// Lists those that can't move first.
+fn print_moves(out: &Output, moves: &[PlannedMove]) -> io::Result<()> {
     let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|it| it.to.is_some());
-    let child = |it: &&PlannedMove| {
-        row![it.id, it.kind, it.from.as_deref().unwrap_or("-"), it.to.as_deref().unwrap_or("nowhere")]
-    };
-    if !moves.is_empty() {
-        out.table(
-            0,
-            &[row!["ID", "KIND", "FROM", "TO"]]
-                .into_iter()
-                .chain(moving.iter().chain(&stuck).map(child))
-                .collect::<Vec<_>>(),
-        )?;
-    }
+    let rows = stuck.iter().chain(&moving).map(|it| {
+        row![id_text(&it.id), it.kind, it.from.as_deref().unwrap_or("-"), it.to.as_deref().unwrap_or("nowhere")]
+    });
+    out.table(0, &[row!["ID", "KIND", "FROM", "TO"]].into_iter().chain(rows).collect::<Vec<_>>())
+}
+
+fn print_summary(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result<()> {
+    let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|it| it.to.is_some());
     let mut shares = BTreeMap::<_, usize>::new();
     moving.iter().filter_map(|it| it.to.as_ref()).for_each(|to| *shares.entry(to).or_default() += 1);
     let shares = shares.iter().map(|(node, count)| format!("{count} to {node}")).collect::<Vec<_>>().join(", ");
@@ -95,8 +103,27 @@ fn print_plan(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result<()
     Ok(())
 }
 
+/// Warns if no other member of a scope can run the kinds of a node, or some of them.
+fn warn_if_last(out: &Output, scope: &str, members: &[MemberInfo], node: &str) {
+    let usable = members.iter().filter(|it| it.settled && !it.draining && it.weight > 0 && !it.kinds.is_empty());
+    let (own, others): (Vec<_>, Vec<_>) = usable.partition(|it| *it.name == *node);
+    let kinds = own.iter().flat_map(|it| &it.kinds).filter(|kind| !others.iter().any(|it| it.kinds.contains(kind)));
+    let kinds: Vec<_> = kinds.map(Kind::as_str).collect();
+    if !kinds.is_empty() {
+        let which = if others.is_empty() { String::new() } else { format!(" of kind {}", kinds.join(", ")) };
+        out.note(format_args!(
+            "{node} is the last node that can run children{which} in {scope}. Those that run stay there, and new ones are unplaced \
+             until another node joins or `haulout undrain`."
+        ));
+    }
+}
+
 pub(super) async fn drain(context: &Context, node: &str, timeout: Duration) -> Result {
-    let (client, out) = (client_with(context, node).await?, &context.out);
+    let (clients, out) = (context.clients("command line").await?, &context.out);
+    for client in &clients {
+        warn_if_last(out, client.scope(), &client.members().await?, node);
+    }
+    let client = choose_client(clients, node).await?;
     let (mut progress, began) = (client.drain(node).await?, Instant::now());
     let mut reported = None;
     while progress.is_drained && progress.moving > 0 && began.elapsed() < timeout {
@@ -125,7 +152,7 @@ fn print_drain(
 ) -> io::Result<()> {
     if out.is_json {
         let stuck: Value =
-            stuck.iter().map(|it| json!({"scope": it.scope, "id": it.id.to_string(), "reason": it.reason})).collect();
+            stuck.iter().map(|it| json!({"scope": it.scope, "id": id_text(&it.id), "reason": it.reason})).collect();
         return out.json(&json!({"node": node, "moving": moving, "stuck_count": stuck_count, "stuck": stuck}));
     }
     match moving {
@@ -134,7 +161,7 @@ fn print_drain(
     }
     if *stuck_count > 0 {
         out.text(format_args!("It still runs {} that can't move:", children(*stuck_count)))?;
-        out.table(2, &stuck.iter().map(|it| row![it.scope, it.id, it.reason]).collect::<Vec<_>>())?;
+        out.table(2, &stuck.iter().map(|it| row![it.scope, id_text(&it.id), it.reason]).collect::<Vec<_>>())?;
     }
     if *stuck_count > stuck.len() {
         out.text(format_args!("and {} more, which `haulout children --node` lists.", stuck_count - stuck.len()))?;

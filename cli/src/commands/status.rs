@@ -1,8 +1,10 @@
 //! `status`.
 
+mod attention;
+
 use std::time::Duration;
 
-use haulout::admin::{Counts, HistoryEntry, HistoryEvent, MemberStatus, Report, ScopeStatus};
+use haulout::admin::{Counts, HistoryEntry, HistoryEvent, LostMember, MemberStatus, Report, ScopeStatus};
 use haulout_console::json;
 use serde_json::{Value, json};
 
@@ -20,11 +22,7 @@ pub(super) async fn status(context: &Context) -> Result {
         scopes.push(status?);
         losses.push(recent_losses(entries?));
     }
-    let named = |status: &ScopeStatus| if scopes.len() > 1 { format!("{}: ", status.scope) } else { String::new() };
-    let of_scope = |status| {
-        ScopeStatus::problems(status).into_iter().map(move |it| row!["-", format!("{}{}", named(status), it.text)])
-    };
-    let (problems, out): (Vec<_>, _) = (scopes.iter().flat_map(of_scope).collect(), &context.out);
+    let (problems, out) = (attention::merged(scopes.iter().map(|it| (&*it.scope, it.problems()))), &context.out);
     if out.is_json {
         let scope = |(status, losses): (_, &Vec<_>)| {
             let mut value = json::status(status);
@@ -34,16 +32,19 @@ pub(super) async fn status(context: &Context) -> Result {
         out.json(&json!({"scopes": scopes.iter().zip(&losses).map(scope).collect::<Value>()}))?;
     } else {
         out.text(if problems.is_empty() { "Nothing needs attention." } else { "Needs attention:" })?;
-        out.table(2, &problems)?;
+        attention::print(out, 2, &problems, scopes.len() > 1)?;
         for (status, losses) in scopes.iter().zip(&losses) {
             print_scope(out, status)?;
-            out.table(2, &losses.iter().map(|it| row![format!("{it}, {} ago", age(it.at))]).collect::<Vec<_>>())?;
+            let lost = status.lost_members();
+            let others =
+                losses.iter().filter(|it| !lost.iter().any(|lost| it.member.as_ref() == Some(&lost.info.name)));
+            out.table(2, &others.map(|it| row![format!("{it}, {} ago", age(it.at))]).collect::<Vec<_>>())?;
         }
     }
     Ok(Exit::attention_if(!problems.is_empty()))
 }
 
-/// Returns the members that have crashed or were declared down lately. They are not listed any more, so nothing else would show that.
+/// Returns the members that have crashed or were declared down lately, also those that have returned or were replaced.
 fn recent_losses(mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
     let is_recent = |entry: &HistoryEntry| entry.at + RECENT > json::now();
     entries.retain(|it| matches!(it.event, HistoryEvent::MemberCrashed | HistoryEvent::MemberDown) && is_recent(it));
@@ -74,8 +75,19 @@ fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
         let children = if member.children.is_empty() { "none".into() } else { counted(&member.children) };
         row![member.info.name, member.state(), version, haulout, uptime, children]
     };
-    let heading = row!["MEMBER", "STATE", "VERSION", "HAULOUT", "UP", "CHILDREN"];
-    out.table(2, &[heading].into_iter().chain(status.members.iter().map(member)).collect::<Vec<_>>())?;
+    let lost = |LostMember { info, has_crashed, .. }| {
+        let version = if info.version.is_empty() { "-" } else { &info.version };
+        row![info.name, if has_crashed { "crashed" } else { "down" }, version, "-", "-", "-"]
+    };
+    let mut rows = vec![row!["MEMBER", "STATE", "VERSION", "HAULOUT", "UP", "CHILDREN"]];
+    rows.extend(status.members.iter().map(member).chain(status.lost_members().into_iter().map(lost)));
+    out.table(2, &rows)?;
+    if !status.kinds.is_empty() {
+        let kinds = status.kinds.iter().map(|(kind, counts)| row![kind, counted(counts)]);
+        out.text("")?;
+        out.table(2, &[row!["KIND", "CHILDREN"]].into_iter().chain(kinds).collect::<Vec<_>>())?;
+        out.text("")?;
+    }
     let reports = status
         .members
         .iter()

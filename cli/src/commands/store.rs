@@ -6,7 +6,7 @@ pub(super) mod messages;
 
 use base64ct::{Base64, Encoding};
 use haulout::{SavedStates, Store};
-use haulout_console::json::Lenient;
+use haulout_console::json::{Lenient, id_text};
 use serde_json::json;
 
 use crate::arguments::{self, Database, State};
@@ -14,7 +14,7 @@ use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
 
 /// Connects to a store. Unless it `may_create` one, a mistyped path is an error and not an empty store.
-async fn connect(Database { store }: Database, may_create: bool) -> Result<Store> {
+pub(super) async fn connect(Database { store }: Database, may_create: bool) -> Result<Store> {
     let from_env =
         || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
     let Some(url) = store.or_else(|| from_env()?.into_string().ok()) else {
@@ -72,8 +72,9 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
         State::Delete { id, database } => {
             let id = context.id(&id)?;
             states(context, database).await?.delete(id.as_bytes()).await?.then_some(()).ok_or_else(none)?;
+            let id = id_text(&id);
             out.either(
-                &json!({"id": id.to_string(), "result": "deleted"}),
+                &json!({"id": id, "result": "deleted"}),
                 format_args!(
                     "The saved state of {id} is deleted, with any alarms. A run that has loaded it is restarted when it next saves."
                 ),
@@ -99,10 +100,11 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }
-        arguments::Store::Import { file, overwrite, messages, from_cluster, database } => {
+        arguments::Store::Import { file, overwrite, messages, allow_count_mismatch, from_cluster, database } => {
             // The whole file is checked before anything is written.
             let cluster = context.config()?.cluster;
-            let mut entries = import::read(&file, from_cluster.as_deref().unwrap_or(&cluster))?;
+            let mut entries =
+                import::read(&context.out, &file, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
             entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
             import::import(&context.out, (&connect(database, true).await?, &cluster), entries, overwrite, messages)
                 .await

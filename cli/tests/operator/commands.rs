@@ -1,5 +1,7 @@
 //! What the program does with unusual clusters and wrong input.
 
+mod investigating;
+
 use rustix::process::Signal;
 
 use crate::cluster::{Cluster, has, until};
@@ -18,7 +20,7 @@ async fn mistakes_get_an_exit_code_and_the_remedy() {
         ("haulout drain node-x", 3, "the members are node-a"),
         ("haulout children --node node-x", 3, "no member is named node-x"),
         ("haulout plan --with node-a", 5, "is a member already"),
-        ("haulout status --scope job", 4, "only jobs"),
+        ("haulout status --scope job", 3, "only jobs"),
         (r#"haulout start new job '{"target": "x", "eror": "y"}'"#, 5, "unknown field `eror`"),
         (r#"haulout start new job '{"target": 1}'"#, 5, "field `target`"),
         ("haulout start new job \"{'target': 1}\"", 2, "plain double quotes"),
@@ -27,7 +29,14 @@ async fn mistakes_get_an_exit_code_and_the_remedy() {
         (r#"haulout start job-1 job '{"target": "other"}'"#, 5, "add --update to replace that (other arguments)"),
         (r#"haulout call job-1 count '{"by": "x"}'"#, 5, "field `by`"),
         ("HAULOUT_SEEDS= haulout status", 2, "give --config FILE or --seed"),
-        ("HAULOUT_CLUSTER=other haulout status", 4, "no node accepts this client"),
+        ("HAULOUT_CLUSTER=other haulout status", 5, "it belongs to"),
+        (
+            "HAULOUT_SECURITY_KEYS=Hx4dHBsaGRgXFhUUExIREA8ODQwLCgkIBwYFBAMCAQA= haulout delete x -s jobs",
+            5,
+            "the keys differ",
+        ),
+        ("env -u HAULOUT_SECURITY_KEYS haulout status", 5, "it has a keyring"),
+        ("haulout events --since x --json", 2, "like 15m"),
         ("haulout state get job-1 --store sqlite:typo.db", 2, "there is no SQLite file typo.db"),
         ("HAULOUT_CLUSTER=other haulout store export", 3, "nothing of the cluster other"),
         ("haulout store export | HAULOUT_CLUSTER=other haulout store import -", 2, "is of the cluster \"haulout\""),
@@ -49,19 +58,62 @@ async fn odd_text_is_shown_whole_and_stays_text() {
     cluster
         .run(&format!("haulout start {long} echo --raw && haulout start --hex ff00 echo --raw"))
         .await
-        .expect(0, &["0xff00"]);
+        .expect(0, &["bytes:%FF%00"]);
     until("it is failing", async || {
-        has(&cluster.run("haulout status").await.text, r"a\u{1b}[2J\nb is failing: red \u{1b}[31m")
+        has(&cluster.run("haulout status").await.text, r"bytes:a%1B%5B2J%0Ab is failing: red \u{1b}[31m")
     })
     .await;
     cluster.run(&format!("haulout describe {id}")).await.expect(0, &[r"failed: red \u{1b}[31m (", "times)"]);
     assert!(cluster.run("haulout children").await.text.replace('\n', "").contains(&long));
-    assert_eq!(cluster.json("haulout children b").await["children"][0]["id"], "a\x1b[2J\nb");
+    assert_eq!(cluster.json("haulout children b").await["children"][0]["id"], "bytes:a%1B%5B2J%0Ab");
     cluster.run("haulout children --limit 2").await.expect(0, &["--limit leaves out 31 children"]);
     cluster.run("printf 'some bytes' | haulout call --hex ff00 any - --raw").await.expect(0, &["some bytes"]);
     let log = cluster.log("node-a");
     assert!(!log.contains('\x1b') && log.contains(r"child=a\u{1b}[2J\nb") && !log.contains("scope-"), "{log}");
     assert_eq!(log.matches(" settled").count(), 1, "{log}");
+}
+
+/// Method: each child's arguments have another length, which shows that the right one was found.
+#[tokio::test]
+async fn every_printed_id_can_be_passed_back() {
+    let cluster = one_node().await;
+    let client = cluster.client("jobs").await;
+    let mut ids: [&[u8]; 9] = [b"\xff", b"0xff", b"bytes:%FF", b"a\nb", br"a\nb", b"--json", b"-100", b"\0", b" x"];
+    ids.sort();
+    for (number, id) in ids.into_iter().enumerate() {
+        client.start_child(haulout::ChildSpec::raw(id, "echo", vec![0; number]).unwrap()).await.unwrap();
+    }
+    let printed = cluster.run("haulout children --kind echo -q").await.text;
+    assert_eq!(printed.lines().count(), ids.len());
+    for (number, id) in printed.lines().enumerate() {
+        let child = cluster.json(&format!("haulout describe '{id}'")).await;
+        assert!(child["id"] == id && child["spec"]["argument_bytes"] == number, "{id}: {child}");
+    }
+    for id in ["0xff", "bytes:%FF"] {
+        assert_eq!(cluster.json(&format!("haulout describe --hex {id}")).await["id"], "bytes:%FF");
+    }
+}
+
+#[tokio::test]
+async fn the_configuration_may_be_a_table_in_a_services_file() {
+    let cluster = Cluster::without_nodes();
+    for (text, phrase) in [
+        ("cluster = 'reef'", "not \"reef\""),
+        (
+            "port = 80\ncluster = 1\n[haulout]\ncluster = 'reef'\n[haulout.limits]\nscopes_max = 9\n[log]",
+            "not \"reef\"",
+        ),
+        ("\u{feff}[haulout]\r\ncluster = 'reef'\r\n", "not \"reef\""),
+        ("port = 80\n[haulout]\nclustre = 'reef'", "line 3"),
+    ] {
+        std::fs::write(cluster.folder.join("service.toml"), text).unwrap();
+        let line = concat!(
+            "haulout --config service.toml store import ",
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/exports/1.jsonl"
+        );
+        cluster.run(line).await.expect(2, &[phrase]);
+    }
 }
 
 #[tokio::test]
@@ -155,7 +207,7 @@ async fn a_takeover_by_a_restarted_node_is_explained() {
     cluster.run("haulout start billing echo --raw --exclusive --label host=node-b").await.expect(0, &[]);
     cluster.settle(JOBS + 1).await;
     cluster.end("node-b", Signal::KILL).await;
-    until("it is missed", async || has(&cluster.run("haulout status").await.text, "Store: works node-b ")).await;
+    until("it is missed", async || has(&cluster.run("haulout status").await.text, "no node has replaced it")).await;
     cluster.add("node-b", "jobs").await;
     until("it waits", async || has(&cluster.run("haulout explain billing").await.text, "for its lock")).await;
     cluster.run("haulout restart billing").await.expect(5, &["it waits for its lock"]);

@@ -19,7 +19,8 @@ async fn imported_messages_are_delivered_once() {
     cluster.run(&import("")).await.expect(0, &["Unchanged: 3"]);
     let exported = cluster.run("haulout store export").await;
     exported.expect(0, &[r#""format":2"#]);
-    assert!(exported.text.lines().skip(1).eq(std::fs::read_to_string(&file).unwrap().lines().skip(1)), "{exported:?}");
+    let counted = std::fs::read_to_string(&file).unwrap().replace(r#"{"type":"end"}"#, r#"{"count":3,"type":"end"}"#);
+    assert!(exported.text.lines().skip(1).eq(counted.lines().skip(1)), "{exported:?}");
 
     cluster.run("touch repaired").await.expect(0, &[]);
     cluster.add("node-a", "bank").await;
@@ -27,9 +28,28 @@ async fn imported_messages_are_delivered_once() {
     cluster.run(&import("--overwrite")).await.expect(5, &["may have delivered 2 of"]);
     cluster.run(&import("--messages skip")).await.expect(1, &["Left out: 1."]);
     assert_eq!(bank::repair(&cluster).await, [101, 30]);
-    cluster.run("haulout store export").await.expect(0, &[r#""format":1"#, r#"{"type":"end"}"#]);
+    cluster.run("haulout store export").await.expect(0, &[r#""format":1"#, r#"{"count":2,"type":"end"}"#]);
     cluster.run(&import("--messages add")).await.expect(1, &["messages: 1.", "account/alice a message is left out"]);
     assert_eq!(bank::repair(&cluster).await, [101, 60]);
+}
+
+#[tokio::test]
+async fn a_missing_or_repeated_line_is_refused_before_anything_is_written() {
+    let (cluster, import) = (Cluster::without_nodes(), "haulout store import - --store sqlite:copy.db");
+    cluster.run(&format!("haulout store import {FILES}/1.jsonl && haulout store export > file")).await.expect(0, &[]);
+    for (edit, phrase) in [
+        ("sed 3d", "counts 3 entries in line 4, but has 2"),
+        ("sed 3p", "but has 4"),
+        ("gzip -c", "compressed with gzip"),
+    ] {
+        cluster.run(&format!("{edit} file | {import}")).await.expect(2, &[phrase]);
+    }
+    assert!(!cluster.folder.join("copy.db").exists());
+    cluster
+        .run(&format!("sed 3d file | {import} --allow-count-mismatch"))
+        .await
+        .expect(0, &["children: 1.", "but has 2"]);
+    cluster.run(&format!("cat file file | {import}")).await.expect(0, &["Left out: 0"]);
 }
 
 /// Goal: an export that is not of one moment says so. Method: a message is deleted while the export waits for its full pipe.
@@ -49,7 +69,10 @@ async fn a_change_during_an_export_is_reported() {
     std::fs::write(cluster.folder.join("file"), text).unwrap();
     let import = "haulout store import file --store sqlite:copy.db";
     cluster.run(import).await.expect(5, &["at one moment"]);
-    cluster.run(&format!("{import} --messages add")).await.expect(0, &["states: 1,", "messages: 502."]);
+    cluster
+        .run(&format!("{import} --messages add"))
+        .await
+        .expect(0, &["states: 1,", "messages: 502.", "Importing 502 messages of bank."]);
 }
 
 #[tokio::test]

@@ -87,7 +87,8 @@ impl RefusalHint {
             Reason::Sealed => "it has no keyring and this node has one: give both the same, under security".into(),
             Reason::Plaintext => "it has a keyring and this node has none: give both the same, under security".into(),
             Reason::UnknownKey => {
-                "it does not have the first key of this node's keyring: add it there before it is put first here".into()
+                "the keys differ (it does not have the first key of this node): give both the same, under security"
+                    .into()
             }
             Reason::OtherCluster => "it belongs to another cluster: compare cluster and seeds".into(),
         }

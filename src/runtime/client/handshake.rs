@@ -89,6 +89,11 @@ impl Caller {
     }
 }
 
+/// Whether the errors of some handshakes include a refusal for the keys or the cluster's name.
+pub(super) fn names_mismatch(errors: &str) -> bool {
+    ["the keys differ", "it has no keyring", "it has a keyring", "it belongs to"].iter().any(|it| errors.contains(it))
+}
+
 fn frame(codec: &mut Codec, me: Identity, message: &Message, binding: Binding) -> Vec<u8> {
     let mut frame = Vec::new();
     codec.begin(&mut frame, &[]);
@@ -96,4 +101,19 @@ fn frame(codec: &mut Codec, me: Identity, message: &Message, binding: Binding) -
     encode(&mut frame, message);
     codec.seal(&mut frame, 0, binding);
     frame
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::packet::Refused;
+
+    #[test]
+    fn a_mismatch_is_recognised_by_its_explanation() {
+        for refused in [Refused::Sealed, Refused::Plaintext, Refused::UnknownKey, Refused::OtherCluster] {
+            assert!(names_mismatch(&RefusalHint::about(refused, true).unwrap().explain()));
+        }
+        assert!(names_mismatch(&Refusal::Cluster("other".into()).explain("ours")));
+        assert!(!names_mismatch(&Refusal::NotReady.explain("ours")) && !names_mismatch(HUNG_UP));
+    }
 }

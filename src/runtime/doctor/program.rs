@@ -19,7 +19,8 @@ Checks whether the nodes of a haulout configuration can reach each other.
   haulout-doctor check --config FILE   checks the seeds, and the members that they report, from this host
   haulout-doctor serve --config FILE   stands in for this host's node: answers checks and checks the way back
 
-FILE is the node's configuration in TOML. With `--env` instead of `--config FILE`, the HAULOUT_... variables are read.
+FILE is the node's configuration in TOML, or a service's file that has it in a [haulout] table.
+With `--env` instead of `--config FILE`, the HAULOUT_... variables are read.
 
 If nodes are running, run `check` on each host to test the paths from that host. If none is running yet, run `serve` on one host
 and `check` on the others to test both directions. Each check prints one line. Neither command joins the cluster.
@@ -56,6 +57,15 @@ pub fn main(arguments: &[String]) -> ExitCode {
     }
 }
 
+/// Parses the table `[haulout]` of a service's file, or else the whole file.
+fn parse(text: &str) -> Result<Config, toml::de::Error> {
+    #[derive(serde::Deserialize)]
+    struct Service {
+        haulout: Option<Config>,
+    }
+    toml::from_str::<Service>(text)?.haulout.map_or_else(|| toml::from_str(text), Ok)
+}
+
 /// Reads a configuration file. Errors never quote its lines, which may contain a key.
 fn read(file: &str) -> Result<Config, String> {
     let bytes = fs::read(file).map_err(|error| format!("cannot be read: {error}"))?;
@@ -66,7 +76,7 @@ fn read(file: &str) -> Result<Config, String> {
     let text = std::str::from_utf8(&bytes).map_err(|error| {
         format!("has a character in line {} that is not UTF-8: save the file as UTF-8", line_at(error.valid_up_to()))
     })?;
-    toml::from_str(text).map_err(|error| {
+    parse(text).map_err(|error| {
         let number = line_at(error.span().map_or(0, |span| span.start));
         let line = text.lines().nth(number - 1).unwrap_or_default();
         let has_key = Key::hide_in(line) != line;

@@ -7,7 +7,7 @@ use haulout::{ChildId, Store, StoreError};
 use haulout_console::json::{self, Lenient};
 use serde_json::{Value, json};
 
-use super::messages::{Cursor, to_json};
+use super::messages::Cursor;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::Output;
 
@@ -37,11 +37,13 @@ pub(super) async fn export(
         }
     }
     out.json(&json!({"type": "begin", "format": format, "cluster": cluster, "at": json::time(json::now())}))?;
-    let mut has_messages = format == FORMAT_WITH_MESSAGES;
+    let (mut has_messages, mut count) = (format == FORMAT_WITH_MESSAGES, 0);
     for scope in scopes {
         let source = Source { out, store, cluster, scope, with_messages };
         let printed = source.read(true).await?;
-        for child in store.export_children(cluster, scope).await? {
+        let children = store.export_children(cluster, scope).await?;
+        count += printed.count + children.len();
+        for child in children {
             let mut line = line("child", scope, child.id(), &child.to_bytes());
             line["spec"] = child.spec().map_or(Value::Null, |spec| json::spec(spec.spec()));
             out.json(&line)?;
@@ -52,8 +54,12 @@ pub(super) async fn export(
         changed.extend((again != printed && !out.is_closed()).then_some(scope.as_str()));
     }
     let is_marked = has_messages && !changed.is_empty();
-    // Without this line, a file that was cut off would look complete.
-    out.json(&if is_marked { json!({"type": "end", "changed": changed}) } else { json!({"type": "end"}) })?;
+    // Without this line, a file that has lost lines would look complete. 0.1.2 ignores its fields.
+    let mut end = json!({"type": "end", "count": count});
+    if is_marked {
+        end["changed"] = json!(changed);
+    }
+    out.json(&end)?;
     for scope in changed {
         out.note(format_args!(
             "The scope {scope} has changed during the export. If it uses durable messages, an import may lose or repeat some. \
@@ -87,6 +93,7 @@ struct Source<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Digest {
     hash: u64,
+    count: usize,
     has_messages: bool,
 }
 
@@ -96,8 +103,9 @@ impl Source<'_> {
         let Source { out, store, cluster, scope, with_messages } = *self;
         let (states, mut hasher, mut has_messages) =
             (store.saved_states(cluster, scope), std::hash::DefaultHasher::new(), false);
-        let mut page = states.page(None).await?;
+        let (mut page, mut count) = (states.page(None).await?, 0);
         while let Some(last) = page.last().filter(|_| !out.is_closed()) {
+            count += page.len();
             page.iter().for_each(|state| (state.id().as_bytes(), state.bytes()).hash(&mut hasher));
             for state in page.iter().filter(|_| prints) {
                 let mut line = line("state", scope, state.id(), state.bytes());
@@ -112,13 +120,13 @@ impl Source<'_> {
             && let Some(message) = cursor.next().await?
         {
             message.id().hash(&mut hasher);
-            has_messages = true;
+            (has_messages, count) = (true, count + 1);
             if prints {
                 let mut line = line("message", scope, message.to(), &message.to_bytes());
-                line["message"] = to_json(&message);
+                line["message"] = json::exported_message(&message);
                 out.json(&line)?;
             }
         }
-        Ok(Digest { hash: hasher.finish(), has_messages })
+        Ok(Digest { hash: hasher.finish(), count, has_messages })
     }
 }

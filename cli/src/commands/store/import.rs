@@ -1,6 +1,7 @@
 //! `store import`.
 
 mod messages;
+mod progress;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
@@ -9,13 +10,13 @@ use std::path::Path;
 use base64ct::{Base64, Encoding};
 use haulout::messages::PendingMessage;
 use haulout::{ChildId, DeleteStateError, SavedStates, Store, StoredChild};
-use haulout_console::json::from_hex;
+use haulout_console::json::{exported_message, from_hex, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use self::messages::ScopeMessages;
+use self::progress::Progress;
 use super::export::{FORMAT, FORMAT_WITH_MESSAGES};
-use super::messages::to_json;
 use crate::arguments::ImportMessages;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, row};
@@ -25,6 +26,9 @@ use crate::values::{from_message_pack, parse, to_message_pack};
 const LINE_BYTES_MAX: u64 = 128 << 20;
 /// How many states are written at once.
 const CONCURRENT_MAX: usize = 16;
+/// How the files of these programs begin.
+const COMPRESSORS: [(&[u8], &str); 4] =
+    [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];
 
 pub(super) enum Entry {
     State(ChildId, Vec<u8>),
@@ -35,7 +39,7 @@ pub(super) enum Entry {
 }
 
 /// Reads an export of a cluster, and returns each entry with its scope.
-pub(super) fn read(path: &Path, cluster: &str) -> Result<Vec<(String, Entry)>> {
+pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bool) -> Result<Vec<(String, Entry)>> {
     let failed = |why: &dyn std::fmt::Display| {
         Failure::usage(format_args!("nothing was imported, because {} {why}", path.display()))
     };
@@ -44,6 +48,7 @@ pub(super) fn read(path: &Path, cluster: &str) -> Result<Vec<(String, Entry)>> {
         false => Box::new(std::fs::File::open(path).map_err(|error| failed(&format_args!("can't be read: {error}")))?),
     };
     let (mut source, mut entries, mut is_open, mut has_ended) = (BufReader::new(source), Vec::new(), false, false);
+    let (mut progress, mut first_entry) = (Progress::new(out), 0);
     for number in 1.. {
         let mut line = Vec::new();
         match source.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line) {
@@ -52,6 +57,12 @@ pub(super) fn read(path: &Path, cluster: &str) -> Result<Vec<(String, Entry)>> {
             Ok(_) => {}
             Err(error) => return Err(failed(&format_args!("can't be read: {error}"))),
         }
+        if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
+            return Err(failed(&format_args!(
+                "is compressed with {tool}: use `{tool} -dc FILE | haulout store import -`"
+            )));
+        }
+        progress.report(format_args!("Checking line {number}."));
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse(&line).map_err(in_line)?;
         match line["type"].as_str() {
@@ -66,11 +77,21 @@ pub(super) fn read(path: &Path, cluster: &str) -> Result<Vec<(String, Entry)>> {
                 )));
             }
             Some("begin") if is_open => break,
-            Some("begin") => is_open = true,
+            Some("begin") => (is_open, first_entry) = (true, entries.len()),
             Some("end") => {
-                (is_open, has_ended) = (false, true);
+                let found = entries.len() - first_entry;
+                if let Some(count) = line.get("count").filter(|count| **count != found) {
+                    let why = format!("counts {count} entries in line {number}, but has {found}");
+                    if !allows_mismatch {
+                        return Err(failed(&format_args!(
+                            "{why}. If it was edited on purpose, add --allow-count-mismatch"
+                        )));
+                    }
+                    out.note(format_args!("The file {why}."));
+                }
                 let changed = line["changed"].as_array().into_iter().flatten().filter_map(Value::as_str);
                 entries.extend(changed.map(|scope| (scope.into(), Entry::Changed)));
+                (is_open, has_ended, first_entry) = (false, true, entries.len());
             }
             _ => entries.push(entry(&line).map_err(in_line)?),
         }
@@ -97,7 +118,7 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
         }
         (Some("message"), bytes, _) => {
             let message = bytes.and_then(|it| PendingMessage::from_bytes(id, &it)).ok_or("has a damaged message")?;
-            let (stored, mut shown) = (to_json(&message), line["message"].as_object().into_iter().flatten());
+            let (stored, mut shown) = (exported_message(&message), line["message"].as_object().into_iter().flatten());
             if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_close(stored, shown))) {
                 return Err("has a message that differs from its base64: messages can't be edited".into());
             }
@@ -182,7 +203,8 @@ pub(super) async fn import(
         messages.check((store, cluster), scope, choice).await?;
     }
     // States first, because live nodes start a child as soon as it is there.
-    let mut writes = JoinSet::new();
+    let (mut writes, mut progress, total) = (JoinSet::new(), Progress::new(out), states.len());
+    progress.begin(total, "states");
     loop {
         while writes.len() < CONCURRENT_MAX
             && let Some(((scope, id), bytes)) = states.pop_first()
@@ -200,11 +222,13 @@ pub(super) async fn import(
             Ok(false) => tally.unchanged += 1,
             Err(why) => tally.left_out.push((scope, id, why)),
         }
+        progress.report(format_args!("States: {} of {total}.", total - states.len() - writes.len()));
     }
     for (scope, messages) in messages {
         messages.import(out, store.messages(cluster, &scope), &scope, &mut tally).await?;
     }
     for (scope, children) in children {
+        progress.begin(children.len(), format_args!("children of {scope}"));
         let imported = store.import_children(cluster, &scope, children).await?;
         (tally.written[1], tally.unchanged) = (tally.written[1] + imported.added, tally.unchanged + imported.unchanged);
         tally.left_out.extend(
@@ -221,7 +245,7 @@ fn report(out: &Output, Tally { written: [states, children, messages], unchanged
     left_out.sort();
     let of_messages = if messages > 0 { format!(", messages: {messages}") } else { String::new() };
     let listed: Value =
-        left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id.to_string(), "reason": why})).collect();
+        left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id_text(id), "reason": why})).collect();
     out.either(
         &json!({"states": states, "children": children, "messages": messages, "unchanged": unchanged, "left_out": listed}),
         format_args!(
@@ -230,7 +254,7 @@ fn report(out: &Output, Tally { written: [states, children, messages], unchanged
         ),
     )?;
     if !out.is_json {
-        out.table(2, &left_out.iter().map(|(scope, id, why)| row![scope, id, why]).collect::<Vec<_>>())?;
+        out.table(2, &left_out.iter().map(|(scope, id, why)| row![scope, id_text(id), why]).collect::<Vec<_>>())?;
     }
     Ok(Exit::attention_if(!left_out.is_empty()))
 }

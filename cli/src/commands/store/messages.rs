@@ -6,7 +6,7 @@ use std::io;
 use haulout::messages::{MessageId, PendingMessage, PendingMessages};
 use haulout::{ChildId, StoreError};
 use haulout_console::json::{self, Lenient};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{connect, scopes};
 use crate::arguments::{Database, MessageFilter, Messages};
@@ -97,10 +97,7 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
         && let Some(message) = cursor.next().await?
     {
         if out.is_json {
-            let mut value = to_json(&message);
-            value["overdue_seconds"] = json!(message.overdue().map(|late| late.as_secs_f64()));
-            value["starts_kind"] = json!(message.starts_kind());
-            values.push(value);
+            values.push(json::message(&message));
         } else if is_quiet {
             out.unwrapped(message.id())?;
         } else {
@@ -119,27 +116,11 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
     Ok(Exit::Fine)
 }
 
-/// `value` is missing if JSON can't express the request, because `null` is a request too.
-pub(super) fn to_json(message: &PendingMessage) -> Value {
-    let mut all = json!({
-        "id": message.id().to_string(),
-        "child": message.to().to_string(),
-        "alarm": message.alarm(),
-        "request": message.name(),
-        "due": json::time(message.due()),
-        "attempts": message.attempts(),
-        "last_error": message.error(),
-        "retry_at": message.retry_at().map(json::time),
-    });
-    message.decode().into_iter().for_each(|Lenient(value)| all["value"] = value);
-    all
-}
-
 fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<()> {
     if !is_first {
         out.text("")?;
     }
-    out.text(format_args!("{} to {}", message.id(), message.to()))?;
+    out.text(format_args!("{} to {}", message.id(), json::id_text(message.to())))?;
     let value = message.decode().map_or("(JSON can't express it)".into(), |Lenient(value)| value.to_string());
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
     let attempts = match (message.attempts(), message.starts_kind()) {

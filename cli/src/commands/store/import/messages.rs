@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use haulout::messages::{MessageId, PendingMessage, PendingMessages};
 use haulout::{ChildId, Store, StoreError};
 
-use super::Tally;
+use super::{Progress, Tally};
 use crate::arguments::ImportMessages;
 use crate::commands::store::messages::Cursor;
 use crate::failure::{Exit, Failure, Result};
@@ -115,6 +115,7 @@ impl ScopeMessages {
             }
         }
         let count = added.len();
+        Progress::new(out).begin(count, format_args!("messages of {scope}"));
         let written = messages.put(added).await?;
         tally.written[2] += written;
         tally.unchanged += self.unchanged + count.saturating_sub(written);

@@ -1,0 +1,58 @@
+//! `top`.
+
+use std::io;
+
+use haulout::admin::{BusyChildren, ChildLoad};
+use haulout_console::json::{self, id_text};
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::failure::{Exit, Result};
+use crate::output::{Output, row, span};
+
+pub(super) async fn top(context: &Context, limit: usize) -> Result {
+    let (out, mut scopes) = (&context.out, Vec::<Value>::new());
+    for (number, client) in context.clients("command line").await?.iter().enumerate() {
+        let busiest = client.busiest_children(limit).await?;
+        if out.is_json {
+            let mut value = json::busiest(&busiest);
+            value["scope"] = client.scope().into();
+            scopes.push(value);
+        } else {
+            if number > 0 {
+                out.text("")?;
+            }
+            print(out, client.scope(), &busiest)?;
+        }
+    }
+    if out.is_json {
+        out.json(&json!({"scopes": scopes}))?;
+    }
+    Ok(Exit::Fine)
+}
+
+fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .. }: &BusyChildren) -> io::Result<()> {
+    let child = |it: &ChildLoad| {
+        let oldest = if it.inbox_len == 0 { "-".into() } else { span(it.inbox_wait) };
+        row![id_text(&it.id), it.kind, it.node, it.requests_per_minute, it.inbox_len, oldest]
+    };
+    for (children, title, none) in [
+        (by_rate, "Busiest children", "No child is taking requests"),
+        (by_inbox, "Largest inboxes", "No request is waiting"),
+    ] {
+        if children.is_empty() {
+            out.text(format_args!("{none} in {scope}."))?;
+        } else {
+            out.text(format_args!("{title} in {scope}:"))?;
+            let heading = row!["ID", "KIND", "NODE", "REQUESTS/MIN", "INBOX", "OLDEST"];
+            out.table(2, &[heading].into_iter().chain(children.iter().map(child)).collect::<Vec<_>>())?;
+        }
+    }
+    if !missing.is_empty() {
+        out.note(format_args!(
+            "The children of these members are missing, because they are too old or do not answer: {}",
+            missing.join(", ")
+        ));
+    }
+    Ok(())
+}
