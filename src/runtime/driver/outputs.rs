@@ -64,6 +64,7 @@ impl Driver {
             self.perform(now, output);
         }
         self.record_losses(now);
+        self.histories.pass_losses_on();
         has_performed
     }
 
@@ -138,11 +139,7 @@ impl Driver {
             Output::Event { scope, event } => self.emit(now, scope, event),
             Output::Members { scope } => self.publish_members(scope),
             Output::Standing(standing) => self.observers.standing.replace(standing),
-            Output::Left => {
-                // A leave that has timed out does not drain its calls.
-                self.pass_history_on(now);
-                self.exit.left = true;
-            }
+            Output::Left => self.exit.left = true,
         }
     }
 

@@ -79,6 +79,7 @@ struct ScopeHistory {
     is_store_failing: bool,
     /// During a leave, the position up to which the history has been passed on, and where the rest goes.
     heir: Option<(u64, SendLegacy)>,
+    has_new_loss: bool,
 }
 
 impl ScopeHistory {
@@ -88,6 +89,17 @@ impl ScopeHistory {
             let latest = view.entries[0].iter().rev().filter(|(position, _)| *position > after);
             latest.take(PASSED_ON_MAX).map(|(_, it)| it.clone()).collect()
         })
+    }
+
+    /// Sends the heir what it lacks up to the current `position`.
+    fn send_rest(&mut self, position: u64) {
+        self.has_new_loss = false;
+        let Some((after, send)) = self.heir.take() else { return };
+        let rest = self.legacy(after);
+        if rest.iter().any(|entries| !entries.is_empty()) {
+            send(rest);
+        }
+        self.heir = Some((position, send));
     }
 
     fn publish(&mut self, entry: HistoryEntry, is_routine: bool) {
@@ -113,6 +125,7 @@ impl ScopeHistory {
             ),
             None => line!(SCOPE, [scope = self.name.clone(), entry], info!(scope = &*scope, "{}", Escaped(&entry))),
         }
+        self.has_new_loss |= entry.event == StateLost;
         self.timeline.push(entry, is_routine);
     }
 }
@@ -133,8 +146,16 @@ impl Histories {
 
     pub(crate) fn add_scope(&mut self, name: Arc<str>) {
         let (timeline, stories, bursts) = (View::new(TIMELINE_MAX), View::new(STORIES_MAX), Bursts::default());
-        let history =
-            ScopeHistory { name, timeline, stories, bursts, is_settled: false, is_store_failing: false, heir: None };
+        let history = ScopeHistory {
+            name,
+            timeline,
+            stories,
+            bursts,
+            is_settled: false,
+            is_store_failing: false,
+            heir: None,
+            has_new_loss: false,
+        };
         self.scopes.insert(ScopeId::of(&history.name), history);
     }
 
@@ -233,13 +254,12 @@ impl Histories {
     /// Sends what was recorded or inherited during the leave, if anything.
     pub(crate) fn pass_rest_on(&mut self) {
         self.end_bursts(None);
-        for history in self.scopes.values_mut() {
-            let Some((after, send)) = history.heir.take() else { continue };
-            let rest = history.legacy(after);
-            if rest.iter().any(|entries| !entries.is_empty()) {
-                send(rest);
-            }
-        }
+        self.scopes.values_mut().for_each(|history| history.send_rest(self.position));
+    }
+
+    /// Does so at once where the timeline has a new lost state, because a leave that has timed out waits for no call at its end.
+    pub(crate) fn pass_losses_on(&mut self) {
+        self.scopes.values_mut().filter(|it| it.has_new_loss).for_each(|history| history.send_rest(self.position));
     }
 
     /// Keeps what a leaving node has passed on.

@@ -27,7 +27,7 @@ pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
 /// Returns why a temporary child is removed, given the reason for which another child would start again.
 fn end_of_temporary(reason: &StartReason) -> String {
     match reason {
-        StartReason::Moved { from } => format!("temporary, and {from} stopped it for a leave, a drain or a move"),
+        StartReason::Moved { from } => format!("temporary, and {from} stopped it, as in a deploy"),
         StartReason::TakenOver { from, crashed: true } => format!("temporary, and {from} crashed"),
         StartReason::TakenOver { from, crashed: false } => format!("temporary, and {from} stopped responding"),
         _ => "temporary, and its only run has ended".into(),
