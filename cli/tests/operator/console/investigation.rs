@@ -47,6 +47,9 @@ async fn children_are_found_and_shown_exactly() {
         "attention({ problems: [{ text: 'a' }, { text: 'b', is_effect: true }] }).querySelector('.effect').textContent";
     assert_eq!(browser.evaluate(effects).await, "b");
 
+    let inboxes = "loads({ busiest: { by_inbox: [{ id: 'a', node: 'b', inbox: 100, inbox_wait_seconds: 7 }], missing: [] } })[0].textContent";
+    has(browser.evaluate(inboxes).await.as_str().unwrap(), "ab100 · 7 s").unwrap();
+
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (_console, urls) =
         start(&cluster, &format!("--store postgres://app@{}/app", silent.local_addr().unwrap())).await;
