@@ -430,7 +430,11 @@ fn since(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
     };
     let today = parse(&format!("{} {text}", &json::timestamp(now)[..10]));
     let time = today.map(|time| if time > now { time - Duration::from_secs(86_400) } else { time });
-    time.or_else(|| parse(text)).ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
+    // The parser ignores an offset after a fraction of a second.
+    let is_utc = !text.trim_end_matches("+00:00").contains('+');
+    time.or_else(|| parse(text))
+        .filter(|_| is_utc)
+        .ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
 }
 
 fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {

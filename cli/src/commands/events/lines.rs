@@ -84,8 +84,7 @@ mod tests {
     fn folded_moves_have_the_time_of_the_first_and_their_span() {
         let entry = |(second, node, count): (u64, &str, u64)| {
             let at = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
-            let value =
-                json!({"at": at, "node": node, "event": "taken_over", "count": count, "member": "c", "origin": [1, 1]});
+            let value = json!({"at": at, "node": node, "event": "taken_over", "count": count, "member": "c", "origin": ([1; 8], 1)});
             ("jobs", serde_json::from_value(value).unwrap())
         };
         let entries = [(0, "a", 301), (0, "b", 300), (10, "b", 1), (21, "b", 1)].map(entry);
