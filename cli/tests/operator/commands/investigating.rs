@@ -11,11 +11,18 @@ async fn a_crash_loop_and_a_full_inbox_are_found() {
     let cluster = one_node().await;
     cluster.run(r#"haulout start Mailer job '{"target": "", "error": "no route"}'"#).await.expect(0, &[]);
     cluster.run(r#"haulout start stuck echo stuck --raw && haulout call job-3 count '{"by": 1}'"#).await.expect(0, &[]);
-    for stuck in vec![cluster.client("jobs").await.child("stuck"); 3] {
-        tokio::spawn(async move { stuck.call_raw("x", "", DEADLINE).await });
-    }
-    until("they wait", async || has(&follow(&cluster, "haulout top").await.text, "OLDEST stuck echo node-a 0 3")).await;
     assert_eq!(cluster.json("haulout top --limit 1").await["scopes"][0]["by_rate"][0]["id"], "job-3");
+    // It hangs in the first.
+    for stuck in vec![cluster.client("jobs").await.child("stuck"); 4] {
+        tokio::spawn(async move { stuck.call_raw("x", "", 2 * DEADLINE).await });
+    }
+    until("the others wait", async || {
+        let top = cluster.json("haulout top").await;
+        top["scopes"][0]["by_inbox"][0]["inbox"].eq(&3).then_some(()).ok_or(top.to_string())
+    })
+    .await;
+    let table = "Largest inboxes in jobs: ID KIND NODE REQUESTS/MIN INBOX OLDEST stuck echo node-a";
+    follow(&cluster, "haulout top").await.expect(0, &[table]);
     for (line, phrases) in [
         ("haulout describe Mailer", ["first failure", "next retry", "1 pending for the last failure"]),
         ("haulout explain Mailer", ["failures in a row", "last failure", "next retry"]),
