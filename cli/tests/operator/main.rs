@@ -10,3 +10,4 @@ mod guide;
 mod messages;
 mod monitoring;
 mod service;
+mod troubles;

@@ -6,7 +6,8 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Request, S
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The scopes that the node joins, separated by commas. `bank` has actors, and all others have jobs.
+/// The scopes that the node joins, separated by commas. `bank` has actors, and all others have jobs. Without any, it only tries to
+/// join the cluster.
 pub(crate) const SCOPES: &str = "TEST_SCOPES";
 /// How many jobs each scope has.
 pub(crate) const JOBS: usize = 30;
@@ -53,8 +54,19 @@ impl Child for Job {
     }
 }
 
-async fn echo(ctx: ChildContext) -> Result<(), BoxError> {
+/// With the arguments `stuck` it hangs in its first request, and with `flaky` it fails after a second.
+async fn echo(ctx: ChildContext, args: Vec<u8>) -> Result<(), BoxError> {
     let mut inbox = ctx.inbox();
+    match &args[..] {
+        b"stuck" => {
+            let _first = inbox.next().await;
+            ctx.stopping().await;
+        }
+        b"flaky" => {
+            tokio::time::timeout(Duration::from_secs(1), ctx.stopping()).await.map_err(|_| "upstream has closed")?
+        }
+        _ => {}
+    }
     while let Some(received) = inbox.next().await {
         received.into_raw().into_iter().for_each(|(body, reply)| reply.send_raw(body));
     }
@@ -67,13 +79,16 @@ async fn node() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_ansi(false).with_writer(std::io::stderr).init();
     let (store, mut terminate) = (Store::from_env().await?, signal(SignalKind::terminate())?);
     let node = Node::builder(Config::from_env()?).start().await?;
+    if scopes.is_empty() {
+        return Ok(tokio::time::timeout(Duration::from_secs(600), terminate.recv()).await.map(drop)?);
+    }
     for name in scopes.to_string_lossy().split(',') {
         let scope = node.scope(name).store(store.clone()).version("1.4.0").label("host", node.name());
         if name == "bank" {
             scope.actor::<crate::bank::Account>().join().await?.ready().await?;
             continue;
         }
-        let supervisor = scope.kind::<Job>().kind_fn("echo", |ctx, _| echo(ctx)).join().await?;
+        let supervisor = scope.kind::<Job>().kind_fn("echo", |ctx, args| echo(ctx, args.to_vec())).join().await?;
         for number in (0..JOBS).filter(|_| node.name() == "node-a") {
             supervisor
                 .start_child(ChildSpec::new(format!("job-{number}"), &Job { target: "db:5432".into(), error: None })?)
