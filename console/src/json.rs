@@ -15,7 +15,7 @@ use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};
 
-pub use self::ids::{id_text, is_unsafe, parse_id, with_id_text};
+pub use self::ids::{id_json, id_text, is_unsafe, parse_id, with_id};
 
 /// The last second that RFC 3339 can express.
 const YEAR_9999: Duration = Duration::from_secs(253_402_300_799);
@@ -70,8 +70,8 @@ fn member(member: &MemberStatus) -> Value {
 
 fn problem(problem: &Problem) -> Value {
     json!({
-        "text": with_id_text(&problem.text, problem.child.as_ref()),
-        "child": problem.child.as_ref().map(id_text),
+        "text": with_id(&problem.text, problem.child.as_ref(), id_json),
+        "child": problem.child.as_ref().map(id_json),
         "kind": problem.kind,
         "since": problem.since.map(time),
         "is_effect": problem.is_effect,
@@ -104,7 +104,7 @@ fn failures(Failures { count, first, last, next_retry, .. }: Failures) -> Value 
 
 fn load(load: &ChildLoad) -> Value {
     json!({
-        "id": id_text(&load.id),
+        "id": id_json(&load.id),
         "kind": load.kind,
         "node": load.node,
         "requests_per_minute": load.requests_per_minute,
@@ -128,7 +128,7 @@ pub fn activity(activity: &Activity) -> Value {
 
 pub fn child(child @ ChildSummary { info, condition, other_node, .. }: &ChildSummary) -> Value {
     json!({
-        "id": id_text(&info.id),
+        "id": id_json(&info.id),
         "kind": info.kind,
         "condition": condition,
         "state": info.state.to_string(),
@@ -168,7 +168,7 @@ pub fn entry(entry: &HistoryEntry) -> Value {
         "last_at": entry.last_at.map(time),
         "node": entry.node,
         "event": entry.event,
-        "child": entry.child.as_ref().map(id_text),
+        "child": entry.child.as_ref().map(id_json),
         "kind": entry.kind,
         "count": entry.count,
         "member": entry.member,
@@ -209,7 +209,7 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
     let (arguments, error) =
         arguments.map_or((None, None), |it| (it.clone().ok().map(|it| it.0), it.err().map(|it| it.to_string())));
     json!({
-        "id": id_text(id),
+        "id": id_json(id),
         "explanation": description.explanation.as_ref().map(explanation),
         "spec": description.spec.as_ref().map(|it| spec(it.spec())),
         "arguments": arguments,
@@ -241,7 +241,7 @@ pub fn exported_message(message: &PendingMessage) -> Value {
 
 pub fn message(message: &PendingMessage) -> Value {
     let mut all = exported_message(message);
-    all["child"] = id_text(message.to()).into();
+    all["child"] = id_json(message.to()).into();
     all["overdue_seconds"] = json!(message.overdue().map(|late| late.as_secs_f64()));
     all["starts_kind"] = json!(message.starts_kind());
     all

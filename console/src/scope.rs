@@ -94,7 +94,7 @@ impl Scope {
         let mut filter = ChildFilter::default();
         filter.limit = Some(2 * MAPPED_MAX as usize);
         let found = with_handle!(self.source, |it| it.find_children(filter).await)?;
-        let cell = |it: &ChildSummary| json!([json::id_text(&it.info.id), it.condition, it.info.node, it.other_node]);
+        let cell = |it: &ChildSummary| json!([json::id_json(&it.info.id), it.condition, it.info.node, it.other_node]);
         Ok(found.children.iter().map(cell).collect())
     }
 

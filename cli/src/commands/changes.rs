@@ -2,7 +2,7 @@
 
 use base64ct::{Base64, Encoding};
 use haulout::{ChildId, ChildSpec, Client, ClientError, Restart, Spec, SpecError, Started};
-use haulout_console::json::id_text;
+use haulout_console::json::{id_json, id_text};
 use serde_json::json;
 
 use crate::arguments::{Call, Start};
@@ -11,8 +11,8 @@ use crate::failure::{Exit, Failure, Result};
 use crate::values::{from_message_pack, to_message_pack};
 
 fn report(context: &Context, id: &ChildId, result: &str, text: &str) -> Result {
-    let id = id_text(id);
-    context.out.either(&json!({"id": id, "result": result}), format_args!("{id} {text}."))?;
+    let (in_json, id) = (id_json(id), id_text(id));
+    context.out.either(&json!({"id": in_json, "result": result}), format_args!("{id} {text}."))?;
     Ok(Exit::Fine)
 }
 

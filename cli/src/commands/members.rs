@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use haulout::admin::{DrainProgress, Plan, PlannedMove};
 use haulout::{AdminError, Client, Kind, MemberInfo};
-use haulout_console::json::id_text;
+use haulout_console::json::{id_json, id_text};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -53,7 +53,7 @@ pub(super) async fn plan(context: &Context, arguments::Plan { without, with, lik
         plans.push((client.scope(), client.plan(plan).await?));
     }
     if context.out.is_json {
-        let child = |it: &PlannedMove| json!({"id": id_text(&it.id), "kind": it.kind, "from": it.from, "to": it.to});
+        let child = |it: &PlannedMove| json!({"id": id_json(&it.id), "kind": it.kind, "from": it.from, "to": it.to});
         let scope = |(scope, moves): &(&str, Vec<_>)| json!({"scope": scope, "moves": moves.iter().map(child).collect::<Value>()});
         context.out.json(&json!({"scopes": plans.iter().map(scope).collect::<Value>()}))?;
     } else {
@@ -152,7 +152,7 @@ fn print_drain(
 ) -> io::Result<()> {
     if out.is_json {
         let stuck: Value =
-            stuck.iter().map(|it| json!({"scope": it.scope, "id": id_text(&it.id), "reason": it.reason})).collect();
+            stuck.iter().map(|it| json!({"scope": it.scope, "id": id_json(&it.id), "reason": it.reason})).collect();
         return out.json(&json!({"node": node, "moving": moving, "stuck_count": stuck_count, "stuck": stuck}));
     }
     match moving {

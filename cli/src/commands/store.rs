@@ -6,7 +6,7 @@ pub(super) mod messages;
 
 use base64ct::{Base64, Encoding};
 use haulout::{SavedStates, Store};
-use haulout_console::json::{Lenient, id_text};
+use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
 
 use crate::arguments::{self, Database, State};
@@ -72,9 +72,9 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
         State::Delete { id, database } => {
             let id = context.id(&id)?;
             states(context, database).await?.delete(id.as_bytes()).await?.then_some(()).ok_or_else(none)?;
-            let id = id_text(&id);
+            let (in_json, id) = (id_json(&id), id_text(&id));
             out.either(
-                &json!({"id": id, "result": "deleted"}),
+                &json!({"id": in_json, "result": "deleted"}),
                 format_args!(
                     "The saved state of {id} is deleted, with any alarms. A run that has loaded it is restarted when it next saves."
                 ),

@@ -65,7 +65,7 @@ async fn odd_text_is_shown_whole_and_stays_text() {
     .await;
     cluster.run(&format!("haulout describe {id}")).await.expect(0, &[r"failed: red \u{1b}[31m (", "times)"]);
     assert!(cluster.run("haulout children").await.text.replace('\n', "").contains(&long));
-    assert_eq!(cluster.json("haulout children b").await["children"][0]["id"], "bytes:a%1B%5B2J%0Ab");
+    assert_eq!(cluster.json("haulout children b").await["children"][0]["id"], "a\x1b[2J\nb");
     cluster.run("haulout children --limit 2").await.expect(0, &["--limit leaves out 31 children"]);
     cluster.run("printf 'some bytes' | haulout call --hex ff00 any - --raw").await.expect(0, &["some bytes"]);
     let log = cluster.log("node-a");
@@ -87,7 +87,9 @@ async fn every_printed_id_can_be_passed_back() {
     assert_eq!(printed.lines().count(), ids.len());
     for (number, id) in printed.lines().enumerate() {
         let child = cluster.json(&format!("haulout describe '{id}'")).await;
-        assert!(child["id"] == id && child["spec"]["argument_bytes"] == number, "{id}: {child}");
+        assert_eq!(child["spec"]["argument_bytes"], number, "{id}");
+        let again = cluster.run(&format!("haulout describe --json -- '{}'", child["id"].as_str().unwrap())).await;
+        again.expect(0, &[&format!(r#""argument_bytes":{number}"#)]);
     }
     for id in ["0xff", "bytes:%FF"] {
         assert_eq!(cluster.json(&format!("haulout describe --hex {id}")).await["id"], "bytes:%FF");

@@ -46,7 +46,13 @@ pub fn id_text(id: &ChildId) -> String {
     })
 }
 
-/// Reads what [`id_text`] has returned. A text that is not encoded stands for itself.
+/// Like [`id_text`] for JSON, in which scripts compare ids with their own. It encodes only those that no argument could carry as they are.
+pub fn id_json(id: &ChildId) -> String {
+    let text = str::from_utf8(id.as_bytes()).ok().filter(|text| !text.contains('\0') && decoded(text).is_none());
+    text.map_or_else(|| id_text(id), str::to_owned)
+}
+
+/// Reads what [`id_text`] or [`id_json`] has returned. A text that is not encoded stands for itself.
 ///
 /// # Errors
 /// [`SpecError`] if the id is empty or too long.
@@ -54,9 +60,9 @@ pub fn parse_id(text: &str) -> Result<ChildId, SpecError> {
     ChildId::new(decoded(text).unwrap_or_else(|| text.into()))
 }
 
-/// Replaces the id with which a sentence of the library begins by its [`id_text`].
-pub fn with_id_text(sentence: &str, id: Option<&ChildId>) -> String {
-    id.and_then(|id| Some(id_text(id) + sentence.strip_prefix(&id.to_string())?)).unwrap_or_else(|| sentence.into())
+/// Replaces the id with which a sentence of the library begins by another form.
+pub fn with_id(sentence: &str, id: Option<&ChildId>, form: fn(&ChildId) -> String) -> String {
+    id.and_then(|id| Some(form(id) + sentence.strip_prefix(&id.to_string())?)).unwrap_or_else(|| sentence.into())
 }
 
 #[cfg(test)]
@@ -80,7 +86,7 @@ mod tests {
             let id = ChildId::new([1, 10, 100, 1000].map(|unit| parts[number / unit % 10]).concat()).unwrap();
             let text = id_text(&id);
             assert!(!text.contains(is_unsafe) && text.trim() == text && !text.starts_with("--"), "{text:?}");
-            assert_eq!(parse_id(&text), Ok(id));
+            assert_eq!((parse_id(&text), parse_id(&id_json(&id))), (Ok(id.clone()), Ok(id)));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use haulout::admin::{HistoryEntry, HistoryEvent};
-use haulout_console::json::with_id_text;
+use haulout_console::json::{id_text, with_id};
 
 use crate::output::{clock, span};
 
@@ -65,7 +65,7 @@ impl Line<'_> {
     pub(super) fn text(&self) -> String {
         let (first, count) = (self.first, self.counts.values().sum::<u64>());
         if count == first.count {
-            return sentence(first, with_id_text(&first.to_string(), first.child.as_ref()));
+            return sentence(first, with_id(&first.to_string(), first.child.as_ref(), id_text));
         }
         let (verb, to) = if first.event == HistoryEvent::Moved { ("moved", "to") } else { ("were taken over", "by") };
         let shares: Vec<_> = self.counts.iter().map(|(node, count)| format!("{count} {to} {node}")).collect();

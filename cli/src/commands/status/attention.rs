@@ -3,7 +3,7 @@
 use std::io;
 
 use haulout::admin::{Problem, ProblemKind};
-use haulout_console::json::with_id_text;
+use haulout_console::json::{id_text, with_id};
 
 use crate::output::{Output, moment, row};
 
@@ -55,7 +55,7 @@ pub(super) fn merged<'a>(scopes: impl IntoIterator<Item = (&'a str, Vec<Problem>
 pub(super) fn print(out: &Output, indent: usize, items: &[Item], names_scopes: bool) -> io::Result<()> {
     for Item { problem, scope, other_scopes, effects } in items {
         let mut text = if names_scopes { format!("{scope}: ") } else { String::new() };
-        text += &with_id_text(&problem.text, problem.child.as_ref());
+        text += &with_id(&problem.text, problem.child.as_ref(), id_text);
         if !other_scopes.is_empty() {
             text += &format!(" (also in {})", other_scopes.join(", "));
         }

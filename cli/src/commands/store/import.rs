@@ -10,7 +10,7 @@ use std::path::Path;
 use base64ct::{Base64, Encoding};
 use haulout::messages::PendingMessage;
 use haulout::{ChildId, DeleteStateError, SavedStates, Store, StoredChild};
-use haulout_console::json::{exported_message, from_hex, id_text};
+use haulout_console::json::{exported_message, from_hex, id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -245,7 +245,7 @@ fn report(out: &Output, Tally { written: [states, children, messages], unchanged
     left_out.sort();
     let of_messages = if messages > 0 { format!(", messages: {messages}") } else { String::new() };
     let listed: Value =
-        left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id_text(id), "reason": why})).collect();
+        left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id_json(id), "reason": why})).collect();
     out.either(
         &json!({"states": states, "children": children, "messages": messages, "unchanged": unchanged, "left_out": listed}),
         format_args!(
