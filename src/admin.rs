@@ -23,6 +23,7 @@ pub use history::{HistoryEntry, HistoryEvent};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus};
+#[cfg(feature = "runtime")]
 pub(crate) use status::{Observations, RefusedHost};
 
 #[cfg(feature = "runtime")]

@@ -4,7 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ChildLoad, ChildSummary, Condition, LostMember, RefusedHost, Report, ScopeStatus, Verdict};
+use super::status::RefusedHost;
+use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, ScopeStatus, Verdict};
 use crate::proto::base::sort::sort_by;
 use crate::spec::ChildId;
 

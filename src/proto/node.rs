@@ -26,8 +26,8 @@ use super::scope::Scope;
 use super::store;
 use super::wire::{Message, Purpose};
 use super::{
-    ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Output, Page, Reply, RequestId, Rule, RunId,
-    ScopeId, ScopeStats, Stats, StreamEvent, Time, Transmit, Wakeup,
+    ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Loss, Output, Page, Reply, RequestId, Rule,
+    RunId, ScopeId, ScopeStats, Stats, StreamEvent, Time, Transmit, Wakeup,
 };
 use crate::admin::{ChildSummary, Explanation, Plan, PlannedMove};
 use crate::config::{Config, ConfigError};
@@ -618,6 +618,19 @@ impl Node {
     /// Returns the number of handed-over states that are on their way to other nodes.
     pub fn states_in_transfer(&self) -> usize {
         self.scopes.values().map(|scope| scope.states().sending_len()).sum()
+    }
+}
+
+/// Removals and lost states, for the history.
+impl Node {
+    /// Keeps losses from now on. The caller must [take](Self::take_losses) them after the outputs.
+    pub fn keep_losses(&mut self) {
+        self.cx.keep_losses();
+    }
+
+    /// Returns the losses since the last call.
+    pub fn take_losses(&mut self) -> Vec<(ScopeId, ChildId, Loss)> {
+        self.cx.take_losses()
     }
 }
 

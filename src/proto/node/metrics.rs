@@ -1,6 +1,5 @@
 //! The gauges of a node, and the fill levels of its tables and queues.
 
-use super::Node;
 use super::scopes::Scopes;
 use crate::proto::compat::pending_joins::PendingJoins;
 use crate::proto::context::Context;
@@ -10,8 +9,7 @@ use crate::proto::scope::{Activity, Scope};
 use crate::proto::stats::nanos;
 use crate::proto::transport::links::WATCHES_MAX;
 use crate::proto::transport::outbox::RUMOURS_MAX;
-use crate::proto::{HALF_OPEN_MAX, Loss, ScopeId, ScopeStats, Stats};
-use crate::spec::ChildId;
+use crate::proto::{HALF_OPEN_MAX, ScopeStats, Stats};
 
 /// Returns the counters of a node with its gauges filled in.
 pub(super) fn measure(cx: &Context, scopes: &Scopes) -> Stats {
@@ -101,17 +99,4 @@ pub(super) fn sizes(
         Size::transient("rounds that ask", most(|scope| scope.runner_state().rounds_len().1)),
         Size::transient("searches and direct messages", stat(|stats| stats.directs_waiting)),
     ]
-}
-
-/// Removals and lost states, for the history.
-impl Node {
-    /// Keeps losses from now on. The caller must [take](Self::take_losses) them after the outputs.
-    pub fn keep_losses(&mut self) {
-        self.cx.keep_losses();
-    }
-
-    /// Returns the losses since the last call.
-    pub fn take_losses(&mut self) -> Vec<(ScopeId, ChildId, Loss)> {
-        self.cx.take_losses()
-    }
 }

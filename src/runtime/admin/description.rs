@@ -25,7 +25,7 @@ pub struct ChildDescription {
     pub inbox_len: Option<usize>,
     /// The size of its saved state in bytes, or 0 if it has none. `None` without a store, and if the store has not answered.
     pub saved_bytes: Option<usize>,
-    /// What has happened to it, the oldest first. Entries that repeat are folded into the last of them.
+    /// What has happened to it, the oldest first. Entries that repeat are folded into one.
     pub history: Vec<HistoryEntry>,
     /// The members whose part of that history is missing, because they are too old or have not answered.
     pub missing: Vec<Arc<str>>,
