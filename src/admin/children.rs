@@ -186,7 +186,9 @@ impl ChildFilter {
         let has = |id: &str, text: &str| id.contains(text) || self.ignores_case && folded(id).contains(&folded(text));
         let contains = |text: &String| match std::str::from_utf8(child.info.id.as_bytes()) {
             Ok(id) => has(id, text),
-            Err(_) => has(&child.info.id.to_string(), text),
+            Err(_) => {
+                has(&child.info.id.to_string(), text) || has(&String::from_utf8_lossy(child.info.id.as_bytes()), text)
+            }
         };
         (self.conditions.is_empty() || self.conditions.contains(&child.condition))
             && self.kind.as_deref().is_none_or(|kind| kind == child.info.kind.as_str())

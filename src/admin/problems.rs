@@ -8,6 +8,7 @@ use super::status::RefusedHost;
 use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, ScopeStatus, Verdict};
 use crate::proto::base::sort::sort_by;
 use crate::spec::ChildId;
+use crate::status::ChildState;
 
 /// How many children, members or hosts with one kind of problem are named.
 const NAMED_MAX: usize = 5;
@@ -130,6 +131,8 @@ impl ScopeStatus {
 
     fn member_problems(&self) -> Vec<Problem> {
         let own = self.members.iter().filter_map(|member| match (&member.report, &member.info.name) {
+            // It stops taking requests just before it is gone.
+            (Report::Silent, _) if member.info.draining && member.children.is_empty() => None,
             (Report::Silent, name) => Some(format!("{name} does not answer: it is paused, overloaded or cut off")),
             (Report::Answered(it), name) if it.kinds_declined > 0 && !it.has_store_problem => {
                 Some(format!("{name} can't start a kind that others run: see its log"))
@@ -169,7 +172,8 @@ impl ScopeStatus {
         ChildSummary { info, condition, failures, obstacle, .. }: &ChildSummary,
         reason: &str,
     ) -> Problem {
-        let times = failures.filter(|it| it.count > 1).map(|it| format!(" ({} failures in a row)", it.count));
+        let state = if info.state == ChildState::Running { "running again after " } else { "" };
+        let times = failures.filter(|it| it.count > 1).map(|it| format!(" ({state}{} failures in a row)", it.count));
         let since = if *condition == Condition::Failing { failures.map(|it| it.first) } else { info.since };
         let outage = info.node.as_deref().and_then(|node| self.outage_on(node));
         let is_effect = match outage.zip(since) {

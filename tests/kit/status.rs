@@ -3,6 +3,7 @@
 use haulout::admin::{ChildFilter, ChildOrder, Condition, Problem, ProblemKind};
 use haulout::testing::{Cluster, Host, seeds};
 use haulout::{BoxError, ChildContext, ChildSpec, Client, Node, Supervisor};
+use tokio::task::JoinSet;
 
 use crate::{millis, secs};
 
@@ -103,6 +104,25 @@ fn planned_changes_need_no_attention() {
 }
 
 #[test]
+fn a_member_that_leaves_while_it_is_asked_is_not_silent() {
+    seeds(3, async |cluster| {
+        let nodes = cluster.start(3, service).await?;
+        let (client, mut polls) = (cluster.client("s").await?, JoinSet::new());
+        client.drain("node-3").await?;
+        for delay in 0..100 {
+            let supervisor = nodes[0].supervisor();
+            polls.spawn(async move {
+                tokio::time::sleep(millis(3 * delay)).await;
+                texts(supervisor.status().await.unwrap().problems())
+            });
+        }
+        tokio::try_join!(nodes[1].leave(), nodes[2].leave())?;
+        assert_eq!(polls.join_all().await.concat(), [""; 0]);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_host_is_reported_only_while_it_keeps_being_refused() {
     seeds(1, async |cluster| {
         cluster.start(2, service).await?;
@@ -129,7 +149,10 @@ fn a_child_that_keeps_failing_is_failing_while_it_runs() {
     seeds(1, async |cluster| {
         let client = start(&cluster, 2, &[("slow", "flaky", &[12, 3]), ("twice", "flaky", &[1, 2])]).await?;
         let began = cluster.now();
-        assert_eq!(texts(problems_after(&cluster, 46).await), ["slow is failing: boom (3 failures in a row)"]);
+        assert_eq!(
+            texts(problems_after(&cluster, 46).await),
+            ["slow is failing: boom (running again after 3 failures in a row)"]
+        );
         for node in cluster.nodes() {
             let explanation = node.supervisor().explain("slow").await?;
             let since = explanation.since.ok_or("no time")?.duration_since(began)?.as_secs_f64().round();
@@ -232,6 +255,8 @@ fn children_are_sorted_paged_and_found_in_any_case() {
             format!("{:?}", client.status().await?.kinds.values()),
             "[{Running: 2}, {Failing: 1}, {Unplaced: 1}]"
         );
+        client.start_child(ChildSpec::raw(&b"\xffodd"[..], "none", "")?).await?;
+        assert_eq!(find(|it| it.text = Some("odd".into())).await, "0xff6f6464 of 1");
         Ok(())
     });
 }

@@ -4,7 +4,9 @@ use std::io;
 use std::time::SystemTime;
 
 use haulout::ChildId;
-use haulout::admin::{ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures};
+use haulout::admin::{
+    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent,
+};
 use haulout_console::json::{self, id_text};
 
 use super::events::{note_missing, sentence};
@@ -110,6 +112,9 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     }
     match &description.explanation {
         Some(explanation) => print_summary(out, explanation)?,
+        None if description.history.last().is_some_and(|it| it.event == HistoryEvent::Removed) => {
+            out.text(format_args!("{} does not exist any more.", id_text(&id)))?
+        }
         None => {
             out.text(format_args!("{} does not exist any more, or is an idle actor or on-demand child.", id_text(&id)))?
         }

@@ -40,6 +40,8 @@ function digest(entries) {
   const latest = new Map();
   const shown = [];
   for (const entry of entries) {
+    // The moves after a planned change of the members have another cause.
+    if (LANES.Deploys.includes(entry.event)) latest.forEach((open, key) => open.event === "moved" && latest.delete(key));
     const isMove = LANES.Moves.includes(entry.event);
     const key = JSON.stringify(isMove ? [entry.event, entry.member] : [entry.event, entry.child, entry.text]);
     const same = (isMove || (entry.event === "failed" && entry.child)) && latest.get(key);

@@ -153,6 +153,14 @@ impl Admin {
     }
 
     pub(in crate::runtime) async fn status(&self) -> Result<ScopeStatus, AdminError> {
+        let status = self.survey().await?;
+        let silent = Vec::from_iter(status.members.iter().filter(|member| member.report == Report::Silent));
+        // A member that has left or died since it was listed is not merely silent.
+        let members = if silent.is_empty() { Vec::new() } else { self.members().await? };
+        if silent.iter().all(|member| members.contains(&member.info)) { Ok(status) } else { self.survey().await }
+    }
+
+    async fn survey(&self) -> Result<ScopeStatus, AdminError> {
         let scope = self.access.scope;
         let mut status = self.ask_home(Survey { scope }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);

@@ -39,6 +39,13 @@ fn over(first: SystemTime, last: SystemTime) -> String {
 pub(super) fn folded<'a>(entries: &'a [(&'a str, HistoryEntry)]) -> Vec<Line<'a>> {
     let (mut lines, mut open) = (Vec::<Line>::new(), BTreeMap::<_, usize>::new());
     for (scope, entry) in entries {
+        // The moves after a planned change of the members have another cause.
+        if matches!(
+            entry.event,
+            HistoryEvent::MemberJoined | HistoryEvent::MemberLeft | HistoryEvent::Drained | HistoryEvent::Undrained
+        ) {
+            open.retain(|_, at| lines[*at].scope != *scope || lines[*at].first.event != HistoryEvent::Moved);
+        }
         let key = (*scope, entry.event, &entry.member);
         let continues = |line: &Line| {
             let is_repeat = entry.child.is_some() && entry.child == line.first.child;
@@ -91,5 +98,10 @@ mod tests {
         let lines = folded(&entries);
         assert_eq!((lines.len(), lines[0].first.at), (2, SystemTime::UNIX_EPOCH));
         assert_eq!(lines[0].text(), "602 children were taken over from c, over 10s: 301 by a, 301 by b");
+
+        let mut deploy = entries.clone();
+        deploy.iter_mut().for_each(|(_, entry)| entry.event = HistoryEvent::Moved);
+        deploy[1].1.event = HistoryEvent::MemberJoined;
+        assert_eq!(folded(&deploy).len(), 4, "a join separates the moves before and after it");
     }
 }
