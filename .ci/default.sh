@@ -43,12 +43,6 @@ step_test() {
     skip part "the test of an SQLite file that is mounted alone needs Linux and permission to create mount namespaces"
 }
 
-step_slow_tests() {
-  timeout 1200 cargo test --workspace --test accounts --test logging --test sockets -- --ignored
-  timeout 1200 cargo test --workspace --test deployment -- --skip story::
-  broken_example
-}
-
 step_store() {
   cargo test --workspace --lib --test store_api --no-run
   cargo build --workspace --example billing
@@ -162,21 +156,4 @@ licence_is_allowed() {
     done <<<"${part// OR /$'\n'}"
     [[ $found ]] || return 1
   done <<<"${parts// AND /$'\n'}"
-}
-
-# Only exit code 1 means that the checker ran and found a violation. Building with --workspace gives the example the same library as
-# the tests, in which rules can be disabled.
-broken_example() {
-  local status=0
-  cargo build --workspace --example service_monitor
-  echo "running the example with a protocol rule disabled; it must report a failure:"
-  timeout 600 target/debug/examples/service_monitor --break || status=$?
-  echo "exit code $status"
-  case $status in
-    0) fail "the example did not detect two copies of a child" ;;
-    1) ;;
-    2) fail "the example could not disable the rule" ;;
-    101) fail "the example panicked" ;;
-    *) fail "the example hung or was killed" ;;
-  esac
 }

@@ -1,6 +1,12 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
+step_slow_tests() {
+  timeout 1200 cargo test --workspace --test accounts --test logging --test sockets -- --ignored
+  timeout 1200 cargo test --workspace --test deployment -- --skip story::
+  broken_example
+}
+
 step_slowest_tests() {
   timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored
   timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
@@ -236,4 +242,21 @@ fuzz() {
     exit 1
   fi
   grep -a '^Done\|DONE' <<<"$output" | sed "s/^/$target: /"
+}
+
+# Only exit code 1 means that the checker ran and found a violation. Building with --workspace gives the example the same library as
+# the tests, in which rules can be disabled.
+broken_example() {
+  local status=0
+  cargo build --workspace --example service_monitor
+  echo "running the example with a protocol rule disabled; it must report a failure:"
+  timeout 600 target/debug/examples/service_monitor --break || status=$?
+  echo "exit code $status"
+  case $status in
+    0) fail "the example did not detect two copies of a child" ;;
+    1) ;;
+    2) fail "the example could not disable the rule" ;;
+    101) fail "the example panicked" ;;
+    *) fail "the example hung or was killed" ;;
+  esac
 }
