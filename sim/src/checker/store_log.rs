@@ -57,8 +57,6 @@ pub(crate) struct OwnStop {
     /// The index of the save that the run made because of it.
     pub(crate) last_save: Option<usize>,
     pub(crate) has_loaded: bool,
-    /// Whether the run is exclusive, and its lease began to end before it did.
-    pub(crate) is_lease_ending: bool,
 }
 
 /// What a run asks of the store.

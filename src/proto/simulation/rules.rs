@@ -445,6 +445,10 @@ pub enum Rule {
     UncalledRunsFetch,
     /// A new child does not inherit the room that the takeover of an earlier one with its id was given.
     RoomIsNotInherited,
+    /// A node permits no start of a version that it has not merged, if the one that it holds has the same logical clock and more runs.
+    AnswersAwaitRunNumbers,
+    /// A stop waits for its save until the lease has ended, because a late renewal may still succeed.
+    SavesOutlastLateRenewals,
 }
 }
 

@@ -59,17 +59,6 @@ impl Cluster {
         self.stop_run(at, boot, run, Shutdown::Brutal, &StopReason::LeaseEnding);
     }
 
-    /// Records if a run that is stopping is in the last fifth of its lease, for which it gets no second signal.
-    pub(super) fn note_ending_lease(&mut self, at: NodeIdx, run: RunId) {
-        let Some(entry) = self.entry_of(at, run) else { return };
-        let run = &self.journal.runs()[entry];
-        let until = self.stores.leases.0.get(&(run.instance, run.scope)).map(|lease| lease.until);
-        // Its clock may be 5 % slow.
-        let last_part = self.lease_of(run.instance).unwrap_or_default().mul_f64(0.211);
-        let is_ending = run.spec.is_exclusive() && until.is_some_and(|until| until.since(self.now) <= last_part);
-        self.stores.log.own_stops.entry(entry).and_modify(|stop| stop.is_lease_ending |= is_ending);
-    }
-
     /// Whether the code of the run at this index of the journal may execute.
     pub(in crate::cluster) fn is_authorised(&self, entry: usize) -> bool {
         let run = &self.journal.runs()[entry];

@@ -93,7 +93,6 @@ impl Cluster {
     ) {
         let ((at, _, run), now) = (place, self.now);
         let Some(entry) = self.entry_of(at, run) else { return };
-        self.note_ending_lease(at, run);
         let Stores { savers, log, .. } = &mut self.stores;
         if *reason == StopReason::LeaseEnding {
             log.lease_stops.entry(entry).or_insert(now);
@@ -104,8 +103,7 @@ impl Cluster {
         if matches!(reason, StopReason::Idle | StopReason::Moved { .. } | StopReason::Leaving { .. }) {
             let run = &self.journal.runs()[entry];
             let committed = log.last_commits.get(&(run.scope, run.instance)).copied();
-            log.own_stops
-                .insert(entry, OwnStop { at: now, committed, last_save: None, has_loaded, is_lease_ending: false });
+            log.own_stops.insert(entry, OwnStop { at: now, committed, last_save: None, has_loaded });
         }
         let simulated = self.slots[at.0].process.as_mut().and_then(|process| process.run_mut(run));
         saver.is_last_due = has_loaded
@@ -121,7 +119,6 @@ impl Cluster {
         (at, boot, run): (NodeIdx, u32, RunId),
         change: impl FnOnce(&mut SimulatedRun, Time),
     ) {
-        self.note_ending_lease(at, run);
         let Some(simulated) = self.slots[at.0].process.as_mut().and_then(|process| process.run_mut(run)) else {
             return;
         };

@@ -133,6 +133,14 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::WhoSpeaksIsProbed, include_str!("../../../regressions/heard-at-the-end-of-a-crash-check.toml")),
     (Rule::IndirectRemovalsCount, include_str!("../../../regressions/start-after-indirect-removal.toml")),
     (Rule::WinnerCountsOn, include_str!("../../../regressions/concurrent-starts-with-one-birth.toml")),
+    (
+        Rule::AnswersAwaitRunNumbers,
+        include_str!("../../../regressions/concurrent-version-is-too-large-for-its-ask.toml"),
+    ),
+    (
+        Rule::SavesOutlastLateRenewals,
+        include_str!("../../../regressions/store-renewal-is-late-during-a-last-save.toml"),
+    ),
     (Rule::RelistAfterSync, include_str!("../../../regressions/terminate-during-a-stalled-pull.toml")),
     (Rule::RefusalExpires, include_str!("../../../regressions/stale-refusal.toml")),
     (Rule::CalledChildrenStart, include_str!("../../../regressions/init-calls-a-sibling.toml")),

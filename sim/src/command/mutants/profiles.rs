@@ -128,6 +128,7 @@ const SWARM: &[Rule] = &[
     Rule::IndirectRemovalsCount,
     Rule::StateTimeoutNeedsAsks,
     Rule::WinnerCountsOn,
+    Rule::AnswersAwaitRunNumbers,
     Rule::RelistAfterSync,
     Rule::RefusalExpires,
     Rule::DownEndsCalls,
@@ -191,6 +192,7 @@ const STORE: &[Rule] = &[
     Rule::MovesAwaitStore,
     Rule::SavingStopsArePaced,
     Rule::StopsAwaitSaves,
+    Rule::SavesOutlastLateRenewals,
     Rule::StoreFailuresAreDeclined,
 ];
 

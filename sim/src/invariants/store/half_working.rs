@@ -96,7 +96,7 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
         let is_excused = ended >= leave_deadline(view, run)
             || was_declared_down()
             || run.ending == Some(Ending::Killed)
-            || stop.is_lease_ending
+            || log.lease_stops.get(entry).is_some_and(|revoked| *revoked <= ended)
             || is_commanded(view, run, run.began, ended)
             || is_replaced(view, run, ended)
             || view.journal.of(&run.id).any(is_other)

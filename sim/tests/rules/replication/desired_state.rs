@@ -273,3 +273,9 @@ fn what_was_seen_of_a_dead_writer_is_not_forgotten() {
 fn the_winner_of_two_starts_continues_the_run_numbers() {
     scenario_needs(Rule::WinnerCountsOn, "concurrent-starts-with-one-birth");
 }
+
+/// Goal: epochs also rise if the node that has run the loser is asked for the winner before it can merge it.
+#[test]
+fn an_answer_waits_until_it_can_carry_the_run_number() {
+    scenario_needs(Rule::AnswersAwaitRunNumbers, "concurrent-version-is-too-large-for-its-ask");
+}

@@ -107,6 +107,41 @@ fn a_stop_waits_for_its_save() {
     });
 }
 
+/// Returns a cluster in which an exclusive child waits on a for its save, and no request of any node has arrived for so long.
+fn waiting_through_outage(rules: Rules, shutdown: Shutdown, outage: Duration) -> (Cluster, String) {
+    let (mut cluster, id) = waiting_for_save(rules, |id| spec(id, SAVES).shutdown(shutdown).exclusive().unwrap());
+    cluster.on_store_message(|_| Treatment::Drop);
+    cluster.run_for(outage);
+    (cluster, id)
+}
+
+/// Goal: a lease that nearly ends costs no state. Method: renewals succeed again in its last fifth, and saves much later.
+#[test]
+fn a_stop_waits_for_its_save_through_a_late_renewal() {
+    for shutdown in [Shutdown::Timeout(secs(1)), Shutdown::Infinity] {
+        needs(Rule::SavesOutlastLateRenewals, |rules| {
+            let (mut cluster, id) = waiting_through_outage(rules, shutdown, secs(5));
+            cluster.expect(secs(3), "the lease begins to end", |cluster| cluster.total_stats().leases_lost > 0);
+            hold_saves(&mut cluster);
+            cluster.run_for(secs(60));
+            cluster.on_store_message(|_| Treatment::Pass);
+            cluster.expect(secs(20), "it has moved", |cluster| runs_on(cluster, &id, B));
+            holds(&cluster, "stops-await-their-save")?;
+            assert_eq!((saved(&cluster), cluster.total_stats().stops_unsaved), (1, 0));
+            no_overlap(&cluster)
+        });
+    }
+}
+
+/// Goal: an exclusive run does not wait for its save beyond the lease, and the loss is counted.
+#[test]
+fn the_end_of_the_lease_ends_the_wait_for_a_save() {
+    for shutdown in [Shutdown::Timeout(secs(1)), Shutdown::Infinity] {
+        let (cluster, id) = waiting_through_outage(Rules::default(), shutdown, STORE.lease);
+        assert_eq!((runs(&cluster, &id)[0].is_alive(), cluster.total_stats().stops_unsaved), (false, 1));
+    }
+}
+
 /// Goal: a user's command ends the wait, and the loss is counted.
 #[test]
 fn a_command_ends_the_wait_for_a_save() {

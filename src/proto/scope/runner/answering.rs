@@ -25,6 +25,7 @@ impl Runner<'_> {
         };
         let verdict = match self.table.local(key) {
             _ if is_contested() && !cx.lacks(Rule::UnmergedAsksCount) => Verdict::Busy,
+            _ if self.has_uncounted_runs(ask) && !cx.lacks(Rule::AnswersAwaitRunNumbers) => Verdict::Busy,
             Local::Idle(_) => Verdict::Free,
             Local::Waiting(_) if self.table.is_owner(key) => Verdict::Busy,
             Local::Waiting(_) => {
@@ -34,6 +35,13 @@ impl Runner<'_> {
             Local::Active(_) => self.yield_run(cx, key, &asker),
         };
         self.answer(cx, key, &asker, verdict);
+    }
+
+    /// Whether the asker would repeat the run numbers of a concurrent version with the same logical clock. An answer carries them only
+    /// once the asker's version is merged, which an open pull or a large spec delays.
+    fn has_uncounted_runs(&self, ask: &Ask) -> bool {
+        let is_ahead = |held: &Record<Desired>| held.birth == ask.birth && held.value.run > ask.run;
+        ask.birth > 0 && !self.table.has_seen(ask.version) && self.table.record(&ask.key).is_some_and(is_ahead)
     }
 
     /// Stops a run for a member that asks for the child, if that member is the owner and the run may move now.

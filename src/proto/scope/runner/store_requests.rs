@@ -59,6 +59,11 @@ impl Runner<'_> {
 
     /// L6: stops an exclusive child within the time that is left of the lease.
     pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
+        // One that is stopping keeps waiting for its save. It is aborted if the lease does end.
+        let is_stopping = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
+        if is_stopping && !cx.lacks(Rule::SavesOutlastLateRenewals) {
+            return;
+        }
         let shutdown = match self.table.run(key).map(|run| run.spec().shutdown) {
             // It is asking for permission again, and its grant is about to be void.
             None => {
