@@ -7,8 +7,11 @@ use tokio::task::JoinSet;
 
 use crate::{millis, secs};
 
-/// Takes as many milliseconds for each request as its arguments say.
+/// Its arguments say how many milliseconds it takes for each request, and optionally after how many seconds it opens its inbox.
 async fn echo(ctx: ChildContext, args: Vec<u8>) -> Result<(), BoxError> {
+    if let Some(&delay) = args.get(1) {
+        tokio::time::sleep(secs(delay.into())).await;
+    }
     let mut inbox = ctx.inbox();
     while let Some(received) = inbox.next().await {
         tokio::time::sleep(millis(args[0].into())).await;
@@ -199,6 +202,28 @@ fn a_slow_child_is_behind_and_a_busy_one_is_not() {
         let totals =
             minutes.iter().fold((0, 0, secs(0)), |sum, it| (sum.0 + it.calls, sum.1 + it.errors, sum.2 + it.call_time));
         assert!((totals.0, totals.1) == (361, 1) && totals.2 > secs(160), "a deploy keeps the activity: {totals:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_child_that_hangs_before_it_reads_its_inbox_is_behind() {
+    seeds(2, async |cluster| {
+        let client = start(&cluster, 2, &[("stuck", "echo", &[0, 20])]).await?;
+        let mut calls = JoinSet::new();
+        for (node, timeout) in cluster.nodes().iter().zip([5, 60]).cycle().take(100) {
+            let child = node.supervisor().child("stuck");
+            calls.spawn(async move { child.call_raw("x", "", secs(timeout)).await.is_ok() });
+        }
+        for waiting in [100, 50] {
+            let [problem] = &problems_after(&cluster, 4).await[..] else { panic!("not one problem") };
+            assert!(problem.text.starts_with(&format!("stuck is behind: {waiting} requests")), "{problem:?}");
+            assert_eq!(client.busiest_children(5).await?.by_inbox[0].inbox_len, waiting);
+            assert_eq!(client.describe("stuck").await?.inbox_len, Some(waiting));
+            assert_eq!(cluster.node_of("s", "stuck").supervisor().stats().await?.inboxes_behind, 1);
+        }
+        assert_eq!(calls.join_all().await.iter().filter(|is_ok| **is_ok).count(), 50);
+        assert_eq!(problems_after(&cluster, 0).await, []);
         Ok(())
     });
 }

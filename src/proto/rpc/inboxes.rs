@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::idle::{Candidates, Usage};
-use super::load::{InboxLoad, LONG_MIN, Rate};
+use super::load::{InboxLoad, LONG_MIN, Rate, Unopened};
 use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
@@ -53,6 +53,7 @@ pub(super) struct Inboxes<W> {
     held: OrdSet<Target>,
     /// The inboxes that are long, and those that have been since they were last measured.
     long: OrdSet<Target>,
+    pub(super) unopened: Unopened,
     pub(super) candidates: Candidates,
     /// The kinds that are different types, in the scopes that have any.
     pub(super) other_kinds: OrdMap<ScopeId, Arc<OtherKinds>>,
@@ -140,6 +141,7 @@ impl<W> Inboxes<W> {
             returning: OrdMap::new(),
             held: OrdSet::new(),
             long: OrdSet::new(),
+            unopened: Unopened::default(),
             candidates: Candidates::default(),
             other_kinds: OrdMap::new(),
             rules,
@@ -275,10 +277,12 @@ impl<W> Inboxes<W> {
         let (conn, call) = (waiting.conn, waiting.call);
         if self.returning.get(&conn).is_some_and(|returning| returning.contains(&to)) {
             conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
+            self.note_if_unopened(to, &waiting);
             return None;
         }
         let Some(inbox) = self.open.get_mut(&to) else {
             self.return_request(conn, call, &to, Returned::NoInbox, conns);
+            self.note_if_unopened(to, &waiting);
             return None;
         };
         if let Some(seen) = seen.filter(|seen| *seen != inbox.run)
@@ -314,6 +318,12 @@ impl<W> Inboxes<W> {
             self.long.insert(to);
         }
         inbox.waker.take().map(CallOutput::Wake)
+    }
+
+    fn note_if_unopened(&mut self, to: Target, returned: &Waiting) {
+        if self.open.get(&to).is_none() && !returned.request.is_knock() {
+            self.unopened.note(returned.since, (to, returned.conn, returned.call));
+        }
     }
 
     /// Records that a run has dropped a request unread.

@@ -9,6 +9,10 @@ use crate::admin::ChildLoad;
 use crate::proto::{ScopeId, ScopeStats, Time};
 use crate::spec::{ChildId, Kind};
 
+mod unopened;
+
+pub(super) use unopened::Unopened;
+
 /// An inbox with this many requests is *long*, and is found without passing over all.
 pub(super) const LONG_MIN: usize = 10;
 /// A long inbox is *behind* once its first request has waited this long. Many callers of a fast child are no problem.
@@ -60,6 +64,24 @@ pub struct InboxLoad {
 }
 
 impl InboxLoad {
+    /// Adds the kinds to the result of [`Calls::unopened_inboxes`]. Children without one are left out.
+    pub fn of_unopened(
+        unopened: &[(ChildId, usize, Duration)],
+        kind_of: impl Fn(&ChildId) -> Option<Kind>,
+    ) -> Vec<InboxLoad> {
+        let load = |(id, len, wait)| Some(InboxLoad { kind: kind_of(&id)?, id, per_minute: 0, len, wait });
+        unopened.iter().cloned().filter_map(load).collect()
+    }
+
+    /// Returns the loads that are behind, and sets the gauges for inboxes.
+    pub fn behind(mut loads: Vec<InboxLoad>, stats: &mut ScopeStats) -> Vec<InboxLoad> {
+        loads.retain(|it| it.len >= LONG_MIN);
+        stats.inbox_requests_max = loads.iter().map(|it| it.len as u64).max().unwrap_or_default();
+        loads.retain(|it| it.wait >= BEHIND_AFTER);
+        stats.inboxes_behind = loads.len() as u64;
+        loads
+    }
+
     /// Adds the name of this node.
     pub fn on(self, node: &Arc<str>) -> ChildLoad {
         let InboxLoad { id, kind, per_minute, len, wait } = self;
@@ -78,12 +100,15 @@ impl<C, W> Calls<C, W> {
         (self.inboxes.loads(now, scope, first, max), Some(first + max).filter(|next| *next < self.inboxes.len()))
     }
 
-    /// Returns the inboxes that are behind, and sets the gauges for inboxes. It passes only over those that have been long lately.
-    pub fn measure_inboxes(&mut self, now: Time, scope: ScopeId, stats: &mut ScopeStats) -> Vec<InboxLoad> {
-        let mut long = self.inboxes.long(now, scope);
-        stats.inbox_requests_max = long.iter().map(|it| it.len as u64).max().unwrap_or_default();
-        long.retain(|it| it.wait >= BEHIND_AFTER);
-        stats.inboxes_behind = long.len() as u64;
-        long
+    /// Returns the loads of the long inboxes. It passes only over those that have been long lately.
+    pub fn long_inboxes(&mut self, now: Time, scope: ScopeId) -> Vec<InboxLoad> {
+        self.inboxes.long(now, scope)
+    }
+
+    /// Returns the children that have not opened their inbox, with how many requests wait for that, and the longest wait.
+    pub fn unopened_inboxes(&mut self, now: Time, scope: ScopeId) -> Vec<(ChildId, usize, Duration)> {
+        let waiting = self.inboxes.unopened.waiting(now).into_iter();
+        let unopened = waiting.filter(|(to, ..)| to.scope() == scope && self.inbox_len(to).is_none());
+        unopened.map(|(to, len, wait)| (to.id().clone(), len, wait)).collect()
     }
 }

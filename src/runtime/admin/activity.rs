@@ -8,7 +8,9 @@ use super::history::missing;
 use super::requests::{GetActivity, GetBusiest};
 use crate::admin::{Activity, BusyChildren, ChildLoad, Minute};
 use crate::error::AdminError;
+use crate::proto::Node;
 use crate::proto::base::sort::sort_by;
+use crate::proto::rpc::InboxLoad;
 use crate::runtime::observe::activity::merge;
 use crate::runtime::rpc::{PEEKED_MAX, Request};
 
@@ -42,6 +44,11 @@ impl Answers<'_> {
             add(&mut busiest, &page, &page, limit);
             tokio::task::yield_now().await;
         }
+        let unopened = self.0.with(|calls, now| calls.unopened_inboxes(now, scope));
+        let loads =
+            move |node: &Node| Some(InboxLoad::of_unopened(&unopened, |id| Some(node.spec(scope, id)?.kind.clone())));
+        let loads = Vec::from_iter(self.read(loads).await?.into_iter().map(|load| load.on(&node)));
+        add(&mut busiest, &[], &loads, limit);
         Ok(busiest)
     }
 }

@@ -134,7 +134,12 @@ impl Answers<'_> {
     }
 
     pub(super) async fn story(&self, GetStory { scope, id }: GetStory) -> Answer<(Vec<HistoryEntry>, Option<usize>)> {
-        let inbox = self.0.with(|calls, _| calls.inbox_len(&Target::new(scope, id.clone())));
+        let inbox = self.0.with(|calls, now| {
+            let open = calls.inbox_len(&Target::new(scope, id.clone()));
+            open.or_else(|| {
+                calls.unopened_inboxes(now, scope).iter().find_map(|(child, len, _)| (*child == id).then_some(*len))
+            })
+        });
         Ok((self.in_loop(move |access| access.histories().story(scope, &id)).await?, inbox))
     }
 

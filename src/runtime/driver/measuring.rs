@@ -40,7 +40,10 @@ impl Driver {
     pub(super) fn measure_scope(&mut self, scope: ScopeId) -> Option<(ScopeStats, Vec<InboxLoad>)> {
         let mut stats = self.node.read().measured_scope(scope)?;
         self.health.entry(scope).or_default().measure(self.clock.now(), &self.node.read(), scope, &mut stats);
-        let behind = self.dispatcher.with(|calls, now| calls.measure_inboxes(now, scope, &mut stats));
+        let (mut loads, unopened) =
+            self.dispatcher.with(|calls, now| (calls.long_inboxes(now, scope), calls.unopened_inboxes(now, scope)));
+        loads.extend(InboxLoad::of_unopened(&unopened, |id| Some(self.node.read().spec(scope, id)?.kind.clone())));
+        let behind = InboxLoad::behind(loads, &mut stats);
         Some((stats, behind))
     }
 
