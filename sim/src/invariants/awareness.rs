@@ -85,8 +85,16 @@ impl<'a> Awareness<'a> {
     /// The two may have the same logical clock.
     fn may_be_delayed_twin(&self, entries: &[Entry<'_>], earlier: &Run, later: &Run) -> bool {
         let is_between = |entry: &Entry<'_>| entry.done() >= earlier.began && entry.call.called <= later.began;
-        let may_be_over =
-            earlier.is_done() || entries.iter().any(|entry| !matches!(entry.what, What::Start(_)) && is_between(entry));
+        let completes_version = |run: &Run| {
+            (run.epoch.birth, &run.spec) == (earlier.epoch.birth, &earlier.spec)
+                && run.is_done()
+                && run.ended.is_some_and(|ended| (earlier.began..=later.began).contains(&ended))
+        };
+        let may_be_over = || {
+            earlier.is_done()
+                || entries.iter().any(|entry| !matches!(entry.what, What::Start(_)) && is_between(entry))
+                || self.facts.journal.of(&later.id).any(completes_version)
+        };
         let made = || {
             entries
                 .iter()
@@ -96,9 +104,9 @@ impl<'a> Awareness<'a> {
         let crosses = |start: &Entry<'_>| {
             made().any(|other| other.instance != start.instance && self.knowledge.have_crossed(start, other))
         };
-        may_be_over
-            && self.facts.excused([earlier.node, later.node], earlier.began, later.began)
+        self.facts.excused([earlier.node, later.node], earlier.began, later.began)
             && made().any(|start| is_delayed(start) && crosses(start))
+            && may_be_over()
     }
 
     /// Whether a fault separated the two nodes or affected one of them as a whole. A fault between one of them and a third node counts
