@@ -190,7 +190,7 @@ impl ScopeStatus {
         sort_by(&mut largest, |a, b| b.inbox_len.cmp(&a.inbox_len));
         let problem = |ChildLoad { id, node, inbox_len, inbox_wait, .. }: &ChildLoad| {
             let text = format!(
-                "{id} is behind: {inbox_len} requests wait in its inbox on {node}, the first for {}s",
+                "{id} is behind: {inbox_len} requests wait for it on {node}, the first for {}s",
                 inbox_wait.as_secs()
             );
             let (child, is_effect) = (Some(id.clone()), self.outage_on(node).is_some());

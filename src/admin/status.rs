@@ -143,6 +143,8 @@ impl MemberStatus {
     /// Returns its state in a word or two: `up`, `drained`, `leaving`, `joining`, `standby` or `not answering`.
     pub fn state(&self) -> &'static str {
         match &self.info {
+            // At the end of its leave, a node takes no more requests.
+            info if info.draining && !info.drained && self.children.is_empty() => "leaving",
             _ if self.report == Report::Silent => "not answering",
             info if info.drained => "drained",
             info if info.draining => "leaving",

@@ -126,6 +126,26 @@ fn a_member_that_leaves_while_it_is_asked_is_not_silent() {
 }
 
 #[test]
+fn a_member_whose_leave_waits_for_its_calls_is_leaving() {
+    seeds(1, async |cluster| {
+        start(&cluster, 2, &[("stuck", "echo", &[0, 60])]).await?;
+        cluster.advance(secs(3)).await;
+        let host = cluster.node_of("s", "stuck");
+        let caller = cluster.nodes().into_iter().find(|it| it.name() != host.name()).ok_or("no other node")?;
+        let (child, supervisor) = (caller.supervisor().child("stuck"), host.supervisor());
+        let later = async {
+            tokio::time::sleep(secs(3)).await;
+            supervisor.status().await
+        };
+        let (_, _, status) = tokio::join!(child.call_raw("x", "", secs(8)), caller.leave(), later);
+        let mut states = Vec::from_iter(status?.members.iter().map(|it| it.state()));
+        states.sort_unstable();
+        assert_eq!(states, ["leaving", "up"]);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_host_is_reported_only_while_it_keeps_being_refused() {
     seeds(1, async |cluster| {
         cluster.start(2, service).await?;

@@ -38,7 +38,7 @@ fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .
     };
     for (children, title, none) in [
         (by_rate, "Busiest children", "No child is taking requests"),
-        (by_inbox, "Largest inboxes", "No request is waiting"),
+        (by_inbox, "Largest inboxes", "No request is waiting for a running child"),
     ] {
         if children.is_empty() {
             out.text(format_args!("{none} in {scope}."))?;

@@ -16,7 +16,7 @@ const TROUBLES: [&str; 4] = [
     "node-c crashed, and no node has replaced it",
     "127.0.0.1 is being refused: the keys differ",
     "flaky is failing: upstream has closed",
-    "stuck is behind: 100 requests wait in its inbox on node-b",
+    "stuck is behind: 100 requests wait for it on node-b",
 ];
 
 fn start_with_wrong_key(cluster: &Cluster) -> Child {
