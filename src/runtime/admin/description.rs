@@ -21,7 +21,7 @@ pub struct ChildDescription {
     pub explanation: Option<Explanation>,
     /// Its spec. `None` if it was terminated or has completed.
     pub spec: Option<ChildSpec>,
-    /// The number of requests in its inbox. `None` if it has no inbox, or its node has not answered.
+    /// The number of requests in its inbox, or that wait for it to open one. `None` if it has neither, or its node has not answered.
     pub inbox_len: Option<usize>,
     /// The size of its saved state in bytes, or 0 if it has none. `None` without a store, and if the store has not answered.
     pub saved_bytes: Option<usize>,
