@@ -49,8 +49,11 @@ mod confirmation;
 mod context;
 mod effects;
 mod options;
+mod panics;
+mod recipient;
 mod requests;
 mod run;
+mod state;
 mod streams;
 
 use serde::Serialize;
@@ -58,8 +61,9 @@ use serde::de::DeserializeOwned;
 
 use crate::{BoxError, Request};
 pub use actor_ref::ActorRef;
-pub use context::{ActorContext, Recipient};
+pub use context::ActorContext;
 pub use options::ActorOptions;
+pub use recipient::Recipient;
 pub use requests::{Lists, Requests, Streamed};
 pub use streams::Subscriber;
 

@@ -14,6 +14,9 @@ use crate::{ChildContext, SaveError};
 /// H7: the most handlers in one batch. Their replies wait in memory.
 const HANDLERS_MAX: usize = 1_024;
 
+/// The state after a handler, and whether that has changed it.
+pub(super) type Write = (Option<EncodedState>, bool);
+
 /// The results of the handlers that share a commit.
 struct Batch {
     /// The state after the last of them, or `None` if the actor then has none.
@@ -38,7 +41,7 @@ impl Commits {
     }
 
     /// Adds the result of a handler.
-    pub(super) fn push(&mut self, state: Option<EncodedState>, is_changed: bool, effects: Effects) {
+    pub(super) fn push(&mut self, (state, is_changed): Write, effects: Effects) {
         match self.batches.back_mut() {
             None if !is_changed && !effects.need_commit() => {
                 effects.after_commit.into_iter().for_each(|act| act(&mut self.subscribers));

@@ -4,13 +4,13 @@ use std::any::type_name;
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use super::confirmation::Confirmation;
 use super::effects::Effects;
-use super::{Actor, ActorOptions, ActorRef, HandleStream, Lists};
+use super::{Actor, ActorOptions, HandleStream, Lists, Recipient};
 use crate::messages::{Delivery, Message};
-use crate::{BoxError, CallError, ChildContext, ChildSpec, Received, Request, Undelivered};
+use crate::{BoxError, ChildContext, ChildSpec, Received, Request};
 
 /// The context of a handler.
 ///
@@ -70,7 +70,7 @@ impl<A: Actor> ActorContext<A> {
 
     /// Returns an actor of this scope, to send it a message or to call it.
     pub fn actor<B: Actor>(&self, key: impl Display) -> Recipient<'_, A, B> {
-        Recipient { ctx: self, to: self.child.actor(key), within: None }
+        Recipient::new(self, self.child.actor(key))
     }
 
     /// Sends a durable message to the child with this id, which need not be an actor. It starts no child, so it waits until that one runs.
@@ -149,64 +149,8 @@ impl<A: Actor> ActorContext<A> {
     }
 }
 
-/// An actor `B` as a handler of `A` sees it, from [`ActorContext::actor`].
-#[must_use = "nothing happens until it is sent a request"]
-pub struct Recipient<'a, A, B> {
-    ctx: &'a ActorContext<A>,
-    to: ActorRef<B>,
-    within: Option<Duration>,
-}
-
-impl<A: Actor, B: Actor> Recipient<'_, A, B> {
-    /// Sends a durable message. It is committed with this handler's state, and changes the receiver's state exactly once.
-    #[doc(alias = "tell")]
-    pub fn send<R: Request, I>(&self, request: R)
-    where
-        B::Requests: Lists<B, R, I>,
-    {
-        self.ctx.effects().send(Message::to(self.to.child(), request));
-    }
-
-    /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled.
-    pub fn send_at<R: Request, I>(&self, due: SystemTime, request: R)
-    where
-        B::Requests: Lists<B, R, I>,
-    {
-        self.ctx.effects().send(Message::to(self.to.child(), request).map(|message| message.at(due)));
-    }
-
-    /// Sets the timeout of [`call`](Self::call). Default: 5 s.
-    pub fn within(self, time: Duration) -> Self {
-        Recipient { within: Some(time), ..self }
-    }
-
-    /// Calls the actor, when the [earlier commits](ActorContext::earlier_commits) are done. The call is not undone if this handler fails,
-    /// so use it to read, and [`send`](Self::send) to change.
-    ///
-    /// # Errors
-    /// As for [`ActorRef::call`]. A waiting actor takes no requests, so a call to itself is refused, and a longer cycle times out.
-    #[doc(alias = "ask")]
-    pub async fn call<R: Request, I>(&self, request: R) -> Result<R::Reply, CallError>
-    where
-        B::Requests: Lists<B, R, I>,
-    {
-        if self.to.child().id() == Some(self.ctx.child.id()) {
-            return Err(Undelivered::Refused("an actor can't call itself: send it a message instead".into()).into());
-        }
-        self.ctx.earlier_commits().await;
-        let call = self.to.call(request);
-        if let Some(time) = self.within { call.within(time).await } else { call.await }
-    }
-}
-
 impl<A> fmt::Debug for ActorContext<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ActorContext").field("id", self.child.id()).finish_non_exhaustive()
-    }
-}
-
-impl<A, B> fmt::Debug for Recipient<'_, A, B> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Recipient").field(&self.to).finish()
     }
 }
