@@ -7,6 +7,7 @@ pub mod mailbox;
 #[cfg(any(test, feature = "simulation", feature = "testing"))]
 pub mod memory;
 pub mod messages;
+pub mod state_header;
 pub mod transactions;
 
 use std::net::SocketAddr;
