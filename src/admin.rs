@@ -11,6 +11,7 @@
 mod activity;
 mod children;
 mod explanation;
+mod handlers;
 mod history;
 mod plan;
 mod problems;
@@ -19,6 +20,9 @@ mod status;
 pub use activity::{Activity, BusyChildren, ChildLoad, Minute};
 pub use children::{ChildFilter, ChildOrder, ChildSummary, Condition, Failures, FoundChildren};
 pub use explanation::{Candidate, Explanation, Verdict};
+#[cfg(feature = "runtime")]
+pub(crate) use handlers::HUNG_AFTER;
+pub use handlers::{HandlerError, HandlerStats, Handlers, RunningHandler};
 pub use history::{HistoryEntry, HistoryEvent};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};

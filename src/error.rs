@@ -21,9 +21,9 @@ use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use admin::AdminError;
-#[cfg(feature = "runtime")]
-pub(crate) use calls::UNAUTHORISED;
 pub use calls::{CallError, InDoubt, Undelivered};
+#[cfg(feature = "runtime")]
+pub(crate) use calls::{OWN_REFUSAL, UNAUTHORISED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};

@@ -322,6 +322,8 @@ pub mod messages {
 pub mod monitoring {
     pub use crate::error::WhereisError;
     pub use crate::proto::{Figure, FigureKind, ScopeStats, Stats};
+    #[cfg(feature = "runtime")]
+    pub use crate::runtime::HandlerMonitor;
     pub use crate::status::{
         ChildInfo, ChildState, ChildStatus, Event, Location, NotRunning, SilentMember, Unplaced, Which,
     };

@@ -47,5 +47,7 @@ pub use rpc::OtherKinds;
 #[cfg(feature = "simulation")]
 pub use simulation::nearest;
 pub use simulation::{FaultSites, Rule, Rules, Site};
+#[cfg(feature = "runtime")]
+pub(crate) use stats::nanos;
 pub use stats::{Figure, FigureKind, ScopeStats, Stats};
 pub use transport::half_open::HALF_OPEN_MAX;

@@ -27,6 +27,7 @@ pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
 pub use api::scope_builder::ScopeBuilder;
 pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
 pub use child::context::{Child, ChildContext};
+pub use child::handler_monitor::HandlerMonitor;
 pub use child::inbox::{Inbox, Received};
 pub use child::messages::{Commit, Delivery, Message};
 pub use child::reply_to::ReplyTo;

@@ -29,12 +29,13 @@ use std::time::Duration;
 #[must_use]
 pub struct ActorOptions {
     pub(super) idle_timeout: Duration,
+    pub(super) handler_timeout: Option<Duration>,
     resources: Vec<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Default for ActorOptions {
     fn default() -> Self {
-        ActorOptions { idle_timeout: Duration::from_secs(120), resources: Vec::new() }
+        ActorOptions { idle_timeout: Duration::from_secs(120), handler_timeout: None, resources: Vec::new() }
     }
 }
 
@@ -42,6 +43,17 @@ impl ActorOptions {
     /// Sets after how long without a request or a subscriber an actor stops. Default: 2 minutes. Its state and alarms stay in the store.
     pub fn idle_timeout(self, idle_timeout: Duration) -> Self {
         ActorOptions { idle_timeout, ..self }
+    }
+
+    /// Sets how long a handler may run, for calls, streams, messages and alarms alike. Default: no limit.
+    ///
+    /// A handler that exceeds it is dropped where it waits, and is undone as if it had returned an error: its caller gets
+    /// [`Undelivered::Refused`](crate::Undelivered::Refused), and a message is retried. What it has done in other systems stays. A handler
+    /// that blocks its thread can't be interrupted, and fails when it returns.
+    ///
+    /// Callers have [timeouts](crate::CallChild::within) of their own, 5 s by default, and are in doubt if those pass first.
+    pub fn handler_timeout(self, timeout: Duration) -> Self {
+        ActorOptions { handler_timeout: Some(timeout), ..self }
     }
 
     /// Adds a local value, such as a pool or a client, that handlers [get](super::ActorContext::resource) by its type. It replaces an

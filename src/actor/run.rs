@@ -1,5 +1,6 @@
 //! One run of an actor: each handler as a transaction on its state (H1, H2).
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use super::commits::Commits;
@@ -8,18 +9,20 @@ use super::panics::{caught, guarded};
 use super::state::State;
 use super::{Actor, ActorContext, ActorOptions, Handle, HandleStream, Subscriber};
 use crate::messages::Delivery;
-use crate::{BoxError, ChildContext, Received, Request};
+use crate::{BoxError, ChildContext, HandlerMonitor, Received, Request};
 
 pub(super) struct Run<A> {
     state: State<A>,
     ctx: ActorContext<A>,
+    monitor: HandlerMonitor,
     pub(super) commits: Commits,
 }
 
 impl<A: Actor> Run<A> {
     pub(super) async fn load(child: &ChildContext, options: Arc<ActorOptions>) -> Result<Self, BoxError> {
         let state = State::load(child).await?;
-        Ok(Run { state, ctx: ActorContext::new(child.clone(), options), commits: Commits::new(child.clone()) })
+        let monitor = HandlerMonitor::new(child, A::KIND).timeout(options.handler_timeout);
+        Ok(Run { state, ctx: ActorContext::new(child.clone(), options), monitor, commits: Commits::new(child.clone()) })
     }
 
     /// Serves a call, a durable message or an alarm. An error ends the run.
@@ -45,11 +48,14 @@ impl<A: Actor> Run<A> {
             self.push(effects);
             return Ok(());
         }
+        let attempt = delivery.as_ref().map(Delivery::attempt);
         (self.ctx.earlier, self.ctx.received, self.ctx.delivery) =
             (self.commits.confirmation(), Some(received), delivery);
-        let result =
-            self.commits.during(caught(async { self.state.value.handle(request, &mut self.ctx).await })).await?;
-        let (result, mut effects) = self.conclude(result)?;
+        let result = {
+            let handler = pin!(async { self.state.value.handle(request, &mut self.ctx).await });
+            self.commits.during(caught(self.monitor.run(R::NAME, attempt, handler))).await?
+        };
+        let (result, mut effects) = self.conclude(R::NAME, result)?;
         match (reply, self.ctx.delivery.take(), result) {
             (Some(reply), _, Ok(value)) => effects.after_commit.push(Box::new(|_| _ = guarded(|| reply.send(value)))),
             (Some(reply), _, Err(error)) => effects.after_commit.push(Box::new(|_| reply.refuse(error))),
@@ -68,11 +74,11 @@ impl<A: Actor> Run<A> {
         let Ok(Some((request, reply))) = guarded(|| received.read::<R>()) else { return Ok(()) };
         (self.ctx.earlier, self.ctx.received) = (self.commits.confirmation(), Some(received));
         let mut to = Subscriber::new(reply, self.ctx.earlier.clone());
-        let result = self
-            .commits
-            .during(caught(async { self.state.value.handle(request, &mut to, &mut self.ctx).await }))
-            .await?;
-        let (result, mut effects) = self.conclude(result)?;
+        let result = {
+            let handler = pin!(async { self.state.value.handle(request, &mut to, &mut self.ctx).await });
+            self.commits.during(caught(self.monitor.run(R::NAME, None, handler))).await?
+        };
+        let (result, mut effects) = self.conclude(R::NAME, result)?;
         // First, so that it gets what its own handler has published.
         effects.after_commit.insert(0, Box::new(|subscribers| to.finish(result, subscribers)));
         self.push(effects);
@@ -80,9 +86,15 @@ impl<A: Actor> Run<A> {
     }
 
     /// Keeps what a handler has done, or undoes it. Returns its final result, and the effects to commit.
-    fn conclude<T>(&mut self, result: Result<T, String>) -> Result<(Result<T, String>, Effects), BoxError> {
+    fn conclude<T>(
+        &mut self,
+        request: &'static str,
+        result: Result<T, String>,
+    ) -> Result<(Result<T, String>, Effects), BoxError> {
         let mut effects = std::mem::take(&mut *self.ctx.effects());
-        let result = result.and_then(|value| self.state.keep(&mut effects).map(|()| value));
+        let result = result.and_then(|value| {
+            self.state.keep(&mut effects).map(|()| value).map_err(|why| self.monitor.reject(request, why))
+        });
         if result.is_err() {
             self.state.undo()?;
             effects = Effects::default();

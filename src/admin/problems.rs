@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::status::RefusedHost;
-use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, ScopeStatus, Verdict};
+use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, Verdict};
 use crate::proto::base::sort::sort_by;
 use crate::spec::ChildId;
 use crate::status::ChildState;
@@ -53,10 +53,13 @@ pub enum ProblemKind {
     Inbox,
     /// Durable messages are overdue.
     Messages,
+    /// A handler has run for 30 s or longer.
+    // serde wants `Unknown` last, and its number is released.
+    Handler = 8,
     /// A problem that another version of haulout has serialized.
     #[default]
     #[serde(other)]
-    Unknown,
+    Unknown = 7,
 }
 
 impl Problem {
@@ -79,15 +82,15 @@ fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&s
 }
 
 impl ScopeStatus {
-    /// Returns what needs attention, causes first: the store and its effects, members, refused hosts, children, inboxes and messages.
-    /// Children that start, move or stop are no problem, and neither is a node that is drained or has left.
+    /// Returns what needs attention, causes first: the store and its effects, members, refused hosts, children, handlers, inboxes and
+    /// messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
         let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
         let mut problems = Vec::from_iter(self.store_problem());
         let is_outage = problems.iter().any(|store| store.since.is_some());
         problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
         problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
-        problems.extend(self.inbox_problems());
+        problems.extend([self.handler_problems(), self.inbox_problems()].concat());
         let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
         problems
             .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
@@ -183,6 +186,23 @@ impl ScopeStatus {
         };
         let text = format!("{} is {condition}: {reason}{}", info.id, times.unwrap_or_default());
         Problem { text, child: Some(info.id.clone()), kind: ProblemKind::Child, since, is_effect }
+    }
+
+    fn handler_problems(&self) -> Vec<Problem> {
+        let all = self.observations().flat_map(|it| &it.hung);
+        let mut named = Vec::from_iter(all.clone().map(|(handler, _)| handler.clone()));
+        RunningHandler::keep_telling(&mut named, NAMED_MAX);
+        let problem = |handler: RunningHandler| {
+            let since = all.clone().find(|(other, _)| *other == handler).map(|(_, since)| *since);
+            let is_effect = self
+                .outage_on(&handler.node)
+                .zip(since)
+                .is_some_and(|(outage, since)| outage.duration_since(since).unwrap_or_default() <= STORE_REPORT_DELAY);
+            let text = format!("{} hangs: it has been handling {handler}", handler.child);
+            Problem { text, child: Some(handler.child), kind: ProblemKind::Handler, since, is_effect }
+        };
+        let count = self.observations().map(|it| it.hung_count).fold(0, usize::saturating_add);
+        summarised(named.into_iter().map(problem), count, ["handler", "handlers"], "hung: see haulout handlers")
     }
 
     fn inbox_problems(&self) -> Vec<Problem> {

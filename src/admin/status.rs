@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ChildLoad, ChildSummary, Condition};
+use super::{ChildLoad, ChildSummary, Condition, RunningHandler};
 use crate::proto::store::messages::OVERDUE_MAX;
 use crate::spec::Kind;
 use crate::status::MemberInfo;
@@ -94,6 +94,11 @@ pub(crate) struct Observations {
     pub(crate) behind: Vec<ChildLoad>,
     pub(crate) behind_count: usize,
     pub(crate) store_failing_since: Option<SystemTime>,
+    /// A few of the handlers that hang, each with when it began, and the number of all. 0.1.3 sends neither.
+    #[serde(default)]
+    pub(crate) hung: Vec<(RunningHandler, SystemTime)>,
+    #[serde(default)]
+    pub(crate) hung_count: usize,
 }
 
 /// A host from which a node or a client keeps trying to connect in vain.

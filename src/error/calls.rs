@@ -13,6 +13,30 @@ use crate::status::{NotRunning, Unplaced};
 /// The text of [`InDoubt::Unsent`] for the reply of an exclusive run that is no longer authorised.
 pub(crate) const UNAUTHORISED: &str = "the exclusive run no longer holds its lock";
 
+/// Begins the text of an [`Undelivered::Refused`] that is haulout's own. That variant has no room for a flag, and a text also passes through
+/// nodes of every version.
+pub(crate) const OWN_REFUSAL: &str = "haulout: ";
+
+/// How the refusals of haulout begin that were released without that mark.
+const UNMARKED_REFUSALS: [&str; 5] = [
+    "it has failed without reading the request",
+    "a client may have 65536 open streams",
+    "the actor has panicked: ",
+    "an actor can't call itself: ",
+    "this actor is exclusive, but its spec was not: ",
+];
+
+fn is_own_refusal(text: &str) -> bool {
+    text.starts_with(OWN_REFUSAL) || UNMARKED_REFUSALS.iter().any(|known| text.starts_with(known))
+}
+
+fn refusal_text(text: &str) -> String {
+    match is_own_refusal(text) {
+        true => format!("the child could not handle the request: {}", text.strip_prefix(OWN_REFUSAL).unwrap_or(text)),
+        false => format!("the child refused the request: {text}"),
+    }
+}
+
 /// The error returned when a call to a child produces no reply. The variant tells whether the child may have processed the request.
 ///
 /// # Example
@@ -30,8 +54,8 @@ pub(crate) const UNAUTHORISED: &str = "the exclusive run no longer holds its loc
 /// ```
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallError {
-    /// The child has not processed the request and never will. It is safe to retry.
-    #[error("the request was not processed: {0}")]
+    /// The child has not processed the request and never will, or its handler has failed and was undone. It is safe to retry.
+    #[error("{prefix}{0}", prefix = if matches!(.0, Undelivered::Refused(_)) { "" } else { "the request was not processed: " })]
     Undelivered(#[from] Undelivered),
     /// The child may have processed the request, or may still do so. Retry only if the request is idempotent, or after checking the
     /// outcome.
@@ -57,6 +81,31 @@ impl CallError {
     #[doc(alias = "is_retryable")]
     pub fn is_safe_to_retry(&self) -> bool {
         matches!(self, CallError::Undelivered(_))
+    }
+
+    /// Returns the text of the error that an actor's handler has returned, or with which a plain child has
+    /// [refused](crate::ReplyTo::refuse) the request.
+    ///
+    /// Returns `None` for all other errors, including haulout's own [refusals](Undelivered::Refused): for a handler that has panicked, or
+    /// has exceeded its timeout or a limit. Those are recognised by how their text begins, so don't begin yours with `haulout: `. A node of
+    /// 0.1.3 does not mark an exceeded limit, which then looks like the handler's error.
+    ///
+    /// # Example
+    /// ```
+    /// use haulout::{CallError, Undelivered};
+    ///
+    /// fn response(error: &CallError) -> (u16, &str) {
+    ///     error.handler_error().map_or((503, "try again later"), |text| (422, text))
+    /// }
+    /// assert_eq!(response(&Undelivered::Refused("not enough money".into()).into()), (422, "not enough money"));
+    /// assert_eq!(response(&Undelivered::InboxFull.into()).0, 503);
+    /// ```
+    #[doc(alias = "is_refused", alias = "application_error")]
+    pub fn handler_error(&self) -> Option<&str> {
+        match self {
+            CallError::Undelivered(Undelivered::Refused(text)) if !is_own_refusal(text) => Some(text),
+            _ => None,
+        }
     }
 
     /// Whether a retry through the same handle can help, because the cause may pass by itself: a timeout, a crash, a full inbox or an
@@ -108,8 +157,9 @@ pub enum Undelivered {
     /// The child could not deserialize the request, because its type changed between versions of the service.
     #[error("the child could not deserialize the request: {0}")]
     Unreadable(Arc<str>),
-    /// The child refused the request for the given reason.
-    #[error("the child refused the request: {0}")]
+    /// The child refused the request for the given reason. If an actor's handler has returned an error, this is exactly its text.
+    /// [`CallError::handler_error`] tells that from a refusal by haulout, such as after a panic.
+    #[error("{}", refusal_text(.0))]
     Refused(Arc<str>),
     /// The request cannot be serialized, or its own type could not deserialize it again. The message names the field.
     #[error("cannot serialize the request: {0}")]

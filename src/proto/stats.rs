@@ -419,6 +419,9 @@ metrics_table! {
     calls_succeeded,
     /// Those that failed, and that the child has not processed.
     calls_undelivered,
+    /// Those of `calls_undelivered` for which a handler has returned an error, or that a plain child has refused. Panics, handler timeouts
+    /// and exceeded limits are not among them.
+    calls_refused,
     /// Those that failed, and that the child may have processed.
     calls_in_doubt,
     /// Attempts to send an idempotent request again.
@@ -524,6 +527,10 @@ metrics_table! {
     inboxes_behind,
     /// Requests in the largest inbox on this node, or 0 if all have fewer than 10.
     inbox_requests_max,
+    /// Handlers on this node that have run for 30 s or longer.
+    handlers_hung,
+    /// How long the oldest of those handlers has run, in nanoseconds. 0 if there is none.
+    hung_nanos_max,
     /// Children that this node would start, but that run nowhere because they are waiting for their node to return.
     children_waiting_for_node,
     /// Kinds of children that fail to start on this node although other members run them. This node leaves them to those members.

@@ -8,6 +8,7 @@ mod answers;
 mod children;
 mod description;
 mod handle;
+mod handlers;
 mod history;
 mod requests;
 

@@ -6,7 +6,8 @@ use super::admin::{ChildDescription, History, write_arguments};
 use super::api::supervisor::Supervisor;
 use super::client::Client;
 use crate::admin::{
-    Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, ScopeStatus,
+    Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Handlers, Plan, PlannedMove,
+    ScopeStatus,
 };
 use crate::error::{AdminError, SpecError};
 use crate::spec::{ChildId, ChildSpec, Kind};
@@ -79,6 +80,24 @@ macro_rules! admin_methods {
             /// ```
             pub async fn activity(&self) -> Result<Activity, AdminError> {
                 self.admin().activity().await
+            }
+
+            /// Returns the calls, errors, panics and durations of handlers by kind and request, with their last errors, and the handlers
+            /// that hang. Each member counts in memory, so its part goes with it. It asks every member, for at most a second.
+            ///
+            /// # Errors
+            /// As for [`status`](Self::status).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// for handler in scope.handlers().await?.stats {
+            ///     println!("{} {}: {} of {} have failed", handler.kind, handler.request, handler.errors, handler.calls);
+            /// }
+            /// # Ok(()) }
+            /// ```
+            pub async fn handlers(&self) -> Result<Handlers, AdminError> {
+                self.admin().handlers().await
             }
 
             /// Explains why a child runs where it does, or nowhere: the members in placement order, what rules each out, and what the child

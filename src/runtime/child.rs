@@ -1,6 +1,7 @@
 //! Running children on tokio: the `Child` trait, its context and inbox, and the task of each run.
 
 pub(crate) mod context;
+pub(crate) mod handler_monitor;
 mod idle_timer;
 pub(crate) mod inbox;
 pub(crate) mod kinds;

@@ -134,6 +134,7 @@ impl Driver {
                 }
             }
             self.report_blocking_children(now, late.unwrap_or_default());
+            self.dispatcher.handlers.running.check(&self.name, now);
             // Uses the time that was checked for lateness. A pause right here is noticed in the next turn.
             self.fire_timers(now);
             self.flush();

@@ -4,6 +4,7 @@ pub(crate) mod activity;
 pub(crate) mod blocking;
 pub(crate) mod event_log;
 pub(crate) mod event_queue;
+pub(crate) mod handlers;
 pub(crate) mod health;
 pub(crate) mod histogram;
 pub(crate) mod history;

@@ -60,6 +60,7 @@ mod node;
 mod report;
 mod store;
 mod test;
+mod unhandled;
 mod watchdog;
 mod world;
 

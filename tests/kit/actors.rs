@@ -3,6 +3,7 @@
 mod alarms;
 mod delivery;
 mod handlers;
+mod monitoring;
 pub(crate) mod puppet;
 mod streams;
 

@@ -55,7 +55,10 @@ impl Answers<'_> {
 
 impl Admin {
     /// Returns the answers of all members, and the names of those that have given none.
-    async fn ask_all<R: Request + Clone>(&self, request: R) -> Result<(Vec<R::Reply>, Vec<Arc<str>>), AdminError> {
+    pub(super) async fn ask_all<R: Request + Clone>(
+        &self,
+        request: R,
+    ) -> Result<(Vec<R::Reply>, Vec<Arc<str>>), AdminError> {
         let members = self.roster().await?;
         let asked = members.iter().filter(|it| it.can_answer).map(|it| (it.info.instance, request.clone())).collect();
         let answers = self.ask_each(asked).await;

@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 
 use super::handle::{Admin, BRIEF_TIMEOUT};
 use super::history::{folded, missing};
-use super::requests::{GetSavedBytes, GetSpec, GetStory, ShowArguments};
-use crate::admin::{Explanation, HistoryEntry};
+use super::requests::{ChildHandlers, GetSavedBytes, GetSpec, GetStory, ShowArguments};
+use crate::admin::{Explanation, HandlerError, HistoryEntry, RunningHandler};
 use crate::error::AdminError;
 use crate::runtime::codec::dynamic;
 use crate::spec::{ChildId, ChildSpec};
@@ -25,6 +25,10 @@ pub struct ChildDescription {
     pub inbox_len: Option<usize>,
     /// The size of its saved state in bytes, or 0 if it has none. `None` without a store, and if the store has not answered.
     pub saved_bytes: Option<usize>,
+    /// Its handlers that are running, however briefly. An actor has at most one, unless it runs twice.
+    pub handlers: Vec<RunningHandler>,
+    /// The latest error, panic or abort of its handlers. A node remembers those of the last 1,000 children that had one.
+    pub handler_error: Option<HandlerError>,
     /// What has happened to it, the oldest first. Entries that repeat are folded into one.
     pub history: Vec<HistoryEntry>,
     /// The members whose part of that history is missing, because they are too old or have not answered.
@@ -67,13 +71,26 @@ impl Admin {
             }
             None => None,
         };
+        let ChildHandlers { running: handlers, last_error: handler_error } =
+            self.child_handlers(stories.keys().copied().collect(), &id).await;
         let (missing, inbox_len) =
             (missing(&members, &stories), stories.values().filter_map(|(_, inbox)| *inbox).max());
         let history = folded(stories.into_values().flat_map(|(story, _)| story).collect());
-        if explanation.is_none() && history.is_empty() && saved_bytes.is_none_or(|bytes| bytes == 0) {
+        let is_remembered = !history.is_empty() || handler_error.is_some();
+        if explanation.is_none() && !is_remembered && saved_bytes.is_none_or(|bytes| bytes == 0) {
             return Err(AdminError::NotFound);
         }
         let spec = spec.map(|spec| ChildSpec::of_desired(id, &spec));
-        Ok(ChildDescription { explanation, spec, inbox_len, saved_bytes, history, missing, arguments })
+        Ok(ChildDescription {
+            explanation,
+            spec,
+            inbox_len,
+            saved_bytes,
+            handlers,
+            handler_error,
+            history,
+            missing,
+            arguments,
+        })
     }
 }

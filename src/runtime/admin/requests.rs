@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::answers::Answers;
 use crate::admin::{
-    BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HistoryEntry, Minute, NodeReport,
-    Plan, PlannedMove, ScopeStatus,
+    BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
+    HistoryEntry, Minute, NodeReport, Plan, PlannedMove, RunningHandler, ScopeStatus,
 };
 use crate::proto::rpc::{self, Ended};
 use crate::proto::{InstanceId, ScopeId};
@@ -62,6 +62,8 @@ requests! {
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
     "busiest" GetBusiest { scope: ScopeId, limit: usize } -> BusyChildren, by busiest;
     "activity" GetActivity {} -> Vec<Minute>, by activity;
+    "handlers" GetHandlers { scope: ScopeId } -> Handlers, by handlers;
+    "child-handlers" GetChildHandlers { scope: ScopeId, id: ChildId } -> ChildHandlers, by child_handlers;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
     "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>, by saved_bytes;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.
@@ -89,6 +91,13 @@ pub(super) struct Scopes {
 pub(super) struct Member {
     pub(super) info: MemberInfo,
     pub(super) can_answer: bool,
+}
+
+/// What a node knows of the handlers of one child.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct ChildHandlers {
+    pub(super) running: Vec<RunningHandler>,
+    pub(super) last_error: Option<HandlerError>,
 }
 
 /// A part of a long list.

@@ -1,14 +1,14 @@
 //! Combines what the state machine, the dispatcher and the loop itself have measured.
 
 use super::Driver;
-use crate::admin::{Observations, RefusedHost};
+use crate::admin::{Observations, RefusedHost, RunningHandler};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::InboxLoad;
-use crate::proto::{ScopeId, ScopeStats, Stats};
+use crate::proto::{ScopeId, ScopeStats, Stats, nanos};
 use crate::runtime::observe::snapshot::Snapshot;
 
-/// How many of the inboxes that are behind a report names.
-const BEHIND_MAX: usize = 5;
+/// How many of the inboxes that are behind a report names, and how many of the hung handlers.
+const NAMED_MAX: usize = 5;
 
 impl Driver {
     /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
@@ -33,7 +33,7 @@ impl Driver {
         stats.inputs_waiting =
             (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
         let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
-        Snapshot { node: self.name.clone(), stats, scopes, histograms }
+        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers: self.dispatcher.handlers.totals() }
     }
 
     /// Returns the gauges of a scope, and its inboxes that are behind.
@@ -44,6 +44,8 @@ impl Driver {
             self.dispatcher.with(|calls, now| (calls.long_inboxes(now, scope), calls.unopened_inboxes(now, scope)));
         loads.extend(InboxLoad::of_unopened(&unopened, |id| Some(self.node.read().spec(scope, id)?.kind.clone())));
         let behind = InboxLoad::behind(loads, &mut stats);
+        let (hung, oldest) = self.dispatcher.handlers.running.count_hung(scope, self.clock.now());
+        (stats.handlers_hung, stats.hung_nanos_max) = (hung, nanos(oldest));
         Some((stats, behind))
     }
 
@@ -65,12 +67,19 @@ impl Driver {
             reason: why.into(),
             since: node.wall_time(since),
         });
+        let (hung, hung_count) = self.dispatcher.handlers.running.hung(&self.name, scope, self.clock.now(), NAMED_MAX);
+        let with_start = |handler: RunningHandler| {
+            let began = now.checked_sub(handler.age).unwrap_or(now);
+            (handler, began)
+        };
         let observations = Observations {
             lost: lost.collect(),
             refused: refused.collect(),
             behind_count: behind.len(),
-            behind: behind.into_iter().take(BEHIND_MAX).map(|load| load.on(&self.name)).collect(),
+            behind: behind.into_iter().take(NAMED_MAX).map(|load| load.on(&self.name)).collect(),
             store_failing_since: health.store_failing_since,
+            hung: hung.into_iter().map(with_start).collect(),
+            hung_count,
         };
         Some((stats, observations))
     }

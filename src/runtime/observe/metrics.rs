@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use super::handlers::Labels;
+use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{HISTOGRAMS, Snapshot};
+use super::snapshot::{HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, Snapshot};
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 use crate::runtime::sync::lock;
@@ -57,16 +59,18 @@ struct Counted {
     stats: Stats,
     scopes: BTreeMap<Arc<str>, ScopeStats>,
     histograms: [Durations; 2],
+    handlers: BTreeMap<Labels, Totals>,
 }
 
 impl Counted {
-    fn and(&self, Snapshot { stats, scopes, histograms, .. }: &Snapshot) -> Counted {
+    fn and(&self, Snapshot { stats, scopes, histograms, handlers, .. }: &Snapshot) -> Counted {
         let mut total = self.clone();
         total.stats.add(stats);
         for (scope, stats) in scopes {
             total.scopes.entry(scope.clone()).or_default().add(stats);
         }
         total.histograms.iter_mut().zip(histograms).for_each(|(total, durations)| total.add(durations));
+        handlers.iter().for_each(|(labels, totals)| total.handlers.entry(labels.clone()).or_default().add(totals));
         total
     }
 }
@@ -88,7 +92,10 @@ macro_rules! facade {
             pub(super) fn record(snapshot: &Snapshot, total: &Counted, is_first: bool) {
                 if is_first {
                     Stats::default().figures().chain(ScopeStats::default().figures()).for_each(describe);
-                    HISTOGRAMS.into_iter().for_each(|(name, help)| describe_counter!(format!("{name}_bucket"), help));
+                    for (name, help) in HISTOGRAMS.into_iter().chain([HANDLER_HISTOGRAM]) {
+                        describe_counter!(format!("{name}_bucket"), help);
+                    }
+                    HANDLER_COUNTERS.into_iter().for_each(|(name, help)| describe_counter!(name, Unit::Count, help));
                 }
                 let node = Label::new("node", SharedString::from(snapshot.node.clone()));
                 set_all(snapshot.stats.figures().zip(total.stats.figures()), std::slice::from_ref(&node));
@@ -96,14 +103,26 @@ macro_rules! facade {
                     let labels = [node.clone(), Label::new("scope", SharedString::from(scope.clone()))];
                     set_all(stats.figures().zip(total.scopes[scope].figures()), &labels);
                 }
-                // As the series of a Prometheus histogram. A histogram of the crate would call the recorder for every call.
                 for ((name, _), durations) in HISTOGRAMS.into_iter().zip(&total.histograms) {
-                    for (bound, count) in durations.buckets() {
-                        counter!(format!("{name}_bucket"), vec![node.clone(), Label::new("le", bound)]).absolute(count);
-                    }
-                    counter!(format!("{name}_count"), vec![node.clone()]).absolute(durations.count());
-                    gauge!(format!("{name}_sum"), vec![node.clone()]).set(durations.sum_seconds());
+                    set_histogram(name, durations, std::slice::from_ref(&node));
                 }
+                for ((scope, kind, request), totals) in &total.handlers {
+                    let scope = Label::new("scope", SharedString::from(scope.clone()));
+                    let labels = [node.clone(), scope, Label::new("kind", *kind), Label::new("request", *request)];
+                    for ((name, _), value) in HANDLER_COUNTERS.into_iter().zip(totals.counters()) {
+                        counter!(name, labels.to_vec()).absolute(value);
+                    }
+                    set_histogram(HANDLER_HISTOGRAM.0, &totals.durations, &labels);
+                }
+            }
+
+            /// Sets the series of a Prometheus histogram. A histogram of the crate would call the recorder for every call.
+            fn set_histogram(name: &str, durations: &Durations, labels: &[Label]) {
+                for (bound, count) in durations.buckets() {
+                    counter!(format!("{name}_bucket"), [labels, &[Label::new("le", bound)]].concat()).absolute(count);
+                }
+                counter!(format!("{name}_count"), labels.to_vec()).absolute(durations.count());
+                gauge!(format!("{name}_sum"), labels.to_vec()).set(durations.sum_seconds());
             }
 
             /// Sets gauges to their current values, and counters to their totals.

@@ -3,6 +3,8 @@
 use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
+use super::handlers::Labels;
+use super::handlers::counters::Totals;
 use super::histogram::Durations;
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats};
 
@@ -15,12 +17,25 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 2] = [
     ("haulout_store_request_duration_seconds", "How long the requests of this node to its stores have taken."),
 ];
 
+/// The counters of each handler, with the labels `scope`, `kind` and `request`.
+pub(crate) const HANDLER_COUNTERS: [(&str, &str); 4] = [
+    ("haulout_handler_calls", "Handlers that have ended in any way, for calls, messages and alarms alike."),
+    ("haulout_handler_errors", "Handlers that have returned an error, or have exceeded their timeout or a limit."),
+    ("haulout_handler_panics", "Handlers that have panicked."),
+    ("haulout_handler_aborts", "Handlers that were dropped before they returned."),
+];
+
+/// The histogram of each handler, with the same labels.
+pub(crate) const HANDLER_HISTOGRAM: (&str, &str) =
+    ("haulout_handler_duration_seconds", "How long handlers have run, whatever their outcome.");
+
 /// All metrics at one moment. `Display` writes them in the text format of Prometheus.
 pub(crate) struct Snapshot {
     pub(crate) node: Arc<str>,
     pub(crate) stats: Stats,
     pub(crate) scopes: Vec<(Arc<str>, ScopeStats)>,
     pub(crate) histograms: [Durations; 2],
+    pub(crate) handlers: Vec<(Labels, Totals)>,
 }
 
 /// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
@@ -55,6 +70,35 @@ fn write_family<'a>(
     Ok(())
 }
 
+/// Writes one histogram, with the series of each set of labels.
+fn write_histogram<'a>(
+    f: &mut Formatter<'_>,
+    (name, help): (&str, &str),
+    values: impl IntoIterator<Item = (&'a String, &'a Durations)>,
+) -> fmt::Result {
+    writeln!(f, "# HELP {name} {help}\n# TYPE {name} histogram")?;
+    for (labels, durations) in values {
+        for (bound, count) in durations.buckets() {
+            writeln!(f, "{name}_bucket{{{labels},le=\"{bound}\"}} {count}")?;
+        }
+        writeln!(f, "{name}_sum{{{labels}}} {}", durations.sum_seconds())?;
+        writeln!(f, "{name}_count{{{labels}}} {}", durations.count())?;
+    }
+    Ok(())
+}
+
+fn write_handlers(f: &mut Formatter<'_>, node: &str, handlers: &[(Labels, Totals)]) -> fmt::Result {
+    let labels = Vec::from_iter(handlers.iter().map(|((scope, kind, request), _)| {
+        format!("{node},{},{},{}", label("scope", scope), label("kind", kind), label("request", request))
+    }));
+    let all = || labels.iter().zip(handlers.iter().map(|(_, totals)| totals));
+    for (at, (name, help)) in HANDLER_COUNTERS.into_iter().enumerate() {
+        writeln!(f, "# HELP {name}_total {help}\n# TYPE {name}_total counter")?;
+        all().try_for_each(|(labels, totals)| writeln!(f, "{name}_total{{{labels}}} {}", totals.counters()[at]))?;
+    }
+    write_histogram(f, HANDLER_HISTOGRAM, all().map(|(labels, totals)| (labels, &totals.durations)))
+}
+
 impl Display for Snapshot {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let node = label("node", &self.node);
@@ -68,15 +112,10 @@ impl Display for Snapshot {
         for (at, figure) in ScopeStats::default().figures().enumerate() {
             write_family(f, &figure, scopes.iter().map(|(labels, values)| (labels.as_str(), values[at])))?;
         }
-        for ((name, help), durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
-            writeln!(f, "# HELP {name} {help}\n# TYPE {name} histogram")?;
-            for (bound, count) in durations.buckets() {
-                writeln!(f, "{name}_bucket{{{node},le=\"{bound}\"}} {count}")?;
-            }
-            writeln!(f, "{name}_sum{{{node}}} {}", durations.sum_seconds())?;
-            writeln!(f, "{name}_count{{{node}}} {}", durations.count())?;
+        for (histogram, durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
+            write_histogram(f, histogram, [(&node, durations)])?;
         }
-        Ok(())
+        write_handlers(f, &node, &self.handlers)
     }
 }
 
@@ -88,12 +127,14 @@ mod tests {
     fn names_follow_the_conventions_and_labels_are_escaped() {
         let stats = Stats { orphan_nanos: 1_500_000_000, calls_in_flight: 2, ..Stats::default() };
         let scopes = vec![("a\"b\\\n".into(), ScopeStats { orphan_nanos_max: 250_000_000, ..ScopeStats::default() })];
-        let text = Snapshot { node: "n".into(), stats, scopes, histograms: Default::default() }.to_string();
+        let handlers = vec![(("s".into(), "k", "say \"hi\""), Totals::default())];
+        let text = Snapshot { node: "n".into(), stats, scopes, histograms: Default::default(), handlers }.to_string();
         for line in [
             r#"haulout_orphan_seconds_total{node="n"} 1.5"#,
             r#"haulout_calls_in_flight{node="n"} 2"#,
             r#"haulout_scope_orphan_max_seconds{node="n",scope="a\"b\\\n"} 0.25"#,
             r#"haulout_call_duration_seconds_bucket{node="n",le="+Inf"} 0"#,
+            r#"haulout_handler_panics_total{node="n",scope="s",kind="k",request="say \"hi\""} 0"#,
         ] {
             assert!(text.lines().any(|other| other == line), "{line}");
         }

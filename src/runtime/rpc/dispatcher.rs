@@ -23,6 +23,7 @@ use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Stats, Time};
 use crate::runtime::observe::blocking::Polls;
+use crate::runtime::observe::handlers::HandlerLog;
 use crate::runtime::observe::histogram::Durations;
 use crate::runtime::sync::{erased, lock};
 use crate::runtime::system::clock::Clock;
@@ -60,6 +61,7 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) body_bytes_max: usize,
     /// Knows which run of this node a thread is polling.
     pub(in crate::runtime) polls: Arc<Polls>,
+    pub(in crate::runtime) handlers: HandlerLog,
     /// In a node, what answers the requests of operators.
     pub(super) handler: OnceLock<NodeHandler>,
     /// In a client, the destination of every request.
@@ -99,6 +101,7 @@ impl Dispatcher {
             dead_connections: AtomicU64::new(0),
             body_bytes_max,
             polls: Arc::default(),
+            handlers: HandlerLog::default(),
             handler: OnceLock::new(),
             gateway: None,
         }

@@ -13,7 +13,9 @@ use super::child_ref::ChildHandle;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
 use crate::proto::rpc::{self, CallNo};
 use crate::proto::{ScopeId, Time};
+use crate::runtime::observe::handlers::running::Calling;
 use crate::runtime::system::simulation::{Trace, trace};
+use crate::spec::ChildId;
 
 /// This long before a call times out (at most a tenth of the timeout), the request is withdrawn from the child's node, so that the error
 /// can say whether the child has taken it.
@@ -90,7 +92,7 @@ pub(super) struct InFlight {
 
 impl InFlight {
     pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
-        let began = self.began;
+        let (began, _calling) = (self.began, self.child().and_then(Calling::begin));
         let result = match (self.wait().await, self.retry.take()) {
             (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
             (result, _) => result,
@@ -107,10 +109,15 @@ impl InFlight {
         result.as_ref().err().inspect(|error| self.trace("failed", error));
     }
 
-    fn trace(&self, what: &str, error: &CallError) {
+    /// Returns the child that is called, or `None` if it is a request to a node.
+    fn child(&self) -> Option<&ChildId> {
         let to = &self.handle.to;
-        if to.scope() != ScopeId::none() && to.node().is_none() {
-            trace(Trace::Call(to.id(), format_args!("{what}: {error}")));
+        (to.scope() != ScopeId::none() && to.node().is_none()).then(|| to.id())
+    }
+
+    fn trace(&self, what: &str, error: &CallError) {
+        if let Some(child) = self.child() {
+            trace(Trace::Call(child, format_args!("{what}: {error}")));
         }
     }
 

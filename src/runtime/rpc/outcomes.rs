@@ -12,6 +12,7 @@ pub(super) struct Outcomes {
     pub(super) durations: Histogram,
     succeeded: AtomicU64,
     undelivered: AtomicU64,
+    refused: AtomicU64,
     in_doubt: AtomicU64,
     pub(super) retried: AtomicU64,
 }
@@ -25,10 +26,14 @@ impl Outcomes {
             Some(CallError::InDoubt(_)) => &self.in_doubt,
         };
         counter.fetch_add(1, Ordering::Relaxed);
+        if error.is_some_and(|error| error.handler_error().is_some()) {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn measure(&self, stats: &mut Stats) {
         stats.calls_succeeded += self.succeeded.load(Ordering::Relaxed);
+        stats.calls_refused += self.refused.load(Ordering::Relaxed);
         stats.calls_undelivered += self.undelivered.load(Ordering::Relaxed);
         stats.calls_in_doubt += self.in_doubt.load(Ordering::Relaxed);
         stats.calls_retried += self.retried.load(Ordering::Relaxed);

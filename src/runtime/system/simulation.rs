@@ -131,6 +131,8 @@ pub(crate) enum Trace<'a> {
     History(&'a HistoryEntry),
     /// A call to this child has failed, or is retried.
     Call(&'a ChildId, fmt::Arguments<'a>),
+    /// A handler of this child was dropped before it returned.
+    Aborted(&'a ChildId, fmt::Arguments<'a>),
     PollBegins(&'a ChildId),
     PollEnds,
     /// The protocol loop has panicked with this message.

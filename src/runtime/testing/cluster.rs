@@ -235,6 +235,7 @@ impl Cluster {
 
     /// Returns a line for each time that a child has failed or a node could not run it, for each failed attempt at a durable message or
     /// an alarm, and for each panic of another task on a node. If an actor fails to handle a call, only its caller gets the error.
+    /// [`unhandled`](Self::unhandled) lists what does not even fail.
     ///
     /// None of these fails the test by itself, because faults make correct children fail too.
     ///

@@ -19,7 +19,7 @@ use crate::proto::{Rules, ScopeId};
 use crate::runtime::store::{Job, Queued, ScopeName, Store};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::SIMULATED_WALL_MS;
-use crate::spec::ChildId;
+use crate::spec::{ChildId, Kind};
 
 const STORE_ID: u64 = 1;
 
@@ -85,6 +85,21 @@ impl Database {
             }
         }
         count
+    }
+
+    /// Returns the scope, the receiver, the kind with which it would be started, and the request of each message.
+    pub(crate) fn pending_messages(&self) -> Vec<(Box<str>, ChildId, Option<Kind>, Arc<str>)> {
+        let mut all = Vec::new();
+        for (store, scopes) in lock(&self.clusters).values_mut() {
+            for name in scopes.iter() {
+                let messages = &store.scope(ScopeId::of(name)).messages;
+                all.extend(messages.rows().values().map(|row| {
+                    let kind = messages.wakes().get(&row.to).and_then(|wake| Some(wake.spec.as_ref()?.kind.clone()));
+                    (name.clone(), row.to.id().clone(), kind, row.content.name.clone())
+                }));
+            }
+        }
+        all
     }
 
     pub(crate) fn is_used(&self) -> bool {

@@ -35,6 +35,7 @@ pub(crate) struct Journal {
     schedule: Arc<Schedule>,
     lines: Mutex<Lines>,
     failures: Mutex<Vec<String>>,
+    aborts: Mutex<Vec<String>>,
     digest: AtomicU64,
     /// Once it is set, the run is over and nothing more is recorded.
     result: OnceLock<Result<(), String>>,
@@ -46,6 +47,7 @@ impl Journal {
             schedule,
             lines: Mutex::default(),
             failures: Mutex::default(),
+            aborts: Mutex::default(),
             digest: AtomicU64::new(0),
             result: OnceLock::new(),
         }
@@ -70,6 +72,16 @@ impl Journal {
 
     pub(crate) fn failures(&self) -> Vec<String> {
         lock(&self.failures).clone()
+    }
+
+    /// Records that a handler was dropped before it returned.
+    pub(super) fn abort(&self, by: &Arc<str>, child: &ChildId, text: impl Display) {
+        self.event(by, Some(child), &text);
+        lock(&self.aborts).push(format!("{by}: {text}"));
+    }
+
+    pub(crate) fn aborts(&self) -> Vec<String> {
+        lock(&self.aborts).clone()
     }
 
     fn add(&self, by: Vec<Arc<str>>, child: Option<&ChildId>, text: &dyn Display) {

@@ -109,6 +109,9 @@ impl System for Process {
             }
             Trace::History(entry) => journal.event(&self.name, entry.child.as_ref(), entry),
             Trace::Call(id, what) => journal.event(&self.name, Some(id), format_args!("a call to {id} {what}")),
+            // A real crash runs no destructors.
+            Trace::Aborted(..) if self.state() == State::Ended => {}
+            Trace::Aborted(id, what) => journal.abort(&self.name, id, format_args!("{id}: the handler of {what}")),
             Trace::PollBegins(id) => activity.begin_poll(id),
             Trace::PollEnds => _ = activity.end_poll(),
             Trace::Panic(panic) => self.note_panic(panic),
