@@ -12,6 +12,8 @@ mod pending_messages;
 mod postgres;
 mod saved_states;
 mod schema;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod snapshot;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 #[cfg(test)]

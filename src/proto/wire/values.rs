@@ -3,13 +3,14 @@
 //! Most values are plain MessagePack, as in 0.1.1. An extended value begins with `EXTENDED` and contains marks. A mark is the one byte
 //! that MessagePack never uses, followed by the `Mark`. [`to_plain`] removes the marks, for 0.1.1 and for users who read raw bytes.
 //!
-//! This module does not know Rust types. The runtime serializes and deserializes them (`src/runtime/codec/values.rs`).
+//! This module does not know Rust types. The runtime serializes and deserializes them (`src/runtime/codec/values.rs`). The program
+//! `haulout` uses its tokens to edit a saved state.
 
 use bytes::Bytes;
 
 /// The prefix of an extended value. It is not valid MessagePack, so 0.1.1 can't misread it, and it is long enough that a user's raw
 /// bytes don't begin with it by chance.
-pub(crate) const EXTENDED: [u8; 8] = [MARK, 0xff, 0x68, 0x6c, 0x9d, 0xe4, 0x17, 0x01];
+pub const EXTENDED: [u8; 8] = [MARK, 0xff, 0x68, 0x6c, 0x9d, 0xe4, 0x17, 0x01];
 
 /// The first byte of a mark.
 pub(crate) const MARK: u8 = 0xc1;
@@ -22,7 +23,7 @@ pub(crate) const DEPTH_MAX: usize = 1_024;
 
 /// Information about the following value that MessagePack can't express.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mark {
+pub enum Mark {
     /// It is inside a `Some`, although it is nil.
     Some = 1,
     /// It is written twice: first in its human-readable form, then in the compact one.
@@ -35,13 +36,14 @@ pub(crate) enum Mark {
 
 /// The first bytes of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Token {
+pub enum Token {
     /// A complete value that contains no other.
     Scalar,
     /// An array of this many values.
     Array(usize),
     /// A map of this many entries.
     Map(usize),
+    /// A mark, which the value follows.
     Mark(Mark),
 }
 
@@ -59,7 +61,7 @@ impl Token {
 }
 
 /// Takes the next token and its bytes from the front. Returns `None` if the bytes end early or the mark is unknown.
-pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
+pub fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
     let length = |bytes: usize| Some(from.get(1..=bytes)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)));
     let scalar = |head: usize, bytes: usize| Some((Token::Scalar, length(bytes)?.checked_add(head)?));
     let marker = *from.first()?;
@@ -92,7 +94,7 @@ pub(crate) fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
 }
 
 /// Takes one whole value from the front, without recursion. Returns `None` if it is malformed.
-pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (all, mut missing) = (*from, 1_usize);
     while missing > 0 {
         missing = (missing - 1).checked_add(take_token(from)?.0.values()?)?;

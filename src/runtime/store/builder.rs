@@ -76,6 +76,35 @@ impl StoreBuilder {
         started.map(Store::new)
     }
 
+    /// Connects like [`connect`](Self::connect), and returns a read-only store that shows the database as it is at this moment.
+    ///
+    /// Use it to read states, children and messages that belong together while nodes run, as `haulout store export` does. It takes no
+    /// lock that nodes wait for. Every change fails with [`StoreError::ReadOnly`], so don't give it to a scope.
+    ///
+    /// It holds one connection in one transaction, also behind PgBouncer, and the database keeps old rows for it. So drop it soon. If
+    /// it is not read for 5 minutes, a read times out or the connection is lost, the snapshot ends and all later reads fail.
+    ///
+    /// # Errors
+    /// Those of [`connect`](Self::connect).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// let snapshot = haulout::Store::builder_from_env().connect_snapshot().await?;
+    /// let accounts = snapshot.saved_states("shop", "bank").page(None).await?;
+    /// let transfers = snapshot.messages("shop", "bank").page(None, None).await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias("backup", "transaction"))]
+    pub async fn connect_snapshot(self) -> Result<Store, StoreError> {
+        let (url, password) = self.into_parts()?;
+        let started = match sqlite_path(&url)? {
+            Some(path) => sqlite::start_snapshot(path).await,
+            None => postgres::start_snapshot(&url, password).await,
+        };
+        started.map(Store::new)
+    }
+
     /// Returns a store at once, so that a service can start while its database is down.
     ///
     /// The store connects and creates the tables when it is first used, and tries again until that works. Until then, its requests fail
@@ -139,6 +168,8 @@ mod sqlite {
     use super::{StoreError, invalid};
     use crate::runtime::store::Started;
 
+    pub(super) use start as start_snapshot;
+
     pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
         start_blocking(path)
     }
@@ -155,6 +186,8 @@ use super::postgres;
 mod postgres {
     use super::{Password, StoreError, invalid};
     use crate::runtime::store::Started;
+
+    pub(super) use start as start_snapshot;
 
     pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started, StoreError> {
         start_lazy(url, password)

@@ -14,6 +14,7 @@ mod operations;
 mod pool;
 mod sessions;
 mod settings;
+mod snapshot;
 mod statement;
 mod states;
 #[cfg(test)]
@@ -35,6 +36,12 @@ use settings::Settings;
 pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started> {
     let connector = Connector::new(read_settings(url)?, password);
     worker::spawn(|opened, jobs| _ = worker::block_on(open_and_serve(connector, opened, jobs))).await
+}
+
+/// Connects, and begins the transaction that serves all jobs.
+pub(super) async fn start_snapshot(url: &str, password: Option<Password>) -> Result<Started> {
+    let connector = Connector::new(read_settings(url)?, password);
+    worker::spawn(|opened, jobs| _ = worker::block_on(snapshot::open_and_serve(connector, opened, jobs))).await
 }
 
 /// Checks the settings, and leaves connecting to the first job.

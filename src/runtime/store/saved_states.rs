@@ -11,7 +11,7 @@ use thiserror::Error;
 use super::{ScopeName, Store};
 use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved};
+use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved, state_header};
 use crate::proto::{InstanceId, RunId};
 use crate::runtime::codec::values;
 use crate::runtime::system::random::random;
@@ -176,12 +176,18 @@ impl SavedState {
         &self.id
     }
 
-    /// Returns the state as it is stored.
+    /// Returns the version of the actor that has saved it. It is 0 for an actor that declares none, and for a plain child.
+    pub fn version(&self) -> u32 {
+        state_header::split(&self.bytes).0
+    }
+
+    /// Returns the state as it is stored, which includes its [version](Self::version).
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Deserializes the state, as the child's `load` would. `serde_json::Value` reads any state that JSON can represent.
+    /// Deserializes the state in the form of its [version](Self::version), without a migration. `serde_json::Value` reads any state that
+    /// JSON can represent.
     ///
     /// # Errors
     /// [`LoadError::Deserialize`] if the state is not a `T`.
@@ -193,13 +199,14 @@ impl SavedState {
     /// # Ok(()) }
     /// ```
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, LoadError> {
-        values::read(&self.bytes)
+        values::read(state_header::split(&self.bytes).1)
             .map_err(|reason| LoadError::Deserialize { type_name: std::any::type_name::<T>(), reason })
     }
 }
 
 impl fmt::Debug for SavedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SavedState").field("id", &self.id).field("len", &self.bytes.len()).finish()
+        let mut fields = f.debug_struct("SavedState");
+        fields.field("id", &self.id).field("version", &self.version()).field("len", &self.bytes.len()).finish()
     }
 }

@@ -14,7 +14,7 @@ pub(super) mod tests;
 use std::time::{Duration, Instant};
 
 use super::worker::{self, Jobs};
-use super::{Started, now, thread_ended};
+use super::{Started, now, snapshot, thread_ended};
 use crate::error::StoreError;
 use crate::runtime::system::random::random;
 use database::{Database, Location, is_read};
@@ -42,10 +42,24 @@ const PAUSE: Duration = Duration::from_millis(2);
 pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
     hazards::check_spelling(path);
-    worker::spawn(move |opened, jobs| match open(&location) {
+    worker::spawn(move |opened, jobs| match open(&location, Database::open) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
             serve(database, jobs);
+        }
+        Err(error) => _ = opened.send(Err(error)),
+    })
+    .await
+}
+
+/// Opens it, and begins the transaction that serves all jobs.
+pub(super) async fn start_snapshot(path: &str) -> Result<Started, StoreError> {
+    let location = Location::parse(path)?;
+    hazards::check_spelling(path);
+    worker::spawn(move |opened, jobs| match open(&location, Database::open_snapshot) {
+        Ok(database) => {
+            let _ = opened.send(Ok(database.id()));
+            let _ = worker::block_on(snapshot::serve(jobs, async move |scope, it| database.read_snapshot(scope, it)));
         }
         Err(error) => _ = opened.send(Err(error)),
     })
@@ -58,13 +72,13 @@ pub(super) fn start_blocking(path: &str) -> Result<Started, StoreError> {
 }
 
 /// Retries as a whole, because switching to WAL does not wait for a lock.
-fn open(location: &Location) -> Result<Database, StoreError> {
+fn open(location: &Location, attempt: fn(&Location) -> Result<Database, StoreError>) -> Result<Database, StoreError> {
     if let Location::File(path) = location {
         hazards::check_file(path)?;
     }
     let deadline = now() + OPEN_TIMEOUT;
     loop {
-        match Database::open(location) {
+        match attempt(location) {
             // The random part keeps processes that started together from colliding again.
             Err(StoreError::Timeout) if now() < deadline => {
                 sleep(POLL_INTERVAL * (1 + random().map_or(0, u32::from_be_bytes) % 16))

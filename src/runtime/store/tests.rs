@@ -15,6 +15,8 @@ mod postgres;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod random;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod snapshots;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub(super) mod support;
 
 use super::*;

@@ -12,6 +12,7 @@ use super::world::database::{Database, Outage, SaveFault};
 use super::world::journal::Journal;
 use super::world::schedule::millis;
 use crate::error::LoadError;
+use crate::proto::store::state_header;
 use crate::runtime::codec::values;
 use crate::runtime::store::Store;
 use crate::runtime::sync::lock;
@@ -89,6 +90,7 @@ impl TestStore {
     }
 
     /// Returns the state that is committed for this child, or `None` if there is none. It takes no virtual time, and works during faults.
+    /// An actor's state is read in the form of the version that has saved it, without a migration.
     ///
     /// # Errors
     /// [`LoadError::Deserialize`] if the state is not a `T`.
@@ -99,7 +101,7 @@ impl TestStore {
     pub fn saved<T: DeserializeOwned>(&self, id: impl AsRef<[u8]>) -> Result<Option<T>, LoadError> {
         let states = self.database.states(child_id(id.as_ref()));
         assert!(states.len() <= 1, "several scopes have a state with this id: use store.handle().saved_states(..)");
-        let state = states.first().map(|state| values::read(state)).transpose();
+        let state = states.first().map(|state| values::read(state_header::split(state).1)).transpose();
         state.map_err(|reason| LoadError::Deserialize { type_name: type_name::<T>(), reason })
     }
 

@@ -92,12 +92,21 @@ async fn read_differences(caller: &Caller<'_>, instance: InstanceId, changes: &[
 }
 
 pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result<Answer> {
+    let (answer, is_miscounted) = read_all(caller, unless).await?;
+    if is_miscounted {
+        caller.call("recount", &[]).await?;
+    }
+    Ok(answer)
+}
+
+/// Also returns whether the scope's checksum is wrong, as it is after an operator has deleted rows.
+pub(super) async fn read_all(caller: &Caller<'_>, unless: Option<u64>) -> Result<(Answer, bool)> {
     let result = caller.call("snapshot", &[&unless.map(u64::cast_signed)]).await?;
     let (scope, children) = result.split_first().ok_or_else(malformed)?;
     let (top, checksum) = (top(get(scope, TOP)?)?, get::<i64>(scope, CHECKSUM)?.cast_unsigned());
     let seen = columns::seen(get::<Vec<i64>>(scope, SEEN)?.as_chunks().0.iter().copied())?;
     if unless == Some(checksum) {
-        return Ok(Answer::Snapshot(Snapshot { top, seen, rows: None }));
+        return Ok((Answer::Snapshot(Snapshot { top, seen, rows: None }), false));
     }
     let (mut decoder, mut rows) = (RowDecoder::default(), Vec::with_capacity(children.len()));
     for columns in children {
@@ -106,10 +115,8 @@ pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result
         // Renewals share this thread.
         tokio::task::coop::consume_budget().await;
     }
-    if columns::checksum(&rows) != checksum {
-        caller.call("recount", &[]).await?;
-    }
-    Ok(Answer::Snapshot(Snapshot { top, seen, rows: Some(rows) }))
+    let is_miscounted = columns::checksum(&rows) != checksum;
+    Ok((Answer::Snapshot(Snapshot { top, seen, rows: Some(rows) }), is_miscounted))
 }
 
 fn held(change: &Change) -> Option<Dot> {

@@ -50,6 +50,8 @@ parameters! {
 }
 
 /// A connection, and the arguments with which every function begins.
+///
+/// The connection may be inside the transaction of a [snapshot](super::snapshot), which an operator's reads must not end.
 pub(super) struct Caller<'a> {
     pub(super) client: &'a Client,
     pub(super) schema: &'a Schema,

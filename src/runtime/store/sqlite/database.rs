@@ -85,6 +85,23 @@ impl Database {
         Ok(Database { id, connection, file, data_version: None })
     }
 
+    /// Opens the file, and begins a transaction that lasts until it is closed. In WAL mode, a reader delays no writer.
+    pub(super) fn open_snapshot(location: &Location) -> Result<Database> {
+        let database = Database::open(location)?;
+        database.connection.execute_batch("BEGIN").map_err(classify)?;
+        // The first read fixes the snapshot.
+        checked_id(&database.connection).map(|_| database)
+    }
+
+    /// Carries out a read in the transaction of [`Database::open_snapshot`].
+    pub(super) fn read_snapshot(&self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
+        // Some errors make SQLite roll back.
+        if self.connection.is_autocommit() {
+            return Err(StoreError::Database("the snapshot has ended after an error: start again".into()));
+        }
+        transactions::execute(&mut ScopeTables::find(&self.connection, scope, false)?, Rules::default(), operation)
+    }
+
     pub(super) fn id(&self) -> u64 {
         self.id.cast_unsigned()
     }

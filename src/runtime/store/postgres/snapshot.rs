@@ -1,0 +1,75 @@
+//! Reads from one snapshot: a connection of its own that stays in one transaction, so PgBouncer keeps it on one backend.
+
+use std::sync::Arc;
+
+use tokio::time::timeout;
+
+use super::children;
+use super::connect::{Connection, Connector, ON_PRIMARY};
+use super::errors::classify;
+use super::install::{Schema, install, select};
+use super::operations::execute;
+use super::statement::{Caller, Parameter};
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, Operation};
+use crate::runtime::store::ScopeName;
+use crate::runtime::store::pending_messages::TABLES_MISSING;
+use crate::runtime::store::saved_states::TIMEOUT;
+use crate::runtime::store::snapshot::{IDLE_MAX, serve};
+use crate::runtime::store::worker::{Jobs, Opened};
+
+struct Transaction {
+    connection: Connection,
+    schema: Schema,
+    /// Whether the tables for messages exist. Trying them would abort the transaction before the cause is known.
+    has_messages: bool,
+}
+
+pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: Jobs) {
+    let connection = match connector.connect(Arc::default(), None).await {
+        Ok(connection) => connection,
+        Err(error) => return drop(opened.send(Err(error))),
+    };
+    let begun = timeout(TIMEOUT, Transaction::begin(connection, connector.schema())).await;
+    match begun.unwrap_or(Err(StoreError::Timeout)) {
+        Ok(transaction) => {
+            let _ = opened.send(Ok(transaction.schema.id.cast_unsigned()));
+            serve(jobs, async move |scope, operation| transaction.read(scope, operation).await).await;
+        }
+        Err(error) => _ = opened.send(Err(error)),
+    }
+}
+
+impl Transaction {
+    async fn begin(connection: Connection, name: &str) -> Result<Transaction> {
+        let client = &connection.client;
+        let schema = connection.confirm(install(client, name).await)?;
+        // It is not READ ONLY, because the schema's functions would take the server for a standby. The server's own timeout ends the
+        // transaction of a process that is paused.
+        let begin = format!(
+            "{ON_PRIMARY} BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL idle_in_transaction_session_timeout = {}",
+            (IDLE_MAX + TIMEOUT).as_millis()
+        );
+        client.batch_execute(&begin).await.map_err(classify)?;
+        // The first query fixes the snapshot.
+        let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+                      WHERE n.nspname = $1 AND c.relname = 'durable_messages'";
+        let has_messages = !select(client, exists, &[schema.name.typed()]).await.map_err(classify)?.is_empty();
+        client.batch_execute("SAVEPOINT reading").await.map_err(classify)?;
+        Ok(Transaction { connection, schema, has_messages })
+    }
+
+    async fn read(&self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
+        let caller = Caller { client: &self.connection.client, schema: &self.schema, scope };
+        let result = match operation {
+            Operation::ListMessages { .. } if !self.has_messages => Err(StoreError::Permission(TABLES_MISSING.into())),
+            // Repairing the checksum would lock a row that nodes need.
+            Operation::Snapshot { unless } => children::read_all(&caller, *unless).await.map(|(answer, _)| answer),
+            _ => execute(&caller, operation).await,
+        };
+        // This keeps the snapshot through an error, and releases the locks on tables. It fails if the transaction has ended.
+        let restored = caller.client.batch_execute("ROLLBACK TO reading").await.map_err(classify);
+        result.and_then(|answer| restored.map(|()| answer))
+    }
+}

@@ -1,0 +1,67 @@
+//! What the back ends share for a store that reads from one snapshot: a queue that is served in order, within one transaction.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::ScopeName;
+use super::worker::Jobs;
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{Answer, Operation};
+
+/// A snapshot ends if it is not read for this long, because the database keeps every old row for it.
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(300);
+
+/// Answers jobs until the store is dropped or the snapshot has ended. Dropping `read` must end the transaction.
+pub(super) async fn serve(mut jobs: Jobs, mut read: impl AsyncFnMut(&ScopeName, &Operation) -> Result<Answer>) {
+    let why = loop {
+        let Ok(job) = timeout(IDLE_MAX, jobs.recv()).await else { break "it was not read for 5 minutes" };
+        let Some((job, _)) = job else { return };
+        if !is_served(&job.operation) {
+            (job.done)(Err(StoreError::ReadOnly("this store is a snapshot".into())));
+        } else if let Ok(result) = timeout(job.timeout, read(&job.scope, &job.operation)).await {
+            (job.done)(result);
+        } else {
+            (job.done)(Err(StoreError::Timeout));
+            break "a read has timed out";
+        }
+    };
+    drop(read);
+    while let Some((job, _)) = jobs.recv().await {
+        (job.done)(Err(StoreError::Unreachable(format!("the snapshot has ended, because {why}: start again").into())));
+    }
+}
+
+fn is_served(operation: &Operation) -> bool {
+    use Operation::{Get, List, ListMessages, Scopes, Snapshot};
+    matches!(operation, Get(_) | List(_) | ListMessages { .. } | Scopes | Snapshot { .. })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::runtime::store::Store;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_forgotten_snapshot_ends_its_transaction_and_says_so() {
+        let ((sender, jobs), transaction) = (tokio::sync::mpsc::unbounded_channel(), Arc::new(()));
+        let (store, open) = (Store::new((1, sender)), Arc::downgrade(&transaction));
+        let read = async move |_: &ScopeName, _: &Operation| {
+            let _held = &transaction;
+            Ok(Answer::Scopes(Vec::new()))
+        };
+        let reader = async move {
+            for _ in 0..2 {
+                tokio::time::sleep(IDLE_MAX - Duration::from_secs(1)).await;
+                assert_eq!((store.scopes("shop").await, open.strong_count()), (Ok(Vec::new()), 1));
+            }
+            tokio::time::sleep(IDLE_MAX * 2).await;
+            assert_eq!(open.strong_count(), 0);
+            assert!(store.scopes("shop").await.unwrap_err().to_string().contains("not read for 5 minutes"));
+        };
+        tokio::join!(serve(jobs, read), reader);
+    }
+}
