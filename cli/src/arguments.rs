@@ -67,6 +67,8 @@ pub(crate) enum Command {
         #[arg(long, default_value = "10", value_parser = clap::value_parser!(u16).range(1..=1000))]
         limit: u16,
     },
+    /// Shows the calls, errors and durations of actors' handlers, and those that hang
+    Handlers,
     /// Shows one child and what has happened to it, also after it has ended
     Describe { id: String },
     /// Explains why a child runs where it does, or nowhere

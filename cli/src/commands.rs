@@ -4,6 +4,7 @@ mod changes;
 mod children;
 mod console;
 mod events;
+mod handlers;
 mod members;
 mod status;
 mod store;
@@ -22,6 +23,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Status => status::status(context).await,
         Command::Children(filter) => children::list(context, filter).await,
         Command::Top { limit } => top::top(context, limit.into()).await,
+        Command::Handlers => handlers::handlers(context).await,
         Command::Describe { id } => children::describe(context, context.id(&id)?).await,
         Command::Explain { id } => children::explain(context, context.id(&id)?).await,
         Command::Plan(plan) => members::plan(context, plan).await,

@@ -46,3 +46,35 @@ tests:
           - { labels: '{alertname="HauloutNodeRejoining"}', value: 1 }
           - { labels: '{alertname="HauloutChildrenRestarting"}', value: 1 }
           - { labels: '{alertname="HauloutInboxesBehind"}', value: 1 }
+  # In the job "shop", handlers refuse 30 % of the calls. In "down", as many fail otherwise, and "old" is of 0.1.3 and can't tell.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_calls_in_doubt_total{job="shop",node="a"}', values: 0x20 }
+      - { series: 'haulout_calls_undelivered_total{job="shop",node="a"}', values: 0+300x20 }
+      - { series: 'haulout_calls_refused_total{job="shop",node="a"}', values: 0+300x20 }
+      - { series: 'haulout_call_duration_seconds_count{job="shop",node="a"}', values: 0+1000x20 }
+      - { series: 'haulout_calls_in_doubt_total{job="down",node="a"}', values: 0x20 }
+      - { series: 'haulout_calls_undelivered_total{job="down",node="a"}', values: 0+600x20 }
+      - { series: 'haulout_calls_refused_total{job="down",node="a"}', values: 0+300x20 }
+      - { series: 'haulout_call_duration_seconds_count{job="down",node="a"}', values: 0+1000x20 }
+      - { series: 'haulout_calls_in_doubt_total{job="old",node="a"}', values: 0x20 }
+      - { series: 'haulout_calls_undelivered_total{job="old",node="a"}', values: 0+300x20 }
+      - { series: 'haulout_call_duration_seconds_count{job="old",node="a"}', values: 0+1000x20 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{job="down"}', value: 1 }
+          - { labels: '{job="old"}', value: 1 }
+  # A handler that is slow once raises no alert. One that stays hung does, and so does a panic.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_handlers_hung{job="j",scope="s",node="a"}', values: 0x2 1 0x4 1x9 }
+      - { series: 'haulout_handler_panics_total{job="j",scope="s",kind="k",request="r",node="a"}', values: 0x8 1x9 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="HauloutHandlersHung"}', value: 1 }
+          - { labels: '{alertname="HauloutHandlersPanicking"}', value: 1 }

@@ -1,6 +1,7 @@
 //! The answers of a cluster as JSON, for the page and for `haulout --json`. Scripts rely on the names, so only add to them.
 #![allow(missing_docs, reason = "each function is named after what it converts")]
 
+mod handlers;
 mod ids;
 
 use std::fmt;
@@ -15,6 +16,8 @@ use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};
 
+pub use self::handlers::handlers;
+use self::handlers::{handler_error, running_handler};
 pub use self::ids::{id_json, id_text, is_unsafe, parse_id, with_id};
 
 /// The last second that RFC 3339 can express.
@@ -216,6 +219,8 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
         "arguments_error": error,
         "inbox": description.inbox_len,
         "saved_bytes": description.saved_bytes,
+        "handlers": description.handlers.iter().map(running_handler).collect::<Value>(),
+        "handler_error": description.handler_error.as_ref().map(handler_error),
         "history": description.history.iter().map(entry).collect::<Value>(),
         "missing": description.missing,
     })

@@ -100,9 +100,11 @@ impl Scope {
 
     pub(crate) async fn activity(&self) -> Answer {
         let ask = async {
-            let (activity, busiest) =
-                with_handle!(self.source, |it| tokio::try_join!(it.activity(), it.busiest_children(BUSIEST_MAX)))?;
-            Ok(json!({"activity": json::activity(&activity), "busiest": json::busiest(&busiest)}))
+            let (activity, busiest, handlers) = with_handle!(self.source, |it| {
+                tokio::try_join!(it.activity(), it.busiest_children(BUSIEST_MAX), it.handlers())
+            })?;
+            let (activity, busiest) = (json::activity(&activity), json::busiest(&busiest));
+            Ok(json!({"activity": activity, "busiest": busiest, "handlers": json::handlers(&handlers)}))
         };
         self.shared.answer(Question::Activity, self.fresh_for().max(FRESH_SLOW), ask).await
     }

@@ -64,6 +64,19 @@ groups:
         annotations:
           summary: "Requests pile up for {{ $value }} children of {{ $labels.scope }}. See `haulout top`."
 
+      - alert: HauloutHandlersHung
+        expr: sum by (job, scope) (haulout_scope_handlers_hung) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} handlers of {{ $labels.scope }} hang, and their actors take no requests. See `haulout handlers`."
+
+      - alert: HauloutHandlersPanicking
+        expr: sum by (job, scope, kind, request) (increase(haulout_handler_panics_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The handler of {{ $labels.request }} in {{ $labels.kind }} panics. See `haulout handlers`."
+
       - alert: HauloutMessagesOverdue
         expr: max by (job, scope) (haulout_scope_messages_overdue) > 0
         for: 5m
@@ -83,9 +96,14 @@ groups:
         annotations:
           summary: "Children have run twice, after a pause or a partition. See `haulout events`."
 
+      # Errors that handlers return, such as "not enough money", are left out. Nodes of 0.1.3 do not count them separately.
       - alert: HauloutCallsFailing
         expr: >-
-          sum by (job) (rate(haulout_calls_in_doubt_total[5m]) + rate(haulout_calls_undelivered_total[5m]))
+          sum by (job) (
+            rate(haulout_calls_in_doubt_total[5m])
+            + (rate(haulout_calls_undelivered_total[5m]) - rate(haulout_calls_refused_total[5m])
+               or rate(haulout_calls_undelivered_total[5m]))
+          )
           > 0.01 * sum by (job) (rate(haulout_call_duration_seconds_count[5m]))
         for: 5m
         labels: { severity: warning }

@@ -10,6 +10,7 @@ use haulout::admin::{
 use haulout_console::json::{self, id_text};
 
 use super::events::{note_missing, sentence};
+use super::handlers::error_text;
 use crate::arguments::{Children, Sort};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
@@ -159,6 +160,7 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
         ("epoch", run.map(|run| run.epoch.to_string())),
         ("restarts", run.map(|run| format!("{} on this node{pending}", run.restarts))),
         ("last error", run.and_then(|run| run.last_error.as_deref()).map(str::to_owned)),
+        ("last handler error", description.handler_error.as_ref().map(error_text)),
         ("spec", spec.map(policy)),
         ("arguments", spec.map(arguments)),
         ("inbox", description.inbox_len.map(|len| format!("{len} waiting"))),
@@ -168,5 +170,6 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
         ),
     ];
     let details = details.into_iter().filter_map(|(name, value)| Some(row![name, value?]));
-    failure_times(failures).into_iter().chain(details).collect()
+    let handlers = description.handlers.iter().map(|it| row![if it.is_hung() { "hangs in" } else { "handling" }, it]);
+    failure_times(failures).into_iter().chain(handlers).chain(details).collect()
 }

@@ -130,7 +130,11 @@ async fn overdue_messages_need_attention_once() {
     assert_eq!(Vec::from_iter(status["problems"].as_array().unwrap().iter().map(|it| &it["text"])), [PROBLEM]);
     assert!(status["messages_overdue"] == 2 && status["overdue_seconds_max"].as_f64() >= Some(10_000.0), "{status}");
 
+    browser.shows(r"credit of account account/").await;
     browser.evaluate("location.hash = '#/child?id=account/alice'").await;
+    browser.shows(r"Last handler error cannot book \u{1b}[31m (in credit").await;
+    let hung = "facts(handlerFacts({ handlers: [{ request: 'pay', attempt: 2, age_seconds: 45, calling: 'b', is_hung: true }] })).textContent";
+    assert_eq!(browser.evaluate(hung).await, "Hangs inpay (a message, attempt 2) for 45 s, calling b");
     for phrase in [r#"SAVED STATE { "cents": 100 }"#, r#"Request credit {"cents":1,"#, "(overdue)", "Alarm bonus-0"] {
         browser.shows(phrase).await;
     }

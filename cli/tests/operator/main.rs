@@ -7,6 +7,7 @@ mod commands;
 mod console;
 mod exports;
 mod guide;
+mod handlers;
 mod messages;
 mod monitoring;
 mod service;

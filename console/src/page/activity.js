@@ -1,5 +1,6 @@
-// The charts of the last hour, the busiest children and the largest inboxes.
+// The charts of the last hour, the busiest children, the largest inboxes and the totals of handlers.
 
+const HANDLERS_MAX = 20;
 const MINUTE_MS = 60_000;
 const compact = (value) => value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 });
 const latency = (seconds) => (seconds < 1 ? `${compact(seconds * 1000)} ms` : `${compact(seconds)} s`);
@@ -45,4 +46,18 @@ function loads(answer) {
     list("Largest inboxes", answer?.busiest?.by_inbox, "Waiting", (it) => [number(it.inbox), el("span.soft", ` · ${span(it.inbox_wait_seconds)}`)]),
     list("Busiest children", answer?.busiest?.by_rate, "Requests/min", (it) => number(it.requests_per_minute)),
   ];
+}
+
+// Those that fail most come first. The hung ones are among the problems.
+function handlerTotals(answer) {
+  const failures = (it) => it.errors + it.panics + it.aborts;
+  const all = answer?.handlers?.handlers.toSorted((a, b) => failures(b) - failures(a) || b.calls - a.calls) ?? [];
+  const failed = (it) => ["error", "panic", "abort"].filter((name) => it[`${name}s`]).map((name) => el("div", plural(it[`${name}s`], name, `${name}s`)));
+  const error = (it) => it && el("div.soft", childLink(it.child), `: ${it.text} (${age(it.at)} ago)`);
+  const row = (it) =>
+    el("tr", el("td", el("b", it.request), ` of ${it.kind}`, error(it.last_error)), el("td.tight", compact(it.calls)), el("td.tight", failed(it)),
+      el("td.tight", { title: `at most ${latency(it.max_seconds)}` }, it.mean_seconds == null ? "–" : latency(it.mean_seconds)));
+  const more = all.length > HANDLERS_MAX && el("p.soft", `Use haulout handlers for all ${number(all.length)}.`);
+  return all.length > 0 && section(["Handlers", el("small", "Since each member has started.")],
+    table(["Request and last error", "Calls", "Failed", "Mean"], all.slice(0, HANDLERS_MAX).map(row), "table.amounts"), more, missing(answer.handlers.missing));
 }

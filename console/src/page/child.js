@@ -37,6 +37,12 @@ function failureFacts({ failures, node, restarts }) {
   return [["Failures in a row", number(count)], ["First failure", moment(first)], ["Last failure", moment(last)], ["Next retry", moment(next_retry)]];
 }
 
+function handlerFacts({ handlers = [], handler_error: error }) {
+  const running = ({ request, attempt, age_seconds, calling, is_hung }) =>
+    [is_hung ? "Hangs in" : "Handling", [el("b", request), attempt != null && ` (a message, attempt ${attempt})`, ` for ${span(age_seconds)}`, calling && [", calling ", childLink(calling)]]];
+  return [...handlers.map(running), ["Last handler error", error && [error.text, el("span.soft", ` (in ${error.request}, ${moment(error.at)})`)]]];
+}
+
 function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing: names, ...rest }, stored) {
   const child = explanation?.child;
   const buttons = spec && [
@@ -45,13 +51,15 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing
   ];
   const summary = explanation?.summary ?? "it does not exist, or is an idle actor or on-demand child";
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
-  const isWell = !child || ["running", "moving", "starting", "stopping"].includes(child.condition);
+  const hangs = rest.handlers?.some((it) => it.is_hung);
+  const isWell = !hangs && (!child || ["running", "moving", "starting", "stopping"].includes(child.condition));
   const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
   const details = facts([
     ["Kind", child?.kind],
     ["Node", nodeLink(child?.node)],
     ...failureFacts(child ?? {}),
     ["Last error", child?.last_error],
+    ...handlerFacts(rest),
     ["Epoch", child?.node && child.epoch],
     ["Inbox", inbox == null ? null : plural(inbox, "request", "requests")],
     ["Saved state", saved_bytes == null ? null : saved_bytes ? plural(saved_bytes, "byte", "bytes") : "none"],
