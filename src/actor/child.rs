@@ -24,7 +24,8 @@ impl ScopeBuilder {
     pub fn actor_with<A: Actor>(self, options: ActorOptions) -> Self {
         const { assert!(are_names_unique::<A>(), "two requests of this actor have the same NAME") };
         let options = Arc::new(options);
-        self.durable_messages().kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone()))
+        let scope = self.durable_messages().kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone()));
+        scope.check_states(A::KIND, |saved| saved.decode::<A>().map(drop).map_err(|error| error.to_string()))
     }
 }
 

@@ -1,5 +1,6 @@
 //! What needs attention in a status, causes before their effects. `docs/status.md` says when each item begins and ends.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
@@ -47,7 +48,7 @@ pub enum ProblemKind {
     Member,
     /// A node or a client keeps being refused, for example because its key differs.
     Refused,
-    /// Children are doubled, unplaced, failing or waiting.
+    /// Children are doubled, unplaced, failing or waiting, or an actor can't load its saved state.
     Child,
     /// At least 10 requests wait for a child, the first for a second or longer.
     Inbox,
@@ -90,7 +91,7 @@ impl ScopeStatus {
         let is_outage = problems.iter().any(|store| store.since.is_some());
         problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
         problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
-        problems.extend([self.handler_problems(), self.inbox_problems()].concat());
+        problems.extend([self.state_problems(), self.handler_problems(), self.inbox_problems()].concat());
         let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
         problems
             .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
@@ -186,6 +187,17 @@ impl ScopeStatus {
         };
         let text = format!("{} is {condition}: {reason}{}", info.id, times.unwrap_or_default());
         Problem { text, child: Some(info.id.clone()), kind: ProblemKind::Child, since, is_effect }
+    }
+
+    /// An actor that can't load is removed after a few failures, and is no failing child from then on.
+    fn state_problems(&self) -> Vec<Problem> {
+        let is_named =
+            |id: &ChildId| self.child_problems(Condition::Failing).iter().any(|it| it.child.as_ref() == Some(id));
+        let problem = |(id, since, error): &(ChildId, SystemTime, Arc<str>)| {
+            let text = format!("{id} can't load its saved state: {error}");
+            Problem { child: Some(id.clone()), since: Some(*since), ..Problem::new(ProblemKind::Child, text) }
+        };
+        self.unloadable.iter().filter(|(id, ..)| !is_named(id)).map(problem).collect()
     }
 
     fn handler_problems(&self) -> Vec<Problem> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ChildLoad, ChildSummary, Condition, RunningHandler};
 use crate::proto::store::messages::OVERDUE_MAX;
-use crate::spec::Kind;
+use crate::spec::{ChildId, Kind};
 use crate::status::MemberInfo;
 
 /// Numbers of children by their condition. Conditions without a child are left out.
@@ -33,6 +33,9 @@ pub struct ScopeStatus {
     /// The children of up to 1,000 kinds. Empty if `node` is older than 0.1.3.
     #[serde(default)]
     pub kinds: BTreeMap<Kind, Counts>,
+    /// A few actors that can't load their states, each with its first failure and the error. The asking side adds them.
+    #[serde(default)]
+    pub(crate) unloadable: Vec<(ChildId, SystemTime, Arc<str>)>,
 }
 
 /// One member in a [`ScopeStatus`].
@@ -99,6 +102,9 @@ pub(crate) struct Observations {
     pub(crate) hung: Vec<(RunningHandler, SystemTime)>,
     #[serde(default)]
     pub(crate) hung_count: usize,
+    /// A few actors whose states may be unreadable, each with its first failure. 0.1.3 sends none.
+    #[serde(default)]
+    pub(crate) suspects: Vec<(ChildId, SystemTime)>,
 }
 
 /// A host from which a node or a client keeps trying to connect in vain.
@@ -162,7 +168,7 @@ impl MemberStatus {
 
 impl ScopeStatus {
     /// Returns the members that have answered, with their reports.
-    pub(super) fn reports(&self) -> impl Iterator<Item = (&MemberInfo, &NodeReport)> + Clone {
+    pub(crate) fn reports(&self) -> impl Iterator<Item = (&MemberInfo, &NodeReport)> + Clone {
         self.members.iter().filter_map(|member| match &member.report {
             Report::Answered(report) => Some((&member.info, report)),
             _ => None,

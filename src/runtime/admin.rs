@@ -11,6 +11,7 @@ mod handle;
 mod handlers;
 mod history;
 mod requests;
+mod stored;
 
 pub(super) use answers::answer;
 pub use description::ChildDescription;

@@ -5,6 +5,7 @@ mod delivery;
 mod handlers;
 mod monitoring;
 pub(crate) mod puppet;
+mod stored;
 mod streams;
 
 use haulout::Stats;

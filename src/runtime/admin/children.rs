@@ -107,7 +107,7 @@ impl Answers<'_> {
         let members = self.members(ListMembers { scope }).await?.into_iter().map(status).collect();
         let name_of = move |node: &Node| node.scope_names().into_iter().find(|name| ScopeId::of(name) == scope);
         let (scope, node) = self.read(move |node| Some((name_of(node)?, node.name().into()))).await?;
-        Ok(ScopeStatus { scope, node, members, children, examples, kinds })
+        Ok(ScopeStatus { scope, node, members, children, examples, kinds, unloadable: Vec::new() })
     }
 
     /// The asker has added the offset to the limit.

@@ -7,10 +7,13 @@ use serde::de::DeserializeOwned;
 
 use super::handle::{Admin, BRIEF_TIMEOUT};
 use super::history::{folded, missing};
-use super::requests::{ChildHandlers, GetSavedBytes, GetSpec, GetStory, ShowArguments};
+use super::requests::{ChildHandlers, GetSavedBytes, GetSpec, GetStory, ShowArguments, StateCheck};
+use super::stored::checkers;
 use crate::admin::{Explanation, HandlerError, HistoryEntry, RunningHandler};
 use crate::error::AdminError;
+use crate::runtime::child::kinds::is_actor_of;
 use crate::runtime::codec::dynamic;
+use crate::runtime::store::PendingMessage;
 use crate::spec::{ChildId, ChildSpec};
 
 /// Everything that the cluster knows about one child, also after it has ended.
@@ -25,6 +28,15 @@ pub struct ChildDescription {
     pub inbox_len: Option<usize>,
     /// The size of its saved state in bytes, or 0 if it has none. `None` without a store, and if the store has not answered.
     pub saved_bytes: Option<usize>,
+    /// The version of an actor's saved state. `None` if it has none or is no actor, and if no member of 0.1.4 or later has read it.
+    pub saved_version: Option<u32>,
+    /// Why an actor can't load its saved state, whether or not it runs. Up to three members with its kind try that for this description,
+    /// of different service versions if there are several. `None` if one of them can, or none has answered.
+    pub load_error: Option<Arc<str>>,
+    /// Its first five pending messages and alarms, by due time.
+    pub messages: Vec<PendingMessage>,
+    /// Their number, up to 1,000 or 8 MiB. `None` without a store, and if no member of 0.1.4 or later could list them.
+    pub messages_pending: Option<usize>,
     /// Its handlers that are running, however briefly. An actor has at most one, unless it runs twice.
     pub handlers: Vec<RunningHandler>,
     /// The latest error, panic or abort of its handlers. A node remembers those of the last 1,000 children that had one.
@@ -71,13 +83,21 @@ impl Admin {
             }
             None => None,
         };
-        let ChildHandlers { running: handlers, last_error: handler_error } =
-            self.child_handlers(stories.keys().copied().collect(), &id).await;
+        let nodes = Vec::from_iter(stories.keys().copied());
+        let (messages, messages_pending) = self.messages(&nodes, &id).await.unzip();
+        let may_be_actor = spec.as_ref().is_none_or(|spec| is_actor_of(&spec.kind, &id));
+        let able = Vec::from_iter(answering.iter().filter(|it| it.can_answer).map(|it| &it.info));
+        let StateCheck { version: saved_version, error: load_error } = match may_be_actor && saved_bytes != Some(0) {
+            true => self.check_state(checkers(&able, &id), &id).await,
+            false => StateCheck::default(),
+        };
+        let ChildHandlers { running: handlers, last_error: handler_error } = self.child_handlers(nodes, &id).await;
         let (missing, inbox_len) =
             (missing(&members, &stories), stories.values().filter_map(|(_, inbox)| *inbox).max());
         let history = folded(stories.into_values().flat_map(|(story, _)| story).collect());
         let is_remembered = !history.is_empty() || handler_error.is_some();
-        if explanation.is_none() && !is_remembered && saved_bytes.is_none_or(|bytes| bytes == 0) {
+        let is_stored = saved_bytes.max(messages_pending).is_some_and(|size| size > 0);
+        if explanation.is_none() && !is_remembered && !is_stored {
             return Err(AdminError::NotFound);
         }
         let spec = spec.map(|spec| ChildSpec::of_desired(id, &spec));
@@ -86,6 +106,10 @@ impl Admin {
             spec,
             inbox_len,
             saved_bytes,
+            saved_version,
+            load_error,
+            messages: messages.unwrap_or_default(),
+            messages_pending,
             handlers,
             handler_error,
             history,

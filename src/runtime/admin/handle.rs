@@ -171,6 +171,7 @@ impl Admin {
                 member.report = Report::Answered(report);
             }
         }
+        self.add_unloadable(&mut status).await;
         Ok(status)
     }
 

@@ -66,6 +66,9 @@ requests! {
     "child-handlers" GetChildHandlers { scope: ScopeId, id: ChildId } -> ChildHandlers, by child_handlers;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
     "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>, by saved_bytes;
+    /// `None` if the store has failed.
+    "messages" GetMessages { scope: ScopeId, id: ChildId } -> Option<FirstMessages>, by messages;
+    "check-state" CheckState { scope: ScopeId, id: ChildId } -> StateCheck, by check_state;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.
     "story" GetStory { scope: ScopeId, id: ChildId } -> (Vec<HistoryEntry>, Option<usize>), by story;
     /// The arguments in the encoding of `codec::dynamic`.
@@ -98,6 +101,23 @@ pub(super) struct Member {
 pub(super) struct ChildHandlers {
     pub(super) running: Vec<RunningHandler>,
     pub(super) last_error: Option<HandlerError>,
+}
+
+/// The first page of the messages to one child.
+#[derive(Serialize, Deserialize)]
+pub(super) struct FirstMessages {
+    /// A few, each as it is exported, and with the store's time.
+    pub(super) first: Vec<(Bytes, u64)>,
+    pub(super) count: usize,
+}
+
+/// What a node makes of an actor's saved state.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct StateCheck {
+    /// `None` if there is no state.
+    pub(super) version: Option<u32>,
+    /// Why its actor can't load it.
+    pub(super) error: Option<Arc<str>>,
 }
 
 /// A part of a long list.

@@ -14,7 +14,7 @@ use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::child::context::{Child, ChildContext};
-use crate::runtime::child::kinds::{self, Runner};
+use crate::runtime::child::kinds::{self, CheckState, Runner};
 use crate::runtime::driver::ScopeParts;
 use crate::runtime::observe::event_queue::EVENTS_KEPT;
 use crate::runtime::rpc::unexpected;
@@ -134,6 +134,14 @@ impl ScopeBuilder {
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
         self.register::<F>(kind.as_ref(), kinds::closure(run))
+    }
+
+    /// Lets operators see whether the actors of a registered kind can load their states.
+    pub(crate) fn check_states(mut self, kind: &str, check: CheckState) -> Self {
+        if let Some(runner) = Kind::new(kind).ok().and_then(|kind| self.runners.get_mut(&kind)) {
+            runner.check_state = Some(check);
+        }
+        self
     }
 
     fn register_typed<C: Child>(self, runner: Runner) -> Self {

@@ -12,13 +12,16 @@ use super::context::{Child, ChildContext};
 use super::tasks::{Report, supervise};
 use crate::error::BoxError;
 use crate::runtime::codec::{arguments, dynamic};
+use crate::runtime::store::SavedState;
 use crate::runtime::sync::panic_text;
-use crate::spec::{ChildSpec, Encoding, Forms, Spec};
+use crate::spec::{ChildId, ChildSpec, Encoding, Forms, Kind, Spec};
 
 /// Spawns the task of a child. The child type's own future, which is most of a child's memory, shares the task's allocation.
 type Run = dyn Fn(&Handle, Report, Arc<Spec>) -> AbortHandle + Send + Sync;
 /// Checks that the arguments decode, and returns the reason if not.
 type Read = fn(&Spec) -> Result<(), String>;
+/// Checks that an actor can load a state, and returns the reason if not. It runs user code.
+pub(crate) type CheckState = fn(&SavedState) -> Result<(), String>;
 
 /// How to run children of a kind.
 #[derive(Clone)]
@@ -27,6 +30,13 @@ pub(crate) struct Runner {
     /// `None` for closures, which take any bytes.
     pub(crate) read: Option<Read>,
     pub(crate) conversions: Option<Conversions>,
+    /// Only actors have one, because a plain child names the type of its state when it loads.
+    pub(crate) check_state: Option<CheckState>,
+}
+
+/// Whether an id has the form of the ids of this kind of actor.
+pub(crate) fn is_actor_of(kind: &Kind, id: &ChildId) -> bool {
+    id.as_bytes().strip_prefix(kind.as_str().as_bytes()).is_some_and(|key| key.starts_with(b"/"))
 }
 
 /// Converts between the arguments of a kind and [values without a type](dynamic). Both directions run user code.
@@ -55,7 +65,7 @@ impl Conversions {
     }
 }
 
-fn guarded<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+pub(crate) fn guarded<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(convert))
         .map_err(|panic| format!("the conversion panicked: {}", panic_text(&*panic)))?
 }
@@ -95,7 +105,7 @@ where
         user.spawn(supervise(report, run)).abort_handle()
     };
     let read: Read = |spec| arguments::read::<C>(Forms::of(&spec.args)).map(drop);
-    Runner { run: Arc::new(run), read: Some(read), conversions: Some(Conversions::of::<C>()) }
+    Runner { run: Arc::new(run), read: Some(read), conversions: Some(Conversions::of::<C>()), check_state: None }
 }
 
 /// Returns the runner for a closure, which receives its arguments as bytes.
@@ -115,7 +125,7 @@ where
         };
         user.spawn(supervise(report, run)).abort_handle()
     };
-    Runner { run: Arc::new(run), read: None, conversions: None }
+    Runner { run: Arc::new(run), read: None, conversions: None, check_state: None }
 }
 
 /// Returns the arguments for a closure: raw bytes unchanged, and typed arguments in the encoding of 0.1.0.

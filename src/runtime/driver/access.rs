@@ -9,13 +9,13 @@ use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
-use crate::runtime::child::kinds::{Conversions, Runner};
+use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
 use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
-use crate::runtime::store::{SavedStates, Store};
+use crate::runtime::store::{PendingMessages, SavedStates, Store};
 use crate::spec::{ChildId, Kind};
 use crate::status::{Event, MemberInfo};
 
@@ -93,6 +93,18 @@ impl<'a> LoopAccess<'a> {
 
     pub(crate) fn saved_states(self, scope: ScopeId) -> Option<SavedStates> {
         self.0.stores.saved_states(scope)
+    }
+
+    pub(crate) fn messages(self, scope: ScopeId) -> Option<PendingMessages> {
+        self.0.stores.messages(scope)
+    }
+
+    pub(crate) fn state_check(self, scope: ScopeId, id: &ChildId) -> Option<CheckState> {
+        self.0.state_check(scope, id)
+    }
+
+    pub(crate) fn note_state_check(self, scope: ScopeId, id: &ChildId, has_failed: bool) {
+        self.0.health.get_mut(&scope).into_iter().for_each(|health| health.suspects.note_check(id, has_failed));
     }
 
     /// Returns `None` for an unknown kind, and `Some(None)` for one without a type.

@@ -4,8 +4,11 @@ use super::Driver;
 use crate::admin::{Observations, RefusedHost, RunningHandler};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::InboxLoad;
-use crate::proto::{ScopeId, ScopeStats, Stats, nanos};
+use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
+use crate::runtime::child::kinds::{CheckState, is_actor_of};
 use crate::runtime::observe::snapshot::Snapshot;
+use crate::spec::{ChildId, Kind};
+use crate::status::Event;
 
 /// How many of the inboxes that are behind a report names, and how many of the hung handlers.
 const NAMED_MAX: usize = 5;
@@ -13,7 +16,7 @@ const NAMED_MAX: usize = 5;
 impl Driver {
     /// Publishes all metrics, at most once a second. It needs no timer, because even an idle node wakes often enough.
     #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
-    pub(super) fn publish(&mut self, now: crate::proto::Time) {
+    pub(super) fn publish(&mut self, now: Time) {
         if self.observers.metrics.is_due(now) {
             let snapshot = self.snapshot();
             self.observers.metrics.publish(now, snapshot);
@@ -55,6 +58,25 @@ impl Driver {
         self.activity.record(self.clock.now(), &stats, &calls);
     }
 
+    /// Returns the check for the state of a child, if it is an actor of a kind that this node has.
+    pub(super) fn state_check(&self, scope: ScopeId, id: &ChildId) -> Option<CheckState> {
+        let node = self.node.read();
+        let is_own = |kind: &Kind| is_actor_of(kind, id) && node.own_kind(scope, id).is_none_or(|own| own == *kind);
+        self.scopes.get(&scope)?.runners.iter().find_map(|(kind, runner)| runner.check_state.filter(|_| is_own(kind)))
+    }
+
+    /// Remembers an actor that has failed, because its state may be the cause.
+    pub(super) fn note_suspect(&mut self, now: Time, scope: ScopeId, event: &Event) {
+        let id = match event {
+            Event::ChildExited { id, outcome, .. } if outcome.error().is_some() => id,
+            Event::ChildStartFailed { id, .. } | Event::ChildDeclined { id, .. } => id,
+            _ => return,
+        };
+        if self.state_check(scope, id).is_some() {
+            self.health.entry(scope).or_default().suspects.note_failure(self.node.read().wall_time(now), id);
+        }
+    }
+
     pub(super) fn observations(&mut self, scope: ScopeId) -> Option<(ScopeStats, Observations)> {
         let (stats, mut behind) = self.measure_scope(scope)?;
         sort_by(&mut behind, |a, b| b.len.cmp(&a.len));
@@ -80,6 +102,7 @@ impl Driver {
             store_failing_since: health.store_failing_since,
             hung: hung.into_iter().map(with_start).collect(),
             hung_count,
+            suspects: health.suspects.by_likelihood().take(NAMED_MAX).collect(),
         };
         Some((stats, observations))
     }

@@ -170,6 +170,7 @@ impl Driver {
         }
         self.histories.observe(now, scope, &event);
         self.health.entry(scope).or_default().observe(now, &self.node.read(), scope, &event);
+        self.note_suspect(now, scope, &event);
         self.observers.emit(now, &self.scopes, scope, event);
     }
 

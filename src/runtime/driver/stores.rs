@@ -10,7 +10,7 @@ use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedStore;
 use crate::runtime::observe::histogram::{Durations, Histogram};
-use crate::runtime::store::{Job, SavedStates, ScopeName, Store};
+use crate::runtime::store::{Job, PendingMessages, SavedStates, ScopeName, Store};
 use crate::runtime::system::clock::Clock;
 
 /// The result of the request with this ticket, or `None` to say that it is making progress.
@@ -58,6 +58,10 @@ impl Stores {
 
     pub(super) fn shared(&self, scope: ScopeId) -> Option<&Arc<SharedStore>> {
         self.scopes.get(&scope).map(|scope| &scope.shared)
+    }
+
+    pub(super) fn messages(&self, scope: ScopeId) -> Option<PendingMessages> {
+        self.scopes.get(&scope).map(|it| it.store.messages(&it.name.cluster, &it.name.scope))
     }
 
     pub(super) fn saved_states(&self, scope: ScopeId) -> Option<SavedStates> {

@@ -4,12 +4,14 @@
 
 mod failures;
 mod losses;
+mod suspects;
 
 use std::time::SystemTime;
 
 use self::failures::FailureLog;
 pub(crate) use self::failures::RECOVERY_MAX;
 use self::losses::Losses;
+use self::suspects::Suspects;
 use crate::proto::{Node, ScopeId, ScopeStats, Time};
 use crate::status::{Event, StoreStatus};
 
@@ -17,6 +19,7 @@ use crate::status::{Event, StoreStatus};
 pub(crate) struct Health {
     pub(crate) failures: FailureLog,
     pub(crate) losses: Losses,
+    pub(crate) suspects: Suspects,
     pub(crate) store_failing_since: Option<SystemTime>,
 }
 

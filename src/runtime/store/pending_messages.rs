@@ -183,6 +183,16 @@ impl PendingMessage {
         values::read(&self.row.content.body).ok()
     }
 
+    /// Returns the store's time when it was listed.
+    pub(crate) fn listed_at(&self) -> u64 {
+        self.now
+    }
+
+    /// Decodes a message that another process has listed at this time.
+    pub(crate) fn listed(to: ChildId, bytes: &[u8], now: u64) -> Option<PendingMessage> {
+        Some(PendingMessage { now, ..PendingMessage::from_bytes(to, bytes)? })
+    }
+
     /// Encodes everything but the receiver's id. Later versions of haulout can read it.
     pub fn to_bytes(&self) -> Vec<u8> {
         let MessageRow { id, ref content, due, next_at, attempts, .. } = self.row;
