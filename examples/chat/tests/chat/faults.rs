@@ -41,23 +41,26 @@ fn a_post_survives_a_crash_and_a_deploy() {
         assert_eq!(lobby.call(post(2)).await?.number, 2);
         let first = lobby.subscribe(Follow { after: 0 }).await?.next().await.ok_or("no message")??;
         assert_eq!(first.key, "1");
+        assert_eq!([cluster.failures(), cluster.unhandled()].concat(), [""; 0]);
         Ok(())
     });
 }
 
 async fn each_post_is_saved_once(cluster: Cluster) -> Result<(), BoxError> {
-    let (lobby, mut acknowledged) = (lobby(&cluster).await?, Vec::new());
+    let (lobby, mut posted, mut acknowledged) = (lobby(&cluster).await?, 0, Vec::new());
     let posting = async {
-        for key in 0..40 {
-            acknowledged.push(lobby.call(post(key)).await.is_ok());
-            cluster.advance(Duration::from_millis(cluster.random(0..1_000))).await;
+        while acknowledged.len() < 30 && posted < 100 {
+            acknowledged.extend(lobby.call(post(posted)).await.is_ok().then_some(posted));
+            posted += 1;
+            cluster.advance(Duration::from_millis(cluster.random(0..1_500))).await;
         }
     };
     tokio::join!(cluster.chaos(Duration::from_secs(20)), posting);
+    assert_eq!(acknowledged.len(), 30, "room/lobby has failed too many posts");
     let room: Room = cluster.store().saved("room/lobby")?.unwrap_or_default();
-    for (key, is_acknowledged) in acknowledged.into_iter().enumerate() {
+    for key in 0..posted {
         let times = room.messages.iter().filter(|message| message.key == key.to_string()).count();
-        assert!(times > 0 || !is_acknowledged, "room/lobby has lost post {key}");
+        assert!(times > 0 || !acknowledged.contains(&key), "room/lobby has lost post {key}");
         assert!(times < 2, "room/lobby has doubled post {key}");
     }
     Ok(())
@@ -110,4 +113,22 @@ fn chaos_finds_a_reply_before_the_save() {
 #[test]
 fn chaos_finds_a_missing_idempotency_key() {
     assert!(find_failure(false).contains("has doubled"));
+}
+
+#[test]
+fn chaos_finds_a_room_that_refuses_every_post() {
+    async fn closed_room(ctx: ChildContext) -> Result<(), BoxError> {
+        let mut inbox = ctx.inbox();
+        while let Some(received) = inbox.next().await {
+            received.refuse("it is closed");
+        }
+        Ok(())
+    }
+    let service =
+        async |host: Host| Ok(host.scope("chat").await?.kind_fn("room", |ctx, _| closed_room(ctx)).join().await?);
+    let report = Test::new().find_failure(0..1, async |cluster| {
+        cluster.start(1, service).await?;
+        each_post_is_saved_once(cluster).await
+    });
+    assert!(report.expect("a failure").failure().unwrap_or_default().contains("has failed too many posts"));
 }
