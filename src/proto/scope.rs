@@ -170,6 +170,11 @@ impl Scope {
         Some(with_writer!(self, Durability { state: state, store: store, runner: runner, api: api }, mut roster))
     }
 
+    /// Prolongs the wait for the leases of other nodes by a time in which this node did not run.
+    pub(crate) fn skip_in_leases(&mut self, unwatched: Duration) {
+        self.store.iter_mut().for_each(|store| store.lease.skip(unwatched));
+    }
+
     pub(crate) fn store_status(&self) -> Option<&StoreStatus> {
         self.durability.as_ref().map(|durability| durability.status())
     }

@@ -2,6 +2,7 @@
 //! order.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::scope_messages::Inbox;
 use super::{Node, pauses, scopes, unreachable};
@@ -16,6 +17,10 @@ use crate::proto::transport::links::Ended;
 use crate::proto::wire::{Purpose, Refusal};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Time, Wakeup};
 use crate::status::{Event, RefusalReason};
+
+/// An input that is this late may follow a jump of the clock. It is the margin of the shortest lease, and so less than a pause that
+/// membership has to allow for.
+const CLOCK_JUMP_MIN: Duration = Duration::from_millis(100);
 
 // Around every input.
 impl Node {
@@ -50,8 +55,11 @@ impl Node {
         }
         let downtime = now.since(self.cx.now());
         let (mut lateness, pause_min) = (downtime, pauses::pause_min(&self.cx));
-        if lateness >= pause_min {
+        if lateness >= CLOCK_JUMP_MIN {
             lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
+        }
+        if lateness >= CLOCK_JUMP_MIN && !self.cx.lacks(Rule::ExpirySkipsPauses) {
+            self.scopes.values_mut().for_each(|scope| scope.skip_in_leases(lateness));
         }
         let cx = &mut self.cx;
         cx.advance_to(now);

@@ -449,6 +449,8 @@ pub enum Rule {
     AnswersAwaitRunNumbers,
     /// A stop waits for its save until the lease has ended, because a late renewal may still succeed.
     SavesOutlastLateRenewals,
+    /// A pause of the process does not count towards the expiry of other sessions, because it may be a jump of the clock.
+    ExpirySkipsPauses,
 }
 }
 

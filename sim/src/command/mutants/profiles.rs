@@ -174,6 +174,7 @@ const STORE: &[Rule] = &[
     Rule::ExpiryCountsFromArrival,
     Rule::ExpiryUsesHoldersLease,
     Rule::ExpiryIsConditional,
+    Rule::ExpirySkipsPauses,
     Rule::LockIsExclusive,
     Rule::GrantNeedsLiveVersion,
     Rule::LapsedGrantsAreVoid,

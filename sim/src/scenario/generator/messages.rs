@@ -27,7 +27,7 @@ impl Draw {
     /// ```
     pub fn messages_scenario(&self) -> Scenario {
         let setup = self.messages_setup();
-        let mut scenario = self.fit_for_store().cluster_for_calls(&setup);
+        let mut scenario = self.without_first_release().cluster_for_calls(&setup);
         if !setup.has_store {
             scenario = scenario.with_store(STORE.lease);
             // Both sides of a lasting partition would keep taking an account from each other.
@@ -47,7 +47,7 @@ impl Draw {
     /// Like [`options`](Self::options), for the [`messages_scenario`](Self::messages_scenario).
     pub fn messages_options(&self) -> Vec<(String, String)> {
         let setup = self.messages_setup();
-        let (faults_of, faults) = self.fit_for_store().faults_for_calls(&setup);
+        let (faults_of, faults) = self.without_first_release().faults_for_calls(&setup);
         let own = [
             ("faults_of", faults_of.into()),
             ("accounts", setup.ids.to_string()),
@@ -60,10 +60,10 @@ impl Draw {
         options.into_iter().chain(own.map(|(name, value)| (name.into(), value))).collect()
     }
 
-    /// Nodes of 0.1.0 can't have a store, and leases assume that monotonic clocks do not jump.
-    fn fit_for_store(&self) -> Draw {
+    /// Nodes of 0.1.0 can't have a store.
+    fn without_first_release(&self) -> Draw {
         let mut draw = self.clone();
-        draw.faults.extend(["upgrade", "clock-jump"].map(|fault| (fault.into(), 0.0)));
+        draw.faults.insert("upgrade".into(), 0.0);
         draw
     }
 

@@ -86,6 +86,22 @@ fn an_expiry_counts_from_the_answer() {
     });
 }
 
+/// Goal: one authorised run. Method: the observer's clock jumps when the holder falls silent, by a part of the lease or by more.
+#[test]
+fn a_jump_of_the_clock_expires_no_other_session() {
+    for by in [secs(4), secs(60)] {
+        needs(Rule::ExpirySkipsPauses, |rules| {
+            let mut cluster = cluster(rules, &["a", "b"]);
+            run_child(&mut cluster, A, exclusive(""));
+            cluster.run_for(secs(2));
+            cluster.pause(A);
+            cluster.run_for(secs(2));
+            cluster.jump_clock(B, by);
+            fail_over(&mut cluster)
+        });
+    }
+}
+
 /// Goal: one authorised run. Method: the observer has a shorter lease than the holder.
 #[test]
 fn a_session_expires_after_its_own_lease() {

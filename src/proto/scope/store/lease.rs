@@ -203,6 +203,17 @@ impl Lease {
         expired.map(|peer| (peer.session.id, peer.session.number)).collect()
     }
 
+    /// L4: postpones the expiry of other sessions by a time in which this node did not run. If its clock has only jumped, their holders
+    /// had no time to renew them, and are still authorised.
+    pub(crate) fn skip(&mut self, unwatched: Duration) {
+        for peer in self.peers.values_mut() {
+            peer.expires = peer.expires + unwatched;
+            if !peer.is_renewed {
+                peer.first_seen = peer.first_seen + unwatched;
+            }
+        }
+    }
+
     pub(crate) fn open(&mut self, id: u64) {
         self.own = Some(Own { id, sent: 0, acknowledged: 0 });
     }
