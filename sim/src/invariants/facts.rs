@@ -133,16 +133,28 @@ impl<'a> Facts<'a> {
                 && it.dot.writer != later.instance
                 && self.life(it.dot.writer).is_some_and(is_apart)
         });
-        let was_caller_paused = || {
-            let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id && ask.asked <= later.began);
-            calls.any(|ask| {
-                self.history.faults_between(ask.asked, ask.asked).any(|it| it.kind == FaultKind::Paused(ask.node))
-                    && ask.ended.as_ref().is_none_or(|(at, _)| *at >= earlier.began)
-            })
-        };
         earlier.epoch.birth == later.epoch.birth
-            && (is_from_other_side || was_caller_paused())
+            && (is_from_other_side || self.was_demanded_in_pause(cluster, earlier, later))
             && self.disturbed(earlier.began - self.bounds.reach, later.began)
+    }
+
+    /// Whether the count of runs began again between these two, after a call on a node that was paused when the child was created.
+    fn was_demanded_in_pause(&self, cluster: &Cluster, earlier: &Run, later: &Run) -> bool {
+        let runs = || self.journal.of(&later.id).filter(|run| run.epoch.birth == later.epoch.birth);
+        let created = runs().next().map_or(earlier.began, |first| first.began);
+        let begins_again = |resumed: Time| {
+            let mut firsts = runs().filter(|run| run.epoch.run == 1).map(|run| run.began);
+            firsts.any(|began| earlier.began < began && (resumed..=later.began).contains(&began))
+        };
+        let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id);
+        calls.any(|ask| {
+            let faults = self.history.faults_between(ask.asked, ask.asked);
+            let mut pauses = faults.filter(|fault| fault.kind == FaultKind::Paused(ask.node));
+            pauses.any(|pause| {
+                pause.from <= created + self.gossip_time()
+                    && pause.to.is_some_and(|to| created <= to && begins_again(to))
+            })
+        })
     }
 
     /// Returns how long a change may take to reach a member while no fault affects the two. Its datagram may be lost. The member then

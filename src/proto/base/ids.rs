@@ -123,8 +123,8 @@ impl fmt::Debug for Dot {
 
 /// Identifies one run of a child. It is greater than the epoch of every earlier run that its node knew of.
 ///
-/// Epochs are compared by `birth`, then by `run`. They start over when the whole cluster restarts, so an epoch is not a fencing token
-/// across such a restart.
+/// Epochs are compared by `birth`, then by `run`. They can repeat after a partition or a pause, and start over when the whole cluster
+/// restarts, so an epoch is not a fencing token. `ChildContext::token` is one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
     /// The logical clock of the child's version (one accepted start or update).

@@ -223,7 +223,7 @@ impl ChildContext {
 
     /// Returns the number of this run, which is higher than that of every earlier run known to this node.
     ///
-    /// Epochs start over when the whole cluster restarts, so an epoch is not a fencing token across such a restart; see
+    /// Epochs can repeat after a partition or a pause, and start over when the whole cluster restarts. For fencing, use
     /// [`token`](Self::token). With [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
     pub fn epoch(&self) -> Epoch {
         self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
