@@ -303,6 +303,9 @@ pub(crate) struct MessageFilter {
     /// Those to this child
     #[arg(long, value_name = "ID")]
     pub(crate) child: Option<String>,
+    /// Those with this request, as `list` names it
+    #[arg(long, value_name = "NAME")]
+    pub(crate) request: Option<String>,
     /// Those that were due 30 s ago or earlier
     #[arg(long)]
     pub(crate) overdue: bool,
@@ -320,14 +323,17 @@ pub(crate) enum Messages {
         /// Only the ids, one per line
         #[arg(short, long)]
         quiet: bool,
+        /// Only their numbers by request and error, however many there are
+        #[arg(long, conflicts_with_all = ["quiet", "limit"])]
+        summary: bool,
         #[command(flatten)]
         database: Database,
     },
     /// Ends their backoff. None is delivered before it is due
-    #[command(group = clap::ArgGroup::new("which").args(["ids", "child", "overdue"]).required(true).multiple(true))]
+    #[command(group = clap::ArgGroup::new("which").args(["ids", "child", "request", "overdue"]).required(true).multiple(true))]
     Retry {
         /// Their ids, as `list` shows them
-        #[arg(value_name = "MESSAGE", conflicts_with_all = ["child", "overdue"])]
+        #[arg(value_name = "MESSAGE", conflicts_with_all = ["child", "request", "overdue"])]
         ids: Vec<MessageId>,
         #[command(flatten)]
         filter: MessageFilter,
@@ -335,10 +341,10 @@ pub(crate) enum Messages {
         database: Database,
     },
     /// Deletes them for good. What their senders have saved stays
-    #[command(group = clap::ArgGroup::new("which").args(["ids", "child"]).required(true))]
+    #[command(group = clap::ArgGroup::new("which").args(["ids", "child", "request"]).required(true).multiple(true))]
     Delete {
         /// Their ids, as `list` shows them
-        #[arg(value_name = "MESSAGE", conflicts_with = "overdue")]
+        #[arg(value_name = "MESSAGE", conflicts_with_all = ["child", "request", "overdue"])]
         ids: Vec<MessageId>,
         #[command(flatten)]
         filter: MessageFilter,
@@ -363,7 +369,7 @@ pub(crate) enum Store {
         #[arg(default_value = "haulout")]
         name: String,
     },
-    /// Prints all saved states, children and messages, as JSON lines
+    /// Prints all saved states, children and messages of one moment, as JSON lines
     Export {
         /// Leaves out durable messages and alarms
         #[arg(long)]

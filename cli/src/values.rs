@@ -1,5 +1,8 @@
 //! Reads what the user gives as JSON or bytes, and converts between JSON and the MessagePack of requests, replies and states.
 
+pub(crate) mod edits;
+pub(crate) mod stored;
+
 use std::io::Read;
 
 use haulout_console::json::Lenient;

@@ -54,7 +54,7 @@ async fn part(read: impl Future<Output = Result<Value, StoreError>>) -> Value {
 fn state(saved: &SavedState) -> Value {
     let bytes = saved.bytes().len();
     let value = (bytes <= DECODED_BYTES_MAX).then(|| saved.decode().ok()).flatten();
-    json!({"bytes": bytes, "text": value.map(|Lenient(value)| truncated(format!("{value:#}"), STATE_TEXT_BYTES_MAX))})
+    json!({"bytes": bytes, "version": saved.version(), "text": value.map(|Lenient(value)| truncated(format!("{value:#}"), STATE_TEXT_BYTES_MAX))})
 }
 
 fn message(message: &PendingMessage) -> Value {

@@ -11,6 +11,7 @@ use haulout_console::json::{self, id_text};
 
 use super::events::{note_missing, sentence};
 use super::handlers::error_text;
+use super::store::messages;
 use crate::arguments::{Children, Sort};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
@@ -109,10 +110,16 @@ pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
 pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     let (description, out) = (context.client().await?.describe(&id).await?, &context.out);
     if out.is_json {
-        return Ok(out.json(&json::description(&id, &description)).map(|()| Exit::Fine)?);
+        // Not in the shared JSON, because the console shows the contents of messages only if it is told to.
+        let mut all = json::description(&id, &description);
+        all["messages"] = description.messages.iter().map(json::message).collect();
+        return Ok(out.json(&all).map(|()| Exit::Fine)?);
     }
     match &description.explanation {
         Some(explanation) => print_summary(out, explanation)?,
+        None if description.load_error.is_some() => {
+            out.text(format_args!("{} is not running, and can't load its saved state.", id_text(&id)))?
+        }
         None if description.history.last().is_some_and(|it| it.event == HistoryEvent::Removed) => {
             out.text(format_args!("{} does not exist any more.", id_text(&id)))?
         }
@@ -121,6 +128,7 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
         }
     }
     out.table(2, &details(&description))?;
+    print_messages(out, &description)?;
     out.text("")?;
     out.text(if description.history.is_empty() { "No member remembers an event." } else { "Events (UTC):" })?;
     out.table(
@@ -133,6 +141,23 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     )?;
     note_missing(out, &description.missing);
     Ok(Exit::Fine)
+}
+
+fn print_messages(
+    out: &Output,
+    ChildDescription { messages, messages_pending, .. }: &ChildDescription,
+) -> io::Result<()> {
+    if messages.is_empty() {
+        return Ok(());
+    }
+    out.text("")?;
+    match *messages_pending > Some(messages.len()) {
+        true => {
+            out.text(format_args!("The first {} pending messages (haulout messages list has all):", messages.len()))?
+        }
+        false => out.text("Pending messages:")?,
+    }
+    (0..).zip(messages).try_for_each(|(at, message)| messages::print(out, message, at == 0))
 }
 
 fn details(description: &ChildDescription) -> Vec<Vec<String>> {
@@ -153,6 +178,7 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     let failures = description.explanation.as_ref().and_then(|it| it.child.failures);
     let is_backing_off = failures.is_some_and(|it| it.next_retry.is_some());
     let pending = if is_backing_off { ", and 1 pending for the last failure" } else { "" };
+    let messages = |count| format!("{count}{} pending", if count >= 1_000 { " or more" } else { "" });
     let details = [
         ("kind", info.map(|info| info.kind.to_string())),
         ("node", run.and_then(|run| run.node.as_deref()).map(str::to_owned)),
@@ -168,6 +194,9 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
             "saved state",
             description.saved_bytes.map(|bytes| if bytes == 0 { "none".into() } else { format!("{bytes} bytes") }),
         ),
+        ("state version", description.saved_version.filter(|version| *version > 0).map(|it| it.to_string())),
+        ("load error", description.load_error.as_deref().map(str::to_owned)),
+        ("messages", description.messages_pending.filter(|count| *count > 0).map(messages)),
     ];
     let details = details.into_iter().filter_map(|(name, value)| Some(row![name, value?]));
     let handlers = description.handlers.iter().map(|it| row![if it.is_hung() { "hangs in" } else { "handling" }, it]);

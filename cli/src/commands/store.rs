@@ -3,9 +3,10 @@
 mod export;
 mod import;
 pub(super) mod messages;
+mod state_lines;
 
 use base64ct::{Base64, Encoding};
-use haulout::{SavedStates, Store};
+use haulout::{SavedStates, Store, StoreBuilder};
 use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
 
@@ -14,16 +15,20 @@ use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
 
 /// Connects to a store. Unless it `may_create` one, a mistyped path is an error and not an empty store.
-pub(super) async fn connect(Database { store }: Database, may_create: bool) -> Result<Store> {
+pub(super) async fn connect(database: Database, may_create: bool) -> Result<Store> {
+    Ok(builder(database, may_create)?.connect().await?)
+}
+
+fn builder(Database { store }: Database, may_create: bool) -> Result<StoreBuilder> {
     let from_env =
         || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
     let Some(url) = store.or_else(|| from_env()?.into_string().ok()) else {
-        return Ok(Store::from_env().await?);
+        return Ok(Store::builder_from_env());
     };
     let path = url.trim().strip_prefix("sqlite:").map(|path| path.strip_prefix("//").unwrap_or(path));
     match path.filter(|path| !may_create && !std::path::Path::new(path).exists()) {
         Some(path) => Err(Failure::usage(format_args!("there is no SQLite file {path}"))),
-        None => Ok(Store::connect(url).await?),
+        None => Ok(Store::builder(url)),
     }
 }
 
@@ -56,8 +61,13 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
     match command {
         State::Get { id, raw, database } => {
             let state = states(context, database).await?.get(context.id(&id)?.as_bytes()).await?.ok_or_else(none)?;
+            if state.version() > 0 && !raw {
+                out.note(format_args!("The state has version {}.", state.version()));
+            }
             match state.decode() {
-                _ if raw && out.is_json => out.json(&json!({"base64": Base64::encode_string(state.bytes())}))?,
+                _ if raw && out.is_json => {
+                    out.json(&json!({"base64": Base64::encode_string(state.bytes()), "version": state.version()}))?
+                }
                 _ if raw => out.bytes(state.bytes())?,
                 Ok(Lenient(value)) if out.is_json => out.json(&value)?,
                 Ok(Lenient(value)) => out.pretty_json(&value)?,
@@ -96,7 +106,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             Ok(Exit::Fine)
         }
         arguments::Store::Export { without_messages, database } => {
-            let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+            let (cluster, store) = (context.config()?.cluster, builder(database, false)?.connect_snapshot().await?);
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }

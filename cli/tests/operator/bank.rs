@@ -26,6 +26,23 @@ pub(crate) struct Credit {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Open(usize);
 
+/// Sends this many fees to Bob, which fail for ever: one in five with the same error, and the others with one of their own.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Charge(u32);
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Fee(u32);
+
+impl Request for Charge {
+    const NAME: &'static str = "charge";
+    type Reply = ();
+}
+
+impl Request for Fee {
+    const NAME: &'static str = "fee";
+    type Reply = ();
+}
+
 impl Request for Credit {
     const NAME: &'static str = "credit";
     type Reply = ();
@@ -38,7 +55,7 @@ impl Request for Open {
 
 impl Actor for Account {
     const KIND: &'static str = "account";
-    type Requests = (Credit, Open);
+    type Requests = (Credit, Open, Charge, Fee);
 }
 
 impl Handle<Credit> for Account {
@@ -56,6 +73,19 @@ impl Handle<Open> for Account {
         ctx.actor::<Account>("bob").send_at(now - 2 * HOUR, credit(30));
         (0..alarms).for_each(|number| ctx.alarm(&format!("bonus-{number}"), now + 24 * HOUR, credit(5)));
         Ok(())
+    }
+}
+
+impl Handle<Charge> for Account {
+    async fn handle(&mut self, Charge(count): Charge, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        (0..count).for_each(|number| ctx.actor::<Account>("bob").send(Fee(number)));
+        Ok(())
+    }
+}
+
+impl Handle<Fee> for Account {
+    async fn handle(&mut self, Fee(number): Fee, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        Err(if number % 5 == 0 { "the ledger is closed".into() } else { format!("fee {number} is unknown").into() })
     }
 }
 

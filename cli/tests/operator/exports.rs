@@ -52,27 +52,32 @@ async fn a_missing_or_repeated_line_is_refused_before_anything_is_written() {
     cluster.run(&format!("cat file file | {import}")).await.expect(0, &["Left out: 0"]);
 }
 
-/// Goal: an export that is not of one moment says so. Method: a message is deleted while the export waits for its full pipe.
+/// Goal: an export is of one moment, and delays no node. Method: an actor commits while the export waits for its full pipe, before it
+/// has read the second page of messages.
 #[tokio::test]
-async fn a_change_during_an_export_is_reported() {
-    let mut cluster = bank::start(&["node-a"], 500).await;
-    cluster.end("node-a", Signal::KILL).await;
-    let ((mut export, mut lines), mut text) = (cluster.spawn("haulout store export 2> notes"), String::new());
+async fn an_export_has_no_change_that_was_made_while_it_ran() {
+    let cluster = bank::start(&["node-a"], 1_100).await;
+    let ((mut export, mut lines), mut text) = (cluster.spawn("haulout store export"), String::new());
     while let Some(line) = soon("a line", lines.next_line()).await.unwrap() {
-        if line.contains(r#""child":"account/bob""#) {
-            cluster.run("haulout messages delete --child account/bob").await.expect(0, &[]);
+        if line.contains(r#""type":"begin""#) {
+            let changes = "haulout call --actor account/carol open 9 && haulout messages delete --child account/alice";
+            cluster.run(changes).await.expect(0, &["Deleted 1101 messages"]);
         }
         text += &format!("{line}\n");
     }
-    assert_eq!(soon("it ends", export.wait()).await.unwrap().code(), Some(1));
-    cluster.run("cat notes").await.expect(0, &["The scope bank has changed during the export"]);
+    assert_eq!(soon("it ends", export.wait()).await.unwrap().code(), Some(0));
+    assert!(!text.contains("carol"));
     std::fs::write(cluster.folder.join("file"), text).unwrap();
-    let import = "haulout store import file --store sqlite:copy.db";
-    cluster.run(import).await.expect(5, &["at one moment"]);
-    cluster
-        .run(&format!("{import} --messages add"))
-        .await
-        .expect(0, &["states: 1,", "messages: 502.", "Importing 502 messages of bank."]);
+    let imported = cluster.run("haulout store import file --store sqlite:copy.db").await;
+    imported.expect(0, &["states: 1,", "messages: 1102.", "Importing 1102 messages of bank."]);
+}
+
+#[tokio::test]
+async fn an_export_that_0_1_3_has_marked_as_changed_is_refused() {
+    let marked = format!(r#"sed 's/"end"/"end","changed":["bank"]/' {FILES}/2.jsonl | haulout store import -"#);
+    let cluster = Cluster::without_nodes();
+    cluster.run(&marked).await.expect(5, &["at one moment"]);
+    cluster.run(&format!("{marked} --messages add")).await.expect(0, &["messages: 2."]);
 }
 
 #[tokio::test]

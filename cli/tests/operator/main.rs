@@ -5,6 +5,7 @@ mod browser;
 mod cluster;
 mod commands;
 mod console;
+mod edits;
 mod exports;
 mod guide;
 mod handlers;

@@ -4,13 +4,16 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::bank::{self, list};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, until};
 use crate::guide::follow;
 
 /// Goal: each command changes exactly what it names. Method: the node is killed first, so that no attempt interferes.
 #[tokio::test]
 async fn messages_are_listed_retried_and_deleted() {
     let mut cluster = bank::start(&["node-a"], 1_100).await;
+    let phrases = ["messages 1 pending", "Pending messages:", "overdue by 2h", "last error cannot book"];
+    cluster.run("haulout describe account/bob").await.expect(0, &phrases);
+    assert_eq!(cluster.json("haulout describe account/bob").await["messages"][0]["value"]["cents"], 30);
     cluster.end("node-a", Signal::KILL).await;
     let request = r#"to account/alice alarm interest\n request credit {"cents":1,"note":"\u001b[31m"}"#;
     let phrases =
@@ -33,6 +36,12 @@ async fn messages_are_listed_retried_and_deleted() {
         ("list", 0, "There are more than 100"),
         ("list --overdue --limit 2 --json", 0, r#""more":false"#),
         ("list --child nobody", 0, "No message is pending"),
+        ("list", 0, "All 1102 by request and error: REQUEST COUNT OVERDUE FIRST DUE LAST ERROR credit 1100 0"),
+        ("list --summary --overdue --json", 0, r#""count":2,"#),
+        ("list --request fee", 0, "No message with this request is pending"),
+        ("retry --request credit --child account/bob", 0, "1 message will"),
+        ("delete --request fee", 3, "no such message"),
+        ("delete 1-2-3 --request credit --json", 2, "cannot be used"),
         ("retry --json", 2, "required"),
         ("delete --overdue --json", 2, "required"),
         ("delete account/bob --json", 2, "invalid value"),
@@ -48,6 +57,30 @@ async fn messages_are_listed_retried_and_deleted() {
     }
     cluster.add("node-b", "bank").await;
     assert_eq!(bank::repair(&cluster).await, [100, 30]);
+}
+
+/// Method: 5,500 fees fail beside two credits. They are retried and deleted while the node keeps trying them.
+#[tokio::test]
+#[ignore = "slow"]
+async fn thousands_of_failing_messages_are_summarized_and_selected_by_request() {
+    let cluster = bank::start(&["node-a"], 0).await;
+    cluster.run("haulout call account/alice charge 5500").await.expect(0, &[]);
+    until("all have failed", async || {
+        let all = cluster.json("haulout messages list --summary").await;
+        let rows = all["summary"].as_array().unwrap().iter();
+        let rows = Vec::from_iter(rows.map(|it| json!([it["request"], it["messages"], it["errors_differ"]])));
+        let expected = [json!(["fee", 4_400, true]), json!(["fee", 1_100, false]), json!(["credit", 2, false])];
+        (rows == expected && all["count"] == 5_502).then_some(()).ok_or(all.to_string())
+    })
+    .await;
+    let rows = ["fee 4400", "several, such as: fee 1 is unknown", "fee 1100", "the ledger is closed", "credit 2 2"];
+    follow(&cluster, "haulout messages list --summary").await.expect(0, &rows);
+    cluster.run("haulout messages list").await.expect(0, &["All 5502 by request and error:", "fee 4400"]);
+    cluster.run("haulout describe account/bob").await.expect(0, &["1000 or more pending", "The first 5 pending"]);
+    assert_eq!(list(&cluster, "--request credit").await.len(), 2);
+    cluster.run("haulout messages retry --request fee").await.expect(0, &["5500 messages will"]);
+    cluster.run("haulout messages delete --request fee").await.expect(0, &["Deleted 5500 messages"]);
+    assert_eq!(bank::repair(&cluster).await, [101, 30]);
 }
 
 #[tokio::test]

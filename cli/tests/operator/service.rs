@@ -85,7 +85,7 @@ async fn node() -> Result<(), BoxError> {
     for name in scopes.to_string_lossy().split(',') {
         let scope = node.scope(name).store(store.clone()).version("1.4.0").label("host", node.name());
         if name == "bank" {
-            scope.actor::<crate::bank::Account>().join().await?.ready().await?;
+            scope.actor::<crate::bank::Account>().actor::<crate::edits::Ledger>().join().await?.ready().await?;
             continue;
         }
         let supervisor = scope.kind::<Job>().kind_fn("echo", |ctx, args| echo(ctx, args.to_vec())).join().await?;

@@ -7,7 +7,8 @@ function argumentsOf({ arguments: value, arguments_text: text, arguments_error: 
 
 function savedState(state) {
   if (!state) return el("p.soft", "None.");
-  return state.text ? code(state.text) : el("p.soft", `${plural(state.bytes, "byte", "bytes")}, too large or not JSON. Use haulout state get --raw.`);
+  const value = state.text ? code(state.text) : el("p.soft", `${plural(state.bytes, "byte", "bytes")}, too large or not JSON. Use haulout state get --raw.`);
+  return [state.version > 0 && el("p.soft", `Version ${state.version}`), value];
 }
 
 function pendingMessages({ first, more }) {
@@ -43,16 +44,16 @@ function handlerFacts({ handlers = [], handler_error: error }) {
   return [...handlers.map(running), ["Last handler error", error && [error.text, el("span.soft", ` (in ${error.request}, ${moment(error.at)})`)]]];
 }
 
-function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing: names, ...rest }, stored) {
+function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored) {
   const child = explanation?.child;
   const buttons = spec && [
     changeButton("Restart", "restart", id, () => `Restart ${id}?`),
     changeButton("Terminate", "terminate", id, () => `Terminate ${id}? It will not run again until somebody starts it.`),
   ];
-  const summary = explanation?.summary ?? "it does not exist, or is an idle actor or on-demand child";
+  const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
-  const isWell = !hangs && (!child || ["running", "moving", "starting", "stopping"].includes(child.condition));
+  const isWell = !hangs && !load_error && (!child || ["running", "moving", "starting", "stopping"].includes(child.condition));
   const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
   const details = facts([
     ["Kind", child?.kind],
@@ -63,6 +64,9 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, missing
     ["Epoch", child?.node && child.epoch],
     ["Inbox", inbox == null ? null : plural(inbox, "request", "requests")],
     ["Saved state", saved_bytes == null ? null : saved_bytes ? plural(saved_bytes, "byte", "bytes") : "none"],
+    ["State version", saved_version || null],
+    ["Load error", load_error],
+    ["Messages", messages_pending ? `${number(messages_pending)}${messages_pending >= 1000 ? " or more" : ""} pending` : null],
     ["Policy", spec && `${spec.restart}, shutdown ${spec.shutdown}`],
     ["Options", spec?.options.join(", ")],
   ]);

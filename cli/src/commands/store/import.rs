@@ -2,9 +2,10 @@
 
 mod messages;
 mod progress;
+mod records;
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufReader, Read};
 use std::path::Path;
 
 use base64ct::{Base64, Encoding};
@@ -16,14 +17,15 @@ use tokio::task::JoinSet;
 
 use self::messages::ScopeMessages;
 use self::progress::Progress;
-use super::export::{FORMAT, FORMAT_WITH_MESSAGES};
+use self::records::Records;
+use super::export::{FORMAT, FORMAT_WITH_VERSIONS};
+use super::state_lines::{ImportedState, VERSIONED};
 use crate::arguments::ImportMessages;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, row};
-use crate::values::{from_message_pack, parse, to_message_pack};
+use crate::values::parse;
+use crate::values::stored::is_untouched;
 
-/// Enough for the largest state, in base64 and as a list of numbers.
-const LINE_BYTES_MAX: u64 = 128 << 20;
 /// How many states are written at once.
 const CONCURRENT_MAX: usize = 16;
 /// How the files of these programs begin.
@@ -31,10 +33,10 @@ const COMPRESSORS: [(&[u8], &str); 4] =
     [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];
 
 pub(super) enum Entry {
-    State(ChildId, Vec<u8>),
+    State(ChildId, ImportedState),
     Child(StoredChild),
     Message(PendingMessage),
-    /// The scope has changed during the export.
+    /// The scope has changed during an export by 0.1.3, which read no snapshot.
     Changed,
 }
 
@@ -47,16 +49,9 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
         true => Box::new(std::io::stdin()),
         false => Box::new(std::fs::File::open(path).map_err(|error| failed(&format_args!("can't be read: {error}")))?),
     };
-    let (mut source, mut entries, mut is_open, mut has_ended) = (BufReader::new(source), Vec::new(), false, false);
-    let (mut progress, mut first_entry) = (Progress::new(out), 0);
-    for number in 1.. {
-        let mut line = Vec::new();
-        match source.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line) {
-            Ok(0) => break,
-            Ok(_) if line.trim_ascii().is_empty() => continue,
-            Ok(_) => {}
-            Err(error) => return Err(failed(&format_args!("can't be read: {error}"))),
-        }
+    let (mut records, mut progress) = (Records::new(BufReader::new(source)), Progress::new(out));
+    let (mut entries, mut is_open, mut has_ended, mut first_entry) = (Vec::new(), false, false, 0);
+    while let Some((number, line)) = records.next().map_err(|error| failed(&format_args!("can't be read: {error}")))? {
         if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
             return Err(failed(&format_args!(
                 "is compressed with {tool}: use `{tool} -dc FILE | haulout store import -`"
@@ -66,7 +61,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse(&line).map_err(in_line)?;
         match line["type"].as_str() {
-            Some("begin") if line["format"] != FORMAT && line["format"] != FORMAT_WITH_MESSAGES => {
+            Some("begin") if !(FORMAT..=FORMAT_WITH_VERSIONS).any(|format| line["format"] == format) => {
                 return Err(failed(&"is of a later haulout: use that version"));
             }
             Some("begin") if line["cluster"] != cluster => {
@@ -112,47 +107,20 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
     let id = line["id"].as_str().map(Vec::from).or_else(|| from_hex(line["id_hex"].as_str()?));
     let id = id.and_then(|id| ChildId::new(id).ok()).ok_or("has no valid id")?;
     let bytes = line["base64"].as_str().map(Base64::decode_vec).transpose().map_err(|_| "has invalid base64")?;
-    let entry = match (line["type"].as_str(), bytes, line.get("value")) {
-        (Some("child"), Some(bytes), _) => {
-            Entry::Child(StoredChild::from_bytes(id, &bytes).ok_or("has a damaged child")?)
-        }
-        (Some("message"), bytes, _) => {
+    let entry = match (line["type"].as_str(), bytes) {
+        (Some("child"), Some(bytes)) => Entry::Child(StoredChild::from_bytes(id, &bytes).ok_or("has a damaged child")?),
+        (Some("message"), bytes) => {
             let message = bytes.and_then(|it| PendingMessage::from_bytes(id, &it)).ok_or("has a damaged message")?;
             let (stored, mut shown) = (exported_message(&message), line["message"].as_object().into_iter().flatten());
-            if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_close(stored, shown))) {
+            if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_untouched(stored, shown))) {
                 return Err("has a message that differs from its base64: messages can't be edited".into());
             }
             Entry::Message(message)
         }
-        (Some("state"), Some(bytes), Some(value))
-            if from_message_pack(&bytes).is_ok_and(|stored| !is_close(&stored, value)) =>
-        {
-            return Err("has a value that differs from its base64: remove base64 to import the value".into());
-        }
-        (Some("state"), Some(bytes), _) => Entry::State(id, bytes),
-        (Some("state"), None, Some(value)) => Entry::State(id, to_message_pack(value)),
+        (Some("state" | VERSIONED), bytes) => Entry::State(id, ImportedState::read(line, bytes)?),
         _ => return Err("is not a state, a child or a message".into()),
     };
-    match &entry {
-        Entry::State(_, bytes) if bytes.len() > 16 << 20 => Err("has a state of more than 16 MiB".into()),
-        _ => Ok((scope.into(), entry)),
-    }
-}
-
-/// Whether two values are equal, apart from the rounding that tools such as jq apply to numbers.
-fn is_close(one: &Value, other: &Value) -> bool {
-    match (one, other) {
-        (Value::Number(one), Value::Number(other)) => {
-            one.as_f64().zip(other.as_f64()).is_some_and(|(one, other)| (one - other).abs() <= one.abs() * 1e-15)
-        }
-        (Value::Array(one), Value::Array(other)) => {
-            one.len() == other.len() && one.iter().zip(other).all(|(a, b)| is_close(a, b))
-        }
-        (Value::Object(one), Value::Object(other)) => {
-            one.len() == other.len() && one.iter().all(|(key, a)| other.get(key).is_some_and(|b| is_close(a, b)))
-        }
-        _ => one == other,
-    }
+    Ok((scope.into(), entry))
 }
 
 #[derive(Default)]
@@ -164,20 +132,27 @@ struct Tally {
     left_out: Vec<(String, ChildId, &'static str)>,
 }
 
-/// Returns whether the state was written, or why it was left out.
-async fn put(
-    states: SavedStates,
-    id: &ChildId,
-    bytes: Vec<u8>,
-    overwrites: bool,
-) -> Result<std::result::Result<bool, &'static str>> {
-    Ok(match states.get(id.as_bytes()).await? {
-        Some(stored) if stored.bytes() == bytes => Ok(false),
-        Some(_) if !overwrites => Err("the store has another state: add --overwrite to replace it"),
-        _ => match states.put(id, bytes).await {
-            Err(DeleteStateError::Locked) => Err("a node holds the lock of this exclusive child: terminate it first"),
-            result => result.map(|()| Ok(true))?,
-        },
+enum Put {
+    /// With a reason why its type may not be able to read it.
+    Written(Option<String>),
+    Unchanged,
+    LeftOut(&'static str),
+}
+
+async fn put(states: SavedStates, id: &ChildId, mut state: ImportedState, overwrites: bool) -> Result<Put> {
+    if let Some(stored) = states.get(id.as_bytes()).await? {
+        state = match state.replacing(&stored) {
+            Ok(state) if state.bytes == stored.bytes() => return Ok(Put::Unchanged),
+            Ok(state) if overwrites => state,
+            Ok(_) => return Ok(Put::LeftOut("the store has another state: add --overwrite to replace it")),
+            Err(why) => return Ok(Put::LeftOut(why)),
+        };
+    }
+    Ok(match states.put(id, state.bytes).await {
+        Err(DeleteStateError::Locked) => {
+            Put::LeftOut("a node holds the lock of this exclusive child: terminate it first")
+        }
+        result => result.map(|()| Put::Written(state.doubt))?,
     })
 }
 
@@ -193,7 +168,7 @@ pub(super) async fn import(
     for (scope, entry) in entries {
         let of_scope = messages.entry(scope.clone()).or_default();
         match entry {
-            Entry::State(id, bytes) => of_scope.has_repeated_states |= states.insert((scope, id), bytes).is_some(),
+            Entry::State(id, state) => of_scope.has_repeated_states |= states.insert((scope, id), state).is_some(),
             Entry::Child(child) => children.entry(scope).or_default().push(child),
             Entry::Message(message) => of_scope.push(message),
             Entry::Changed => of_scope.has_changed = true,
@@ -207,20 +182,23 @@ pub(super) async fn import(
     progress.begin(total, "states");
     loop {
         while writes.len() < CONCURRENT_MAX
-            && let Some(((scope, id), bytes)) = states.pop_first()
+            && let Some(((scope, id), state)) = states.pop_first()
         {
             let states = store.saved_states(cluster, &scope);
-            writes.spawn(async move { (put(states, &id, bytes, overwrites).await, scope, id) });
+            writes.spawn(async move { (put(states, &id, state, overwrites).await, scope, id) });
         }
         let Some(ended) = writes.join_next().await else { break };
         let (result, scope, id) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
         match result? {
-            Ok(true) => {
+            Put::Written(doubt) => {
+                if let Some(doubt) = doubt {
+                    out.note(format_args!("In {}, {doubt}. Check with haulout describe that it loads.", id_text(&id)));
+                }
                 tally.written[0] += 1;
                 messages.entry(scope).or_default().has_new_states = true;
             }
-            Ok(false) => tally.unchanged += 1,
-            Err(why) => tally.left_out.push((scope, id, why)),
+            Put::Unchanged => tally.unchanged += 1,
+            Put::LeftOut(why) => tally.left_out.push((scope, id, why)),
         }
         progress.report(format_args!("States: {} of {total}.", total - states.len() - writes.len()));
     }

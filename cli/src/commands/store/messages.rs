@@ -1,5 +1,7 @@
 //! `messages`.
 
+mod summary;
+
 use std::collections::BTreeSet;
 use std::io;
 
@@ -8,16 +10,21 @@ use haulout::{ChildId, StoreError};
 use haulout_console::json::{self, Lenient};
 use serde_json::json;
 
+use self::summary::Summary;
 use super::{connect, scopes};
 use crate::arguments::{Database, MessageFilter, Messages};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, clock, row, span};
 
+/// A list that is cut ends with a summary of this many messages at most, so that it stays quick in a large store.
+const SUMMARIZED_MAX: usize = 20_000;
+
 /// Reads messages by due time, with one page in memory.
 pub(super) struct Cursor {
     messages: PendingMessages,
     to: Option<ChildId>,
+    request: Option<String>,
     only_overdue: bool,
     page: std::vec::IntoIter<PendingMessage>,
     last: Option<PendingMessage>,
@@ -25,23 +32,53 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn all(messages: PendingMessages) -> Self {
-        Cursor { messages, to: None, only_overdue: false, page: Vec::new().into_iter(), last: None }
+        Cursor { messages, to: None, request: None, only_overdue: false, page: Vec::new().into_iter(), last: None }
     }
 
     async fn open(context: &Context, filter: MessageFilter, database: Database) -> Result<Self> {
         let to = filter.child.map(|id| context.id(&id)).transpose()?;
         let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
         let messages = store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?);
-        Ok(Cursor { to, only_overdue: filter.overdue, ..Cursor::all(messages) })
+        Ok(Cursor { to, request: filter.request, only_overdue: filter.overdue, ..Cursor::all(messages) })
     }
 
     pub(super) async fn next(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
+        while let Some(message) = self.next_of_any_request().await? {
+            if self.request.as_deref().is_none_or(|request| request == message.name()) {
+                return Ok(Some(message));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn next_of_any_request(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
         if self.page.as_slice().is_empty() {
             let page = self.messages.page(self.to.as_ref(), self.last.as_ref()).await?;
             (self.last, self.page) = (page.last().cloned(), page.into_iter());
         }
         // The overdue ones come first.
         Ok(self.page.next().filter(|it| !self.only_overdue || it.overdue().is_some()))
+    }
+
+    fn none_found(&self) -> &'static str {
+        match (&self.request, self.only_overdue) {
+            (None, true) => "No message is overdue.",
+            (None, false) => "No message is pending.",
+            (Some(_), true) => "No message with this request is overdue.",
+            (Some(_), false) => "No message with this request is pending.",
+        }
+    }
+
+    /// Adds up to `count_max` messages to a summary, and returns how many there were.
+    async fn summarize(&mut self, summary: &mut Summary, count_max: usize) -> Result<usize> {
+        let mut count = 0;
+        while count < count_max
+            && let Some(message) = self.next().await?
+        {
+            summary.add(&message);
+            count += 1;
+        }
+        Ok(count)
     }
 
     /// Returns the named ids, or else those of all its messages.
@@ -59,7 +96,10 @@ impl Cursor {
 pub(in crate::commands) async fn run(context: &Context, command: Messages) -> Result {
     let (out, deletes) = (&context.out, matches!(command, Messages::Delete { .. }));
     match command {
-        Messages::List { filter, limit, quiet, database } => {
+        Messages::List { filter, summary: true, database, .. } => {
+            list_summary(out, Cursor::open(context, filter, database).await?).await
+        }
+        Messages::List { filter, limit, quiet, database, .. } => {
             list(out, Cursor::open(context, filter, database).await?, limit.get(), quiet).await
         }
         Messages::Retry { ids, filter, database } | Messages::Delete { ids, filter, database } => {
@@ -90,8 +130,18 @@ async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bo
     Ok(Exit::attention_if(left_out > 0 && !named.is_empty()))
 }
 
+async fn list_summary(out: &Output, mut cursor: Cursor) -> Result {
+    let mut summary = Summary::default();
+    match cursor.summarize(&mut summary, usize::MAX).await? {
+        count if out.is_json => out.json(&json!({"count": count, "summary": summary.json()}))?,
+        0 => out.text(cursor.none_found())?,
+        _ => summary.print(out)?,
+    }
+    Ok(Exit::Fine)
+}
+
 async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) -> Result {
-    let (mut values, mut count) = (Vec::new(), 0);
+    let (mut values, mut summary, mut count) = (Vec::new(), Summary::default(), 0);
     while count < limit
         && !out.is_closed()
         && let Some(message) = cursor.next().await?
@@ -102,21 +152,31 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
             out.unwrapped(message.id())?;
         } else {
             print(out, &message, count == 0)?;
+            summary.add(&message);
         }
         count += 1;
     }
-    let has_more = count == limit && cursor.next().await?.is_some();
+    let has_more = count == limit && cursor.summarize(&mut summary, 1).await? > 0;
+    if has_more && !out.is_json && !is_quiet {
+        count += 1 + cursor.summarize(&mut summary, SUMMARIZED_MAX.saturating_sub(count + 1)).await?;
+        out.text("")?;
+        match count >= SUMMARIZED_MAX && cursor.next().await?.is_some() {
+            true => out.text(format_args!("The first {count} by request and error. --summary counts all."))?,
+            false => out.text(format_args!("All {count} by request and error:"))?,
+        }
+        summary.print(out)?;
+    }
     if out.is_json {
         out.json(&json!({"messages": values, "more": has_more}))?;
     } else if has_more {
         out.note(format_args!("There are more than {limit}: raise --limit."));
     } else if count == 0 && !is_quiet {
-        out.text(if cursor.only_overdue { "No message is overdue." } else { "No message is pending." })?;
+        out.text(cursor.none_found())?;
     }
     Ok(Exit::Fine)
 }
 
-fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<()> {
+pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<()> {
     if !is_first {
         out.text("")?;
     }

@@ -69,7 +69,7 @@ impl ScopeMessages {
         } else if self.has_changed || self.has_repeated_states && count > 0 {
             Err(refused(format!(
                 "the file does not show the scope {scope} at one moment, so durable messages may be lost or delivered twice. \
-                 Export again with all nodes stopped, or accept that with {remedy}"
+                 Export again, or accept that with {remedy}"
             )))
         } else if count > 0 && store.scopes(cluster).await?.iter().any(|it| it == scope) {
             Err(refused(format!(

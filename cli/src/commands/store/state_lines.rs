@@ -1,0 +1,108 @@
+//! The line of an export for a saved state, in both directions.
+
+use base64ct::{Base64, Encoding};
+use haulout::SavedState;
+use haulout::proto::store::state_header;
+use serde_json::Value;
+
+use crate::values::edits::encode;
+use crate::values::stored::{is_untouched, show};
+use crate::values::to_message_pack;
+
+/// The type of the line for a state with a version. Up to 0.1.3 an import refuses it, even if the line is edited or stands alone.
+pub(super) const VERSIONED: &str = "versioned_state";
+
+const STATE_BYTES_MAX: usize = 16 << 20;
+
+/// Adds everything but the scope, the id and the bytes.
+pub(super) fn complete(line: &mut Value, state: &SavedState) {
+    let (version, bytes) = state_header::split(state.bytes());
+    if version > 0 {
+        (line["type"], line["version"]) = (VERSIONED.into(), version.into());
+    }
+    let Some(value) = show(bytes) else { return };
+    // An edit removes `base64`, so what JSON loses needs a field of its own.
+    if to_message_pack(&value) != bytes || is_rounded_by_tools(&value) {
+        line["original"] = line["base64"].clone();
+    }
+    line["value"] = value;
+}
+
+fn is_rounded_by_tools(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => number.as_i128().is_none_or(|integer| integer.abs() >= 10_i128.pow(15)),
+        Value::Array(list) => list.iter().any(is_rounded_by_tools),
+        Value::Object(map) => map.values().any(is_rounded_by_tools),
+        _ => false,
+    }
+}
+
+/// A state that is to be imported.
+pub(super) struct ImportedState {
+    pub(super) bytes: Vec<u8>,
+    /// Why its type may not be able to read it.
+    pub(super) doubt: Option<String>,
+    /// The line's value and version, if it has nothing that shows their encoding.
+    bare: Option<(Value, Option<u32>)>,
+}
+
+impl ImportedState {
+    /// Reads a line with its decoded `base64`. The error continues a sentence.
+    pub(super) fn read(line: &Value, bytes: Option<Vec<u8>>) -> Result<Self, &'static str> {
+        let number = |version: &Value| u32::try_from(version.as_u64()?).ok();
+        let version = line.get("version").map(|it| number(it).ok_or("has an invalid version")).transpose()?;
+        let original = line["original"].as_str().map(Base64::decode_vec).transpose();
+        let original = original.map_err(|_| "has an original that is not base64")?;
+        let state = match (bytes, line.get("value"), original) {
+            (Some(bytes), value, _) => {
+                check_unedited(&bytes, value, version)?;
+                ImportedState { bytes, doubt: None, bare: None }
+            }
+            (None, None, _) => return Err("has a state without base64 or a value"),
+            (None, Some(value), Some(original)) => {
+                let (original_version, original) = state_header::split(&original);
+                Self::encoded(value, version.unwrap_or(original_version), original)
+            }
+            (None, Some(_), None) if version.is_none() && line["type"] == VERSIONED => return Err("has no version"),
+            (None, Some(value), None) => ImportedState {
+                bare: Some((value.clone(), version)),
+                ..Self::encoded(value, version.unwrap_or(0), &[])
+            },
+        };
+        if state.bytes.len() > STATE_BYTES_MAX { Err("has a state of more than 16 MiB") } else { Ok(state) }
+    }
+
+    fn encoded(value: &Value, version: u32, original: &[u8]) -> Self {
+        let encoded = encode(value, original);
+        let bytes = state_header::join(version, encoded.bytes.into()).into();
+        ImportedState { bytes, doubt: encoded.doubt, bare: None }
+    }
+
+    /// Gives a bare value the encoding of the state that it replaces. That is all there is for the edited export of an earlier release.
+    ///
+    /// The error says why it must be left out.
+    pub(super) fn replacing(self, stored: &SavedState) -> Result<Self, &'static str> {
+        let (stored_version, original) = state_header::split(stored.bytes());
+        match &self.bare {
+            // A migration would run on a value that may have had it.
+            Some((_, None)) if stored_version > 0 => Err("the stored state has a version: add \"version\" to the line"),
+            Some((value, version)) if version.unwrap_or(0) == stored_version => {
+                Ok(Self::encoded(value, stored_version, original))
+            }
+            _ => Ok(self),
+        }
+    }
+}
+
+/// Refuses an edit that would be ignored, because `base64` is what is imported.
+fn check_unedited(bytes: &[u8], value: Option<&Value>, version: Option<u32>) -> Result<(), &'static str> {
+    let (stored_version, bytes) = state_header::split(bytes);
+    if version.is_some_and(|version| version != stored_version) {
+        Err("has a version that differs from its base64: remove base64 to import the value with that version")
+    } else if value.is_some_and(|value| show(bytes).is_some_and(|stored| !is_untouched(&stored, value))) {
+        Err("has a value that differs from its base64: remove base64 to import the value. \
+             If the line has no field original, rename base64 to original instead, which keeps the encoding")
+    } else {
+        Ok(())
+    }
+}
