@@ -144,7 +144,7 @@ impl<'a> Facts<'a> {
         let created = runs().next().map_or(earlier.began, |first| first.began);
         let begins_again = |resumed: Time| {
             let mut firsts = runs().filter(|run| run.epoch.run == 1).map(|run| run.began);
-            firsts.any(|began| earlier.began < began && (resumed..=later.began).contains(&began))
+            firsts.find(|began| *began >= resumed).is_some_and(|began| earlier.began < began && began <= later.began)
         };
         let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id);
         calls.any(|ask| {
