@@ -11,6 +11,8 @@ mod process;
 mod pulls;
 mod scopes;
 mod store;
+#[cfg(test)]
+mod tampering;
 mod traffic;
 mod workload;
 

@@ -10,6 +10,8 @@ mod cases;
 mod children;
 mod command_index;
 mod commands;
+#[cfg(test)]
+mod counterexamples;
 mod facts;
 mod messages;
 mod nodes;

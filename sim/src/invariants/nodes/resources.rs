@@ -7,10 +7,15 @@ use crate::checker::verdict::Violation;
 use crate::invariants::{Cases, Checked, Evidence};
 
 pub(in crate::invariants) fn limits_hold(evidence: &Evidence<'_>) -> Checked {
-    let wrong = |size: &Size| size.max.is_some_and(|max| size.len > max);
+    sizes_are_within(evidence, |size| size.max)
+}
+
+/// Checks the tables against these limits. A node enforces its own, so only lower ones can show that the check works.
+pub(in crate::invariants) fn sizes_are_within(evidence: &Evidence<'_>, max: fn(&Size) -> Option<usize>) -> Checked {
+    let wrong = |size: &Size| max(size).is_some_and(|max| size.len > max);
     let nodes = evidence.view.cluster.up();
     first_wrong(evidence, &nodes, wrong).map_or(Ok(Cases::judged(nodes.len())), |(node, size)| {
-        let detail = format!("{} has {} of at most {:?}", size.name, size.len, size.max.unwrap_or_default());
+        let detail = format!("{} has {} of at most {:?}", size.name, size.len, max(&size).unwrap_or_default());
         Err(Violation::safety("limits-hold", evidence.view.cluster.now(), detail).on(node))
     })
 }

@@ -1,0 +1,158 @@
+//! Invariants that a disabled rule violates. Other invariants may be violated too, but only the named one counts.
+
+use haulout::proto::Rule;
+
+use super::scenario;
+
+/// An invariant, a rule, and the scenario in which the one needs the other.
+type Mutant = (&'static str, Rule, &'static str);
+
+/// Some violations need a race. With several seeds, a change of the protocol's timing does not lose them.
+const SEEDS: u64 = 8;
+
+pub(super) const FAMILIES: [&[Mutant]; 7] = [CLUSTER, COMMANDS, CALLS, STORE, ON_DEMAND, OPERATORS, MESSAGES];
+
+const CLUSTER: &[Mutant] = &[
+    ("no-overlap", Rule::Ask, "lists-change-in-a-deploy"),
+    ("stale-runs-stop", Rule::PauseEndsRuns, "node-is-paused-and-replaced"),
+    ("done-stays-done", Rule::CompletedIsDone, "children-fail-and-complete"),
+    ("epochs-rise", Rule::RestartRaisesEpoch, "children-fail-and-complete"),
+    // A call on a paused node excuses only the first run of the version that it creates.
+    ("epochs-rise", Rule::RestartRaisesEpoch, "on-demand-call-waits-on-a-paused-node"),
+    ("reasons-are-true", Rule::FreeOnlyWhenStopped, "node-leaves-in-stages"),
+    ("states-go-along", Rule::StateGoesFirst, "nodes-join-and-leave"),
+    ("restart-intensity", Rule::IntensityIsLimited, "children-fail-and-complete"),
+    ("failing-moves-on", Rule::FailingIsDeclined, "host-can-start-no-child"),
+    ("leaves-let-end", Rule::LeaveWaitsForChildren, "node-leaves-in-stages"),
+    ("leaves-in-stages", Rule::LeaveInStages, "node-leaves-in-stages"),
+    ("temporary-stays", Rule::StayingStays, "child-stays-when-its-owner-joins"),
+    ("nodes-are-awaited", Rule::NodesAreAwaited, "child-waits-for-its-node"),
+    ("groups-are-even", Rule::GroupsAreSpread, "nodes-join-and-leave"),
+    ("runs-where-joined", Rule::ShutOutWaits, "node-is-unreachable-but-alive"),
+    ("crashes-are-real", Rule::CrashIsSilent, "node-is-unreachable-but-alive"),
+    ("audit-finds-nothing", Rule::HigherBirthWins, "host-can-start-no-child"),
+];
+
+const COMMANDS: &[Mutant] = &[
+    ("terminated-stays-terminated", Rule::RemovedStaysRemoved, "start-follows-a-terminate"),
+    ("no-resurrection", Rule::RemovedStaysRemoved, "start-follows-a-terminate"),
+    ("calls-keep-order", Rule::CallsKeepOrder, "start-follows-a-terminate"),
+    ("read-your-writes", Rule::SeenAsRanges, "commands-on-several-nodes"),
+    ("newcomers-know", Rule::SettleByExchange, "child-stays-when-its-owner-joins"),
+    ("no-start-lost", Rule::SeenAsRanges, "child-stays-when-its-owner-joins"),
+    ("lists-are-followed", Rule::ListsAreFollowed, "lists-change-in-a-deploy"),
+];
+
+const CALLS: &[Mutant] = &[
+    ("asked-once", Rule::SentIsNotRepeated, "calls-meet-updates-and-resets"),
+    ("calls-tell-the-truth", Rule::WithdrawnIsNotTaken, "calls-outlast-their-timeout"),
+    ("asks-keep-order", Rule::ReturnsKeepOrder, "on-demand-calls-meet-a-restart"),
+    ("replies-never-go-back", Rule::OlderRunsAreSilent, "replies-after-a-partition"),
+    ("no-reply-from-the-down", Rule::DownEndsCalls, "reply-from-a-member-that-is-down"),
+    ("watches-tell-the-truth", Rule::ClaimsWakeWatchers, "calls-meet-updates-and-resets"),
+    ("called-children-start", Rule::CalledChildrenStart, "init-calls-a-sibling"),
+];
+
+const STORE: &[Mutant] = &[
+    ("commands-are-durable", Rule::RepliesAwaitCommit, "store-writes-are-lost-before-a-full-stop"),
+    ("completions-are-durable", Rule::RepliesAwaitCommit, "store-writes-are-lost-before-a-full-stop"),
+    ("old-children-are-stored", Rule::DurableAwaitsBackfill, "store-is-added-before-a-full-stop"),
+    ("temporaries-run-once", Rule::TemporaryRunsAreRecorded, "store-writes-are-lost-before-a-full-stop"),
+    ("saves-are-kept", Rule::SavesAreFenced, "store-is-reached-from-both-sides"),
+    ("one-authorised-run", Rule::LockIsExclusive, "store-is-reached-from-both-sides"),
+    ("tokens-rise", Rule::TokensHaveFloor, "store-is-restored-with-its-clock-set-back"),
+    ("jobs-are-granted-once", Rule::ReleaseAwaitsCommit, "store-job-ends-while-writes-fail"),
+    ("one-cluster", Rule::LiveClusterIsAwaited, "store-shows-a-cluster-out-of-reach"),
+    ("stops-await-the-store", Rule::IdleStopsAwaitStore, "store-fails-before-an-idle-stop"),
+    ("stops-await-their-save", Rule::StopsAwaitSaves, "store-is-slow-during-a-last-save"),
+    ("slow-is-not-down", Rule::ProgressIsNoTimeout, "store-is-slow"),
+    ("children-can-save", Rule::StoreFailuresAreDeclined, "store-fails-for-loads-on-one-node"),
+    ("store-agrees", Rule::StoreIsCompared, "store-is-restored-with-its-clock-set-back"),
+    ("leases-hold", Rule::ExpirySkipsPauses, "store-clock-of-another-node-jumps"),
+];
+
+const ON_DEMAND: &[Mutant] = &[
+    ("ends-go-unnoticed", Rule::EndedChildIsStartedAgain, "on-demand-children-come-and-go"),
+    ("order-outlasts-runs", Rule::ReturnsKeepOrder, "on-demand-calls-meet-a-restart"),
+    ("first-calls-agree", Rule::Ask, "on-demand-stream-meets-a-leave"),
+    ("idle-is-not-terminated", Rule::IdleIsNoTerminate, "on-demand-child-is-idle-beyond-a-partition"),
+    ("idle-runs-are-idle", Rule::OpenRepliesPreventIdle, "on-demand-stream-meets-a-leave"),
+    ("idle-stops-await-the-store", Rule::IdleStopsAwaitStore, "store-fails-before-an-idle-stop"),
+    ("nodes-keep-their-limit", Rule::OnDemandIsLimited, "on-demand-children-come-and-go"),
+    ("streams-are-whole", Rule::StreamsNeedCredit, "on-demand-stream-meets-a-leave"),
+    ("streams-end", Rule::StreamsEndWithRun, "on-demand-stream-meets-a-leave"),
+    ("kinds-do-not-mix", Rule::KindsDoNotMix, "on-demand-children-come-and-go"),
+    ("deletes-are-final", Rule::DeletesEndLaterRuns, "on-demand-call-during-a-delete"),
+];
+
+const OPERATORS: &[Mutant] = &[
+    ("plans-come-true", Rule::DrainedNodesAreNotAwaited, "operator-drains-a-node"),
+    ("explanations-are-true", Rule::DrainedNodesAreNotAwaited, "operator-drains-a-node"),
+    ("restarts-run-again", Rule::RestartNeedsOwner, "operator-drains-a-node"),
+];
+
+const MESSAGES: &[Mutant] = &[
+    ("money-is-conserved", Rule::OpenCommitsBlockSaves, "messages-and-alarms-of-one-account"),
+    ("messages-count-once", Rule::LoadsVoidDeliveries, "message-is-kept-across-a-load"),
+    ("nothing-is-early", Rule::OnlyDueAreFetched, "messages-and-alarms-of-one-account"),
+    ("cancels-are-final", Rule::DeletesCancelAlarms, "alarms-are-cancelled"),
+    ("messages-keep-order", Rule::RepeatedFetchesAreEqual, "message-fetch-is-repeated"),
+    ("poison-is-isolated", Rule::InterruptedAreFetchedAlone, "message-ends-its-run"),
+    ("wakes-are-kept", Rule::ClaimsOnlyPostpone, "messages-and-alarms-of-one-account"),
+    ("messages-prevent-idle", Rule::MessagesPreventIdle, "messages-and-alarms-of-one-account"),
+    ("knocks-are-bounded", Rule::KnocksAreBounded, "messages-to-many-children"),
+    ("knocks-are-understood", Rule::KnocksNeedCapability, "message-waits-for-an-upgrade"),
+    ("messages-arrive", Rule::UncalledRunsFetch, "message-to-a-child-that-starts-slowly"),
+];
+
+fn is_detected(&(invariant, rule, name): &Mutant) -> bool {
+    let mut mutant = scenario(name);
+    mutant.cluster.without.push(format!("{rule:?}"));
+    let first = mutant.seed;
+    // Healing takes most of the time, and few violations need it.
+    (first..first + SEEDS).flat_map(|seed| [(seed, false), (seed, true)]).any(|(seed, heal)| {
+        (mutant.seed, mutant.end.heal) = (seed, heal);
+        mutant.run().violations.iter().any(|violation| violation.invariant == invariant)
+    })
+}
+
+#[track_caller]
+fn assert_detected(mutants: &[Mutant]) {
+    let missed: Vec<_> = mutants.iter().filter(|mutant| !is_detected(mutant)).collect();
+    assert!(missed.is_empty(), "these invariants hold without their rule: {missed:?}");
+}
+
+#[test]
+fn the_invariants_of_nodes_and_children_detect_their_mutants() {
+    assert_detected(CLUSTER);
+}
+
+#[test]
+fn the_invariants_of_commands_detect_their_mutants() {
+    assert_detected(COMMANDS);
+}
+
+#[test]
+fn the_invariants_of_calls_detect_their_mutants() {
+    assert_detected(CALLS);
+}
+
+#[test]
+fn the_invariants_of_the_store_detect_their_mutants() {
+    assert_detected(STORE);
+}
+
+#[test]
+fn the_invariants_of_on_demand_children_detect_their_mutants() {
+    assert_detected(ON_DEMAND);
+}
+
+#[test]
+fn the_invariants_of_operators_detect_their_mutants() {
+    assert_detected(OPERATORS);
+}
+
+#[test]
+fn the_invariants_of_messages_detect_their_mutants() {
+    assert_detected(MESSAGES);
+}
