@@ -364,3 +364,28 @@ async fn many_like_warnings_are_counted_in_one_line() {
     let counts: Vec<u64> = warnings.map(times).collect();
     assert!(counts.iter().sum::<u64>() == 200 && counts.len() < 50, "{counts:?}");
 }
+
+/// Goal: a hung handler is reported without any help from its task. Method: it blocks the only thread of the children's runtime, until
+/// it has seen its own line.
+#[tokio::test]
+#[ignore = "takes 30 s"]
+async fn a_handler_that_blocks_its_thread_is_logged_as_hung() {
+    async fn run(ctx: ChildContext) -> Result<(), BoxError> {
+        let is_logged =
+            || lines().any(&["WARN", "a handler hangs", "child=stuck", "request=\"wait\"", "lasted_secs=3"]);
+        #[allow(clippy::disallowed_methods, reason = "it is meant to block")]
+        let block = async { Ok((0..600).any(|_| (std::thread::sleep(Duration::from_millis(100)), is_logged()).1)) };
+        let was_logged = haulout::HandlerMonitor::new(&ctx, "blocks").run("wait", None, block).await?;
+        if was_logged { Ok(()) } else { Err("it was not logged within a minute".into()) }
+    }
+    lines();
+    let node = Node::builder(Config::default()).start().await.unwrap();
+    let supervisor = node.scope("hung").kind_fn("blocks", |ctx, _| run(ctx)).join().await.unwrap();
+    let mut events = supervisor.events();
+    start(&supervisor, "stuck", "blocks").await;
+    loop {
+        if let Event::ChildExited { outcome, .. } = events.recv().await.unwrap() {
+            return assert_eq!(outcome, haulout::Outcome::Success);
+        }
+    }
+}

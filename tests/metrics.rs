@@ -244,3 +244,30 @@ async fn a_recorder_that_blocks_stops_no_node() {
         timeout(LONG, node.leave()).await.expect("it leaves").unwrap();
     }
 }
+
+/// Goal: the totals of handlers are published by kind and request. Method: a child runs two, of which one fails.
+#[tokio::test(flavor = "multi_thread")]
+async fn handlers_are_published_with_their_kind_and_request() {
+    async fn run(ctx: haulout::ChildContext) -> Result<(), haulout::BoxError> {
+        let mut monitor = haulout::HandlerMonitor::new(&ctx, "k");
+        monitor.run("pay", None, async { Ok(()) }).await?;
+        monitor.run("pay", None, async { Err::<(), _>("no money".into()) }).await.unwrap_err();
+        ctx.stopping().await;
+        Ok(())
+    }
+    let recorded = RECORDED.clone();
+    let node = Node::builder(Config { name: Some("handles".into()), ..Config::default() }).start().await.unwrap();
+    let supervisor = node.scope("s").kind_fn("k", |ctx, _| run(ctx)).join().await.unwrap();
+    supervisor.start_child(ChildSpec::raw("a", "k", "").unwrap()).await.unwrap();
+    let value = |name| {
+        let key = format!("haulout_handler_{name}{{node=handles,scope=s,kind=k,request=pay}}");
+        recorded.values.lock().unwrap().get(&key).map(|(_, value)| *value)
+    };
+    let is_published = async {
+        while ["calls", "errors", "panics", "duration_seconds_count"].map(value) != [2.0, 1.0, 0.0, 2.0].map(Some) {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(Duration::from_secs(30), is_published).await.expect("they are published");
+    assert!(recorded.described.lock().unwrap().contains_key("haulout_handler_errors"));
+}

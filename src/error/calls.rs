@@ -83,8 +83,7 @@ impl CallError {
         matches!(self, CallError::Undelivered(_))
     }
 
-    /// Returns the text of the error that an actor's handler has returned, or with which a plain child has
-    /// [refused](crate::ReplyTo::refuse) the request.
+    /// Returns the text of the error that an actor's handler has returned, or that a plain child has passed to `refuse`.
     ///
     /// Returns `None` for all other errors, including haulout's own [refusals](Undelivered::Refused): for a handler that has panicked, or
     /// has exceeded its timeout or a limit. Those are recognised by how their text begins, so don't begin yours with `haulout: `. A node of

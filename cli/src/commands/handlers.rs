@@ -64,8 +64,9 @@ fn totals(
     HandlerStats { kind, request, calls, errors, panics, aborts, time, time_max, .. }: &HandlerStats,
 ) -> Vec<String> {
     let share = if *errors > 0 { format!(" ({:.1}%)", 100.0 * *errors as f64 / *calls as f64) } else { String::new() };
-    let mean = Duration::try_from_secs_f64(time.as_secs_f64() / *calls as f64).map_or("-".into(), latency);
-    row![kind, request, calls, format!("{errors}{share}"), panics, aborts, mean, latency(*time_max)]
+    let mean = Duration::try_from_secs_f64(time.as_secs_f64() / *calls as f64).ok();
+    let [mean, max] = [mean, mean.and(Some(*time_max))].map(|it| it.map_or("-".into(), latency));
+    row![kind, request, calls, format!("{errors}{share}"), panics, aborts, mean, max]
 }
 
 fn latency(duration: Duration) -> String {

@@ -23,11 +23,11 @@ impl Cluster {
     /// ```
     #[doc(alias = "aborted", alias = "dead_letters")]
     pub fn unhandled(&self) -> Vec<String> {
-        let mut unknown = BTreeMap::<_, Vec<_>>::new();
-        for (scope, child, started_as, request) in self.store().database.pending_messages() {
-            unknown.entry((scope, child, started_as)).or_default().push(request);
+        let mut requests = BTreeMap::<_, Vec<_>>::new();
+        for (receiver, request) in self.store().database.pending_messages() {
+            requests.entry(receiver).or_default().push(request);
         }
-        let lines = unknown.into_iter().filter_map(|((scope, child, started_as), requests)| {
+        let lines = requests.into_iter().filter_map(|((scope, child, started_as), requests)| {
             let kind = self.unknown_kind(ScopeId::of(&scope), &child, started_as)?;
             let (count, first) = (requests.len(), requests.first()?);
             let what = if count == 1 { "its message".into() } else { format!("{count} messages, such as") };

@@ -225,7 +225,10 @@ async fn a_handler_that_blocks_for_too_long_fails_when_it_returns() -> Result<()
         let (mut monitor, mut inbox) = (HandlerMonitor::new(&ctx, "k").timeout(Some(millis(5))), ctx.inbox());
         while let Some((_, reply)) = inbox.next().await.and_then(|mut received| received.read::<Ask>()) {
             #[allow(clippy::disallowed_methods, reason = "it is meant to block")]
-            let block = async { Ok(std::thread::sleep(millis(20))) };
+            let block = async {
+                std::thread::sleep(millis(20));
+                Ok(())
+            };
             match monitor.run(Ask::NAME, None, block).await {
                 Ok(()) => reply.send(()),
                 Err(error) => reply.refuse(error),
@@ -311,6 +314,7 @@ fn only_the_errors_of_handlers_count_as_refused() {
         cluster.deploy(service::<Puppet<true>>).await?;
         let error = client.actor::<Puppet>('z').call(note(0)).await.unwrap_err();
         assert_eq!((error.to_string().contains("is exclusive"), error.handler_error()), (true, None));
+        assert_eq!(CallError::from(haulout::proto::rpc::Ended::Unknown.after_failure()).handler_error(), None);
         Ok(())
     });
 }

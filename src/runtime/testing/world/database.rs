@@ -43,6 +43,9 @@ pub(crate) struct Outage {
 /// The tables of one cluster, and the names of its scopes.
 type Tables = (MemoryStore, BTreeSet<Box<str>>);
 
+/// The scope and the id of a child that has messages, and the kind with which they would start it.
+type Receiver = (Box<str>, ChildId, Option<Kind>);
+
 pub(crate) struct Database {
     pub(crate) outage: Mutex<Outage>,
     /// The faults that wait for the next save of a child, or of any child.
@@ -87,15 +90,15 @@ impl Database {
         count
     }
 
-    /// Returns the scope, the receiver, the kind with which it would be started, and the request of each message.
-    pub(crate) fn pending_messages(&self) -> Vec<(Box<str>, ChildId, Option<Kind>, Arc<str>)> {
+    /// Returns the receiver and the request of each message.
+    pub(crate) fn pending_messages(&self) -> Vec<(Receiver, Arc<str>)> {
         let mut all = Vec::new();
         for (store, scopes) in lock(&self.clusters).values_mut() {
             for name in scopes.iter() {
                 let messages = &store.scope(ScopeId::of(name)).messages;
                 all.extend(messages.rows().values().map(|row| {
                     let kind = messages.wakes().get(&row.to).and_then(|wake| Some(wake.spec.as_ref()?.kind.clone()));
-                    (name.clone(), row.to.id().clone(), kind, row.content.name.clone())
+                    ((name.clone(), row.to.id().clone(), kind), row.content.name.clone())
                 }));
             }
         }
