@@ -53,7 +53,7 @@ pub(super) const SCRIPTS: &[(&str, &str, Script)] = &[
     ("down-is-final", "node-is-paused-and-replaced", |cluster, _| cluster.history_mut().renewals.clear()),
     ("renewals-have-a-cause", QUIET, |cluster, _| renew_an_identity(cluster)),
     ("members-are-as-they-joined", QUIET, |cluster, _| join_with_other_weights(cluster)),
-    ("sets-are-exact", QUIET, |_, listing| listing.retain(|child| child.id == cache())),
+    ("sets-are-exact", "start-follows-a-terminate", |_, listing| listing.clear()),
     ("placement", QUIET, |cluster, listing| list_on_another_node(cluster, listing)),
     ("drains-name-what-stays", "operator-drains-a-node", |cluster, _| forget_what_stays(cluster)),
     // `violation` lowers the limits.
@@ -65,10 +65,14 @@ pub(super) const SCRIPTS: &[(&str, &str, Script)] = &[
 fn the_other_invariants_detect_their_scripts() {
     let mut missed = Vec::new();
     for (invariant, name, script) in SCRIPTS {
-        let ran = scenario(name).run();
+        // The phases after the last event take most of the time, and only the idle one is needed here.
+        let mut scenario = scenario(name);
+        scenario.end.heal = false;
+        let ran = scenario.run();
         assert_eq!(ran.verdict, Verdict::Passed, "{name}");
         let mut cluster = ran.cluster;
-        let mut listing = cluster.settled_children().expect("it has converged");
+        cluster.run_for(bounds(&cluster).rest);
+        let mut listing = cluster.listing(A).expect("a listing");
         assert_eq!(violation(invariant, &cluster, &listing), None, "before the script");
         script(&mut cluster, &mut listing);
         if violation(invariant, &cluster, &listing).is_none_or(|violation| violation.invariant != *invariant) {
