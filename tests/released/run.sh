@@ -20,6 +20,8 @@ here=(--manifest-path tests/released/Cargo.toml)
 own=(--package released-interface --package released-simulator --package mixed-cluster)
 # The manifest of `mixed-cluster` can't name these features, because releases before 0.1.2 lack them.
 with_store=--features=haulout/postgres,haulout/sqlite
+# Nor can any manifest name this one, which releases before 0.1.3 lack.
+with_kit=--features=haulout/testing
 # Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
 as_released=(--config profile.dev.package.haulout.debug-assertions=false)
 
@@ -38,12 +40,12 @@ main() {
 }
 
 program() {
-  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster
+  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster "$with_kit"
 }
 
 lint() {
   cargo fmt "${here[@]}" "${own[@]}" --package released-operator --check
-  cargo clippy "${here[@]}" "${own[@]}" --package released-operator --all-targets --all-features -- -D warnings
+  cargo clippy "${here[@]}" "${own[@]}" --package released-operator --all-targets --all-features "$with_kit" -- -D warnings
 }
 
 baseline() {
@@ -53,6 +55,7 @@ baseline() {
 baseline_of() {
   local version=$1 tree=$2 packages=("${own[@]}")
   if has_store "$version"; then packages+=(--package released-operator); fi
+  if has_actors "$version"; then packages+=("$with_kit"); fi
   echo "the program for $version against $version:"
   cargo check --manifest-path "$tree/tests/released/Cargo.toml" "${packages[@]}" --all-targets \
     --no-default-features --features "$(feature "$version")"
@@ -70,6 +73,7 @@ types() {
 types_of() {
   local version=$1 tree=$2 features=runtime,metrics,doctor
   if has_store "$version"; then features+=,metrics-0-25,postgres,sqlite; fi
+  if has_actors "$version"; then features+=,testing; fi
   echo "today's types against $version:"
   cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor \
     --only-explicit-features --features "$features"
@@ -86,13 +90,16 @@ cluster_with() {
   local released=$work/bin/$version today=$work/bin/today features=(--no-default-features --features "$(feature "$version")")
   if has_store "$version"; then features+=("$with_store"); fi
   build_services "$tree" "$version" "${features[@]}"
+  # In the scenario with saves, messages must wait for released nodes. So those run the service as it was written for 0.1.2.
+  if has_store "$version"; then build_services "$tree" "$version/plain" --no-default-features --features v0_1_2 "$with_store"; fi
   echo "$version beside today's tree:"
   "$today/mixed-cluster" "$released/service" "$today/service" "$today/next"
   if has_store "$version"; then
-    .ci/postgres "$today/mixed-cluster" --saves "$released/savers" "$today/savers"
+    .ci/postgres "$today/mixed-cluster" --saves "$released/plain/savers" "$today/savers"
   else
     "$today/mixed-cluster" --store "$released/service" "$today/stored"
   fi
+  if has_actors "$version"; then .ci/postgres "$today/mixed-cluster" --transfers "$released/bank" "$today/bank"; fi
   # 0.1.0 has neither calls nor state transfer.
   if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
 }
@@ -102,10 +109,11 @@ build_services() {
   local tree=$1 name=$2 programs
   shift 2
   case $name in
-    today) programs=(service counters next stored savers mixed-cluster) ;;
+    today) programs=(service counters next stored savers bank mixed-cluster) ;;
     0.1.0) programs=(service) ;;
-    0.1.1) programs=(service counters) ;;
-    *) programs=(service counters savers) ;;
+    0.1.[12]) programs=(service counters) ;;
+    */plain) programs=(savers) ;;
+    *) programs=(service counters bank) ;;
   esac
   cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --package mixed-cluster \
     "${programs[@]/#/--bin=}" "$@"
@@ -137,6 +145,11 @@ feature() {
 # Whether a release has the store, the console and the program `haulout`.
 has_store() {
   [[ $1 != 0.1.[01] ]]
+}
+
+# Whether a release has actors, durable messages and the test kit.
+has_actors() {
+  [[ $1 != 0.1.[012] ]]
 }
 
 # Calls a function with the version and the tree of each release that the history has.

@@ -1,4 +1,4 @@
-//! The databases of the scenario with saves. They are read with their own command-line programs, independently of haulout.
+//! The databases of the scenarios with saves and transfers. They are read with their own command-line programs, independently of haulout.
 
 use std::path::PathBuf;
 use std::process::{self, Command};

@@ -8,6 +8,7 @@
 //! `mixed-cluster --store RELEASED STORED` takes a released `service` and `stored`, and adds a store to a running cluster.
 //! `mixed-cluster --saves RELEASED TODAYS` takes two builds of `savers`, and upgrades and rolls back a cluster with a store under saves:
 //! on SQLite, and on the PostgreSQL server that `.ci/postgres` starts.
+//! `mixed-cluster --transfers RELEASED TODAYS` does the same with two builds of `bank`, under transfers between actors.
 
 mod addresses;
 mod calls;
@@ -21,6 +22,7 @@ mod saves;
 mod saves_ledger;
 mod store;
 mod story;
+mod transfers;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -37,7 +39,12 @@ fn main() -> ExitCode {
     let played = match &arguments[..] {
         [flag, released, todays] if flag.as_os_str() == "--calls" => play_calls(released, todays, &dir),
         [flag, released, stored] if flag.as_os_str() == "--store" => play_store(released, stored, &dir),
-        [flag, released, todays] if flag.as_os_str() == "--saves" => play_saves(released, todays, &dir),
+        [flag, released, todays] if flag.as_os_str() == "--saves" => {
+            play_on_each_database("saves", (released, todays), &dir, &saves::NAMES, saves::play)
+        }
+        [flag, released, todays] if flag.as_os_str() == "--transfers" => {
+            play_on_each_database("transfers", (released, todays), &dir, &transfers::NAMES, transfers::play)
+        }
         [released, todays, next] => {
             play(&Builds { released: released.clone(), todays: todays.clone(), next: next.clone() }, &dir)
         }
@@ -46,6 +53,7 @@ fn main() -> ExitCode {
             eprintln!("       mixed-cluster --calls RELEASED TODAYS   two builds of `counters`");
             eprintln!("       mixed-cluster --store RELEASED STORED   a released build of `service`, and `stored`");
             eprintln!("       mixed-cluster --saves RELEASED TODAYS   two builds of `savers`, under .ci/postgres");
+            eprintln!("       mixed-cluster --transfers RELEASED TODAYS   the same with two builds of `bank`");
             return ExitCode::from(2);
         }
     };
@@ -100,13 +108,19 @@ fn play_store(released: &Path, stored: &Path, dir: &Path) -> Result<(), String> 
     Ok(())
 }
 
-fn play_saves(released: &Path, todays: &Path, dir: &Path) -> Result<(), String> {
+fn play_on_each_database(
+    load: &str,
+    (released, todays): (&Path, &Path),
+    dir: &Path,
+    names: &'static [&'static str],
+    play: fn(&mut Cluster, &Database) -> Result<(), String>,
+) -> Result<(), String> {
     let builds = Builds { released: released.into(), todays: todays.into(), next: todays.into() };
     for database in [Database::Sqlite(dir.join("store.db")), Database::postgres()?] {
-        println!("a rolling upgrade and a rollback under saves, on {database}");
-        let (dir, names) = (made(dir.join(database.to_string()))?, &saves::NAMES);
+        println!("a rolling upgrade and a rollback under {load}, on {database}");
+        let dir = made(dir.join(database.to_string()))?;
         let mut cluster = Cluster::new(builds.clone(), dir, Protection::Keyring, Instant::now(), names, names.len())?;
-        saves::play(&mut cluster, &database)?;
+        play(&mut cluster, &database)?;
     }
     println!("all steps passed");
     Ok(())

@@ -23,3 +23,5 @@ mod traits;
 mod v0_1_1;
 #[cfg(feature = "v0_1_2")]
 mod v0_1_2;
+#[cfg(feature = "v0_1_3")]
+mod v0_1_3;

@@ -6,6 +6,8 @@
 mod v0_1_1;
 #[cfg(feature = "v0_1_2")]
 mod v0_1_2;
+#[cfg(feature = "v0_1_3")]
+mod v0_1_3;
 
 use std::time::Duration;
 

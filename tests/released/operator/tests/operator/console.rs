@@ -30,14 +30,22 @@ async fn request(addr: SocketAddr, request: &str, token: &str, body: &str) -> (u
 async fn every_route_has_its_status_and_its_json() {
     let (read, change) = (Token::new("a-token-for-reading").unwrap(), Token::random().unwrap());
     let source = Source::from(service::start("sqlite::memory:").await);
-    let console = Console::new(read.clone()).scope(source).allow_changes(change.clone()).allow_host("jobs.internal");
+    let addr = serve(Console::new(read.clone()).scope(source).allow_changes(change.clone())).await;
+    let (status, page) = request(addr, "GET /console", "", "").await;
+    assert!(status == 200 && page.contains("<html"), "{status} {page}");
+    replay("0.1.2/console.jsonl", addr, [&read, &change]).await;
+}
+
+pub(crate) async fn serve(console: Console) -> SocketAddr {
+    let console = console.allow_host("jobs.internal");
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     tokio::spawn(axum::serve(listener, axum::Router::new().nest("/console", console.router::<()>())).into_future());
+    addr
+}
 
-    let (status, page) = request(addr, "GET /console", "", "").await;
-    assert!(status == 200 && page.contains("<html"), "{status} {page}");
-    for record in records(include_str!("../../files/0.1.2/console.jsonl")) {
+pub(crate) async fn replay(file: &str, addr: SocketAddr, [read, change]: [&Token; 2]) {
+    for record in records(file) {
         let token = match record["token"].as_str() {
             Some("read") => read.expose(),
             Some("change") => change.expose(),
@@ -45,8 +53,7 @@ async fn every_route_has_its_status_and_its_json() {
         };
         let body = record.get("body").map(Value::to_string).unwrap_or_default();
         let (status, answer) = request(addr, record["request"].as_str().unwrap(), token, &body).await;
-        assert_eq!(status, record["status"], "{record}: {answer}");
-        assert_extends(&record, &serde_json::from_str(&answer).unwrap());
+        assert_extends(file, &record, ("status", status.into()), &serde_json::from_str(&answer).unwrap());
     }
 }
 

@@ -17,7 +17,7 @@ fn port() -> u16 {
 }
 
 /// Returns a connection of the test's own, the name of an unused schema, and the URL of a store in it.
-async fn postgres(name: &str) -> (Client, String, String) {
+pub(crate) async fn postgres(name: &str) -> (Client, String, String) {
     let socket = TcpStream::connect(("127.0.0.1", port())).await.unwrap();
     let (client, connection) = server().parse::<Config>().unwrap().connect_raw(socket, NoTls).await.unwrap();
     tokio::spawn(connection);
@@ -62,8 +62,12 @@ async fn the_dump_of_postgres_opens_and_keeps_its_version() {
 
 #[tokio::test]
 async fn every_connection_string_connects() {
-    let (dir, server_dir) = (Directory::new("urls"), env::var("HAULOUT_TEST_POSTGRES_DIR").unwrap());
-    for line in include_str!("../../files/0.1.2/connections.txt").lines().filter(|line| !line.starts_with('#')) {
+    assert_connect("urls", include_str!("../../files/0.1.2/connections.txt")).await;
+}
+
+pub(crate) async fn assert_connect(directory: &str, urls: &str) {
+    let (dir, server_dir) = (Directory::new(directory), env::var("HAULOUT_TEST_POSTGRES_DIR").unwrap());
+    for line in urls.lines().filter(|line| !line.starts_with('#')) {
         let url = line.replace("{port}", &port().to_string()).replace("{server}", &server_dir);
         let store = Store::connect(url.replace("{dir}", dir.0.to_str().unwrap())).await;
         assert!(store.is_ok(), "{line}: {store:?}");

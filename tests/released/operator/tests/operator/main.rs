@@ -1,4 +1,4 @@
-//! What operators and their scripts could do with 0.1.2, they can do with every later revision.
+//! What operators and their scripts could do with 0.1.2, they can do with every later revision. Each later release has a module.
 //!
 //! The tests of PostgreSQL need the server that `.ci/postgres` starts.
 
@@ -7,3 +7,5 @@ mod databases;
 mod program;
 mod recorded;
 mod service;
+#[cfg(feature = "v0_1_3")]
+mod v0_1_3;

@@ -2,6 +2,7 @@
 
 use std::process::Output;
 
+use haulout::Supervisor;
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -9,18 +10,22 @@ use tokio::time::timeout;
 use crate::recorded::{assert_extends, records};
 use crate::service::{self, Directory, LONG, ROOT};
 
-async fn run(line: &str, variables: &[(&str, &str)]) -> Output {
+pub(crate) async fn run(line: &str, variables: &[(&str, &str)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_released-haulout"));
     command.args(line.split(' ')).current_dir(ROOT).env_clear().envs(variables.iter().copied()).kill_on_drop(true);
     timeout(LONG, command.output()).await.unwrap_or_else(|_| panic!("{line} does not end")).unwrap()
 }
 
-#[tokio::test]
-async fn every_option_is_accepted() {
-    for line in include_str!("../../files/0.1.2/commands.txt").lines().filter(|line| !line.starts_with('#')) {
+pub(crate) async fn assert_accepted(commands: &str) {
+    for line in commands.lines().filter(|line| !line.starts_with('#')) {
         let output = run(&format!("{line} --help"), &[]).await;
         assert!(output.status.success(), "{line}\n{}", String::from_utf8_lossy(&output.stderr));
     }
+}
+
+#[tokio::test]
+async fn every_option_is_accepted() {
+    assert_accepted(include_str!("../../files/0.1.2/commands.txt")).await;
     assert_eq!(run("status --unknown --help", &[]).await.status.code(), Some(2));
 }
 
@@ -29,16 +34,18 @@ async fn every_option_is_accepted() {
 async fn every_command_has_its_exit_code_and_its_json() {
     let dir = Directory::new("program");
     let url = format!("sqlite:{}/store.db", dir.0.display());
-    let supervisor = service::start(&url).await;
+    replay("0.1.2/program.jsonl", &service::start(&url).await, &url).await;
+}
+
+pub(crate) async fn replay(file: &str, supervisor: &Supervisor, url: &str) {
     let seed = supervisor.node().addr().to_string();
-    for record in records(include_str!("../../files/0.1.2/program.jsonl")) {
+    for record in records(file) {
         let line = format!("{} --json", record["command"].as_str().unwrap().replace("SEED", &seed));
-        let output = run(&line, &[("HAULOUT_SEEDS", &seed), ("HAULOUT_STORE", &url)]).await;
+        let output = run(&line, &[("HAULOUT_SEEDS", &seed), ("HAULOUT_STORE", url)]).await;
         // Errors go to standard error.
         let printed = if output.stdout.is_empty() { &output.stderr } else { &output.stdout };
         let answer: Value =
             serde_json::Deserializer::from_slice(printed).into_iter::<Value>().map(Result::unwrap).collect();
-        assert_eq!(output.status.code().map(i64::from), record["exit_code"].as_i64(), "{line}: {output:?}");
-        assert_extends(&record, &answer);
+        assert_extends(file, &record, ("exit_code", output.status.code().into()), &answer);
     }
 }

@@ -1,6 +1,12 @@
 //! Compares JSON with what a release has answered. Later revisions may only add to it.
 
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+use std::path::Path;
+
 use serde_json::Value;
+
+use crate::service::FILES;
 
 /// The fields whose values scripts compare. Of all others, only the type must stay.
 const EXACT: [&str; 12] = [
@@ -19,12 +25,23 @@ const EXACT: [&str; 12] = [
 ];
 
 /// Returns the records of a file that has one on each line.
-pub(crate) fn records(text: &str) -> impl Iterator<Item = Value> {
-    text.lines().map(|line| serde_json::from_str(line).unwrap())
+pub(crate) fn records(file: &str) -> Vec<Value> {
+    let text = fs::read_to_string(format!("{FILES}/{file}")).unwrap();
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
+/// Compares an answer and its exit code or status with a record.
+///
+/// A record without an answer is completed instead, and appended to the file of the same name in the directory `HAULOUT_RECORD`.
 #[track_caller]
-pub(crate) fn assert_extends(record: &Value, answer: &Value) {
+pub(crate) fn assert_extends(file: &str, record: &Value, (name, code): (&str, Value), answer: &Value) {
+    if record.get("answer").is_none() {
+        let directory = std::env::var("HAULOUT_RECORD").unwrap_or_else(|_| panic!("{record} has no answer"));
+        let (path, mut record) = (Path::new(&directory).join(Path::new(file).file_name().unwrap()), record.clone());
+        (record[name], record["answer"]) = (code, answer.clone());
+        return writeln!(OpenOptions::new().create(true).append(true).open(path).unwrap(), "{record}").unwrap();
+    }
+    assert_eq!(code, record[name], "recorded: {record}\nanswered: {answer}");
     assert!(extends(answer, &record["answer"]), "recorded: {record}\nanswered: {answer}");
 }
 

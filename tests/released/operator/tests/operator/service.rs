@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The timeout of every wait.
 pub(crate) const LONG: Duration = Duration::from_secs(30);
 pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
+pub(crate) const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/files");
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Job {
