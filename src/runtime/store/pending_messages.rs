@@ -26,6 +26,8 @@ type Exported<'a> =
     (u8, [u8; 20], Option<&'a str>, &'a str, &'a [u8], u64, u64, u32, Option<&'a str>, Option<Arc<Spec>>);
 /// How many messages one transaction changes. Commits for their receivers wait meanwhile.
 const BATCH_MAX: usize = 256;
+/// How the text of PostgreSQL's error begins if a transaction was rolled back for a concurrent one.
+const CONFLICT: &str = "40001:";
 /// The text of the [`StoreError::Permission`] for a database that lacks the tables, as opposed to the rights on them.
 pub(super) const TABLES_MISSING: &str = "to create the tables for durable messages";
 
@@ -117,11 +119,17 @@ impl PendingMessages {
     }
 
     async fn edit<T: Clone>(&self, all: Vec<T>, edit: fn(Vec<T>) -> Edit) -> Result<usize, StoreError> {
-        let mut total = 0;
-        for batch in all.chunks(BATCH_MAX) {
-            let answer = self.store.run(&self.scope, Operation::EditMessages(edit(batch.to_vec())), TIMEOUT).await?;
-            let Answer::Edited(count) = answer else { return Err(unexpected_answer()) };
-            total += count;
+        let (mut total, mut batches) = (0, Vec::from_iter(all.chunks(BATCH_MAX).rev()));
+        while let Some(batch) = batches.pop() {
+            match self.store.run(&self.scope, Operation::EditMessages(edit(batch.to_vec())), TIMEOUT).await {
+                Ok(Answer::Edited(count)) => total += count,
+                Ok(_) => return Err(unexpected_answer()),
+                // A receiver that works through its backlog keeps acknowledging some message of a large batch.
+                Err(StoreError::Database(text)) if text.starts_with(CONFLICT) && batch.len() > 1 => {
+                    batches.extend(batch.chunks(batch.len().div_ceil(2)).rev())
+                }
+                Err(error) => return Err(error),
+            }
         }
         Ok(total)
     }
@@ -232,5 +240,28 @@ impl fmt::Debug for PendingMessage {
         let mut fields = f.debug_struct("PendingMessage");
         fields.field("id", &self.id()).field("to", self.to()).field("name", &self.name());
         fields.field("attempts", &self.attempts()).field("error", &self.error()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::store::Queued;
+
+    /// Method: a back end that reports a conflict for every batch of more than `len_max` messages.
+    #[tokio::test]
+    async fn a_batch_that_keeps_conflicting_is_halved_down_to_one_message() {
+        let conflict = StoreError::Database("40001: a message has just been acknowledged".into());
+        for (len_max, expected) in [(3, Ok(600)), (0, Err(conflict.clone()))] {
+            let ((sender, mut jobs), conflict) = (tokio::sync::mpsc::unbounded_channel::<Queued>(), conflict.clone());
+            tokio::spawn(async move {
+                while let Some((job, _)) = jobs.recv().await {
+                    let Operation::EditMessages(Edit::Retry(ids)) = job.operation else { panic!("another operation") };
+                    (job.done)(if ids.len() > len_max { Err(conflict.clone()) } else { Ok(Answer::Edited(ids.len())) });
+                }
+            });
+            let ids = (0..600).map(|at| MessageId::new(1, 1, at));
+            assert_eq!(Store::new((1, sender)).messages("shop", "bank").retry(ids).await, expected);
+        }
     }
 }
