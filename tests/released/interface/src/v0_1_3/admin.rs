@@ -10,7 +10,7 @@ use haulout::admin::{
 };
 use haulout::children::Kind;
 use haulout::testing::seeds;
-use haulout::{ChildId, ConnectError, Figure, FigureKind, MemberInfo, Stats};
+use haulout::{ConnectError, Figure, FigureKind, MemberInfo, Stats};
 
 use super::fixture::{Account, Credit, SCOPE, secs, service};
 use crate::figures::are_listed;
@@ -19,12 +19,12 @@ use crate::v0_1_1::metrics::numbered;
 // The fields that the test below leaves out, with their types.
 const _: fn(Minute) -> (SystemTime, [u64; 4], Duration) =
     |it| (it.at, [it.calls, it.errors, it.starts, it.saves], it.call_time);
-const _: fn(ChildLoad) -> (Kind, Arc<str>, u64, usize, Duration) =
-    |it| (it.kind, it.node, it.requests_per_minute, it.inbox_len, it.inbox_wait);
-const _: fn(Failures) -> (bool, u32, [SystemTime; 2], Option<SystemTime>) =
-    |it| (it.is_crash_loop(), it.count, [it.first, it.last], it.next_retry);
+const _: fn(ChildLoad) -> (Kind, Arc<str>) = |it| (it.kind, it.node);
+const _: fn(ChildLoad) -> (u64, usize, Duration) = |it| (it.requests_per_minute, it.inbox_len, it.inbox_wait);
+const _: fn(Failures) -> (bool, u32) = |it| (it.is_crash_loop(), it.count);
+const _: fn(Failures) -> ([SystemTime; 2], Option<SystemTime>) = |it| ([it.first, it.last], it.next_retry);
 const _: fn(LostMember) -> (MemberInfo, SystemTime, bool) = |it| (it.info, it.at, it.has_crashed);
-const _: fn(Problem) -> (Option<ChildId>, Option<SystemTime>, bool) = |it| (it.child, it.since, it.is_effect);
+const _: fn(Problem) -> (Option<SystemTime>, bool) = |it| (it.since, it.is_effect);
 const _: fn(OverdueMessages) -> (u64, Duration) = |it| (it.count, it.oldest);
 const _: fn(NodeReport) -> Option<OverdueMessages> = |it| it.overdue_messages;
 const _: fn(HistoryEntry) -> Option<SystemTime> = |it| it.last_at;
