@@ -38,9 +38,11 @@
 //! # Ok(()) }
 //! ```
 
-// This module uses only the public interface of the crate, which a test checks. H1 to H7 are the rules in `docs/internals/messages.md`.
+// This module uses only the public interface of the crate, which a test checks, and the comparisons of `EncodedState`. H1 to H9 are the
+// rules in `docs/internals/messages.md`.
 
 mod actor_ref;
+mod checks;
 mod child;
 mod commits;
 #[cfg(doctest)]
@@ -48,6 +50,7 @@ mod compile_errors;
 mod confirmation;
 mod context;
 mod effects;
+mod kind;
 mod options;
 mod panics;
 mod recipient;
@@ -59,6 +62,7 @@ mod streams;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::messages::EncodedState;
 use crate::{BoxError, Request};
 pub use actor_ref::ActorRef;
 pub use context::ActorContext;
@@ -70,8 +74,12 @@ pub use streams::Subscriber;
 /// The saved state of an actor, and the list of its requests. The [module](self) has an example.
 ///
 /// An actor without a saved state begins with its `Default`. The state is serialized after every handler, and may take up to 16 MiB. Its
-/// type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change). Fields that
-/// serde skips are reset whenever a handler fails, so keep pools and clients in [`ActorOptions::resource`].
+/// type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change), and in any
+/// way with a new [`VERSION`](Self::VERSION). Fields that serde skips are reset whenever a handler fails, so keep pools and clients in
+/// [`ActorOptions::resource`].
+///
+/// A default that differs each time, such as a random code, is saved before the first handler runs. One that changes slowly, such as the
+/// date, needs [`ActorContext::force_save`].
 pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The name under which nodes register this type, and the first part of each id. It must not change, or the saved states and messages
     /// stay behind under their old ids.
@@ -86,6 +94,54 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// A tuple of the 1 to 24 requests that it handles, such as `(Deposit, Close)` or `(Deposit,)`. Each needs a [`Handle`], or a
     /// [`HandleStream`] if it is listed as [`Streamed<R>`].
     type Requests: Requests<Self>;
+
+    /// The version of the state's type. Default: 0. Raise it for a change that older code must not read, and write a
+    /// [migration](Self::migrate).
+    ///
+    /// A node never loads or overwrites a state with a higher version than its own. The actor moves to a node that can read it, and its
+    /// calls fail at once if there is none.
+    const VERSION: u32 = 0;
+
+    /// Converts a saved state with a lower [`VERSION`](Self::VERSION). Default: it fails.
+    ///
+    /// It runs at each start of such an actor, and writes nothing: the state is saved with the new version when a handler changes it. It
+    /// is called twice, and saved at once if the two results differ.
+    ///
+    /// # Errors
+    /// The actor fails to start, and its state is kept.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::actor::{Actor, ActorContext, Handle};
+    /// # use haulout::{BoxError, Request, messages::EncodedState};
+    /// # use serde::{Deserialize, Serialize};
+    /// # #[derive(Serialize, Deserialize)] struct Get {}
+    /// # impl Request for Get { const NAME: &'static str = "get"; type Reply = (); }
+    /// # impl Handle<Get> for Account { async fn handle(&mut self, _: Get, _: &mut ActorContext<Self>) -> Result<(), BoxError> { Ok(()) } }
+    /// #[derive(Deserialize)]
+    /// struct AccountV0 { euros: u64 }
+    ///
+    /// #[derive(Default, Serialize, Deserialize)]
+    /// struct Account { cents: u64 }
+    ///
+    /// impl Actor for Account {
+    ///     const KIND: &'static str = "account";
+    ///     const VERSION: u32 = 1;
+    ///     type Requests = (Get,);
+    ///
+    ///     fn migrate(old: &EncodedState) -> Result<Self, BoxError> {
+    ///         match old.version() {
+    ///             0 => Ok(Account { cents: old.decode::<AccountV0>()?.euros * 100 }),
+    ///             other => Err(format!("unknown version {other}").into()),
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    #[doc(alias = "upgrade", alias = "upcast", alias = "schema_evolution")]
+    fn migrate(old: &EncodedState) -> Result<Self, BoxError> {
+        let _ = old;
+        Err("the actor has no `fn migrate`".into())
+    }
 }
 
 /// The handler of one request, for calls, durable messages and alarms alike. The [module](self) has an example.

@@ -224,6 +224,10 @@ mod testing_page {}
 mod actors_page {}
 
 #[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/actor-state.md")]
+mod actor_state_page {}
+
+#[cfg(all(doctest, feature = "runtime"))]
 #[doc = include_str!("../docs/messages.md")]
 mod messages_page {}
 

@@ -90,7 +90,7 @@ impl fmt::Display for ChildState {
 pub enum Unplaced {
     /// No live member of the scope has registered the child's kind.
     UnknownKind,
-    /// Every member with this kind failed to decode the child's arguments or to start it. Contains the last error seen.
+    /// Every member with this kind failed to decode the child's arguments, to read its saved state or to start it. Contains the last error seen.
     Declined(Arc<str>),
     /// Every member that could run the child is leaving or drained.
     Draining,
@@ -105,7 +105,7 @@ impl fmt::Display for Unplaced {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Unplaced::UnknownKind => f.write_str("no live member knows its kind"),
-            Unplaced::Declined(error) => write!(f, "no member that knows its kind can decode its arguments: {error}"),
+            Unplaced::Declined(error) => write!(f, "no member that knows its kind can run it: {error}"),
             Unplaced::Draining => f.write_str("every member that could run it is leaving or drained"),
             Unplaced::NodeSelector => {
                 f.write_str("no live member that knows its kind has the labels of its node selector")

@@ -154,7 +154,7 @@ async fn each_reason_can_be_asked_for_and_is_logged() {
     for (child, why) in [
         ("child=typo", "no live member knows its kind"),
         ("child=far", "labels"),
-        ("child=odd", "can decode its arguments"),
+        ("child=odd", "can run it"),
         ("child=slow", "its init has not returned"),
         ("child=poor", "its last error: no luck"),
         ("child=busy", "an earlier run of it has not ended yet"),

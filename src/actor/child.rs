@@ -6,8 +6,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::actor_ref::spec;
+use super::kind::KindState;
 use super::requests::{are_names_unique, route};
 use super::run::Run;
+use super::state::read;
 use super::{Actor, ActorOptions};
 use crate::{BoxError, ChildContext, Request, ScopeBuilder, StopReason};
 
@@ -23,9 +25,14 @@ impl ScopeBuilder {
     /// Like [`actor`](Self::actor), with local resources or another idle timeout. [`ActorOptions`] has an example.
     pub fn actor_with<A: Actor>(self, options: ActorOptions) -> Self {
         const { assert!(are_names_unique::<A>(), "two requests of this actor have the same NAME") };
-        let options = Arc::new(options);
-        let scope = self.durable_messages().kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone()));
-        scope.check_states(A::KIND, |saved| saved.decode::<A>().map(drop).map_err(|error| error.to_string()))
+        let (options, kind) = (Arc::new(options), Arc::<KindState>::default());
+        let scope = self.kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone(), kind.clone()));
+        let scope = scope.check_states(A::KIND, |saved| read::<A>(saved).map(drop).map_err(|error| error.to_string()));
+        // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.
+        match spec::<A>(format!("{}/", A::KIND).as_bytes()) {
+            Ok(spec) => scope.start_for_messages(spec),
+            Err(_) => scope.durable_messages(),
+        }
     }
 }
 
@@ -39,11 +46,11 @@ impl Request for Start {
 }
 
 /// H5: after a failed commit it returns, and everything that waits ends in doubt.
-async fn run<A: Actor>(ctx: ChildContext, options: Arc<ActorOptions>) -> Result<(), BoxError> {
+async fn run<A: Actor>(ctx: ChildContext, options: Arc<ActorOptions>, kind: Arc<KindState>) -> Result<(), BoxError> {
     if A::EXCLUSIVE && ctx.token().is_none() {
         return Box::pin(restart_as_exclusive::<A>(ctx)).await;
     }
-    let mut run = Run::<A>::load(&ctx, options.clone()).await?;
+    let mut run = Run::<A>::load(&ctx, options.clone(), kind).await?;
     let mut inbox = ctx.inbox().idle_timeout(options.idle_timeout);
     while let Some(mut received) = run.commits.during(inbox.next()).await? {
         if received.read::<Start>().is_none() {

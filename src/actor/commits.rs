@@ -1,27 +1,25 @@
-//! Commits the results of handlers in batches, while later handlers run (H3 to H7).
+//! Commits the results of handlers in batches, while later handlers run (H3 to H8).
 
 use std::collections::VecDeque;
 use std::future::{IntoFuture, poll_fn};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
+use super::checks::{Check, Checked, UNDONE_WITH_EARLIER, Unchecked};
 use super::confirmation::{Confirmation, Confirmer};
 use super::effects::Effects;
+use super::state::{Snapshot, Write};
 use super::streams::Subscribers;
-use crate::messages::{Commit, EncodedState};
+use crate::messages::Commit;
 use crate::{ChildContext, SaveError};
 
 /// H7: the most handlers in one batch. Their replies wait in memory.
 const HANDLERS_MAX: usize = 1_024;
 
-/// The state after a handler, and whether that has changed it.
-pub(super) type Write = (Option<EncodedState>, bool);
-
 /// The results of the handlers that share a commit.
 struct Batch {
-    /// The state after the last of them, or `None` if the actor then has none.
-    state: Option<EncodedState>,
-    is_changed: bool,
+    /// The last change that they have made to the state.
+    write: Write,
     effects: Effects,
     handlers: usize,
     confirmer: Confirmer,
@@ -32,84 +30,153 @@ struct Batch {
 pub(super) struct Commits {
     ctx: ChildContext,
     batches: VecDeque<Batch>,
+    /// The handlers after those, if a state of theirs has to be checked first.
+    unchecked: Option<Box<Unchecked>>,
+    check: Check,
+    /// The state to which the actor has to return, because a check has failed.
+    rewind: Option<Snapshot>,
     subscribers: Subscribers,
 }
 
 impl Commits {
-    pub(super) fn new(ctx: ChildContext) -> Self {
-        Commits { ctx, batches: VecDeque::new(), subscribers: Subscribers::default() }
+    pub(super) fn new(ctx: ChildContext, check: Check) -> Self {
+        let subscribers = Subscribers::new(ctx.clone());
+        Commits { ctx, batches: VecDeque::new(), unchecked: None, check, rewind: None, subscribers }
     }
 
     /// Adds the result of a handler.
-    pub(super) fn push(&mut self, (state, is_changed): Write, effects: Effects) {
+    pub(super) fn push(&mut self, write: Write, effects: Effects) {
+        if self.unchecked.as_ref().is_some_and(|unchecked| !unchecked.can_take(&effects)) {
+            self.check_states();
+        }
+        if self.rewind.is_some() {
+            self.push_checked(Write::Keep, effects.undo(UNDONE_WITH_EARLIER), 1);
+        } else if self.unchecked.is_some() || matches!(write, Write::Unchecked(..)) {
+            self.unchecked.get_or_insert_with(|| Box::new(Unchecked::new())).push(write, effects);
+        } else {
+            self.push_checked(write, effects, 1);
+        }
+    }
+
+    fn push_checked(&mut self, write: Write, effects: Effects, handlers: usize) {
+        let is_changed = !matches!(write, Write::Keep);
         match self.batches.back_mut() {
             None if !is_changed && !effects.need_commit() => {
-                effects.after_commit.into_iter().for_each(|act| act(&mut self.subscribers));
+                effects.after_commit.into_iter().for_each(|act| act(&mut self.subscribers, None));
             }
-            Some(last) if last.commit.is_none() && last.handlers < HANDLERS_MAX && last.effects.can_take(&effects) => {
-                (last.state, last.is_changed, last.handlers) =
-                    (state, last.is_changed || is_changed, last.handlers + 1);
+            Some(last)
+                if last.commit.is_none()
+                    && last.handlers + handlers <= HANDLERS_MAX
+                    && last.effects.can_take(&effects) =>
+            {
+                if is_changed {
+                    last.write = write;
+                }
+                last.handlers += handlers;
                 last.effects.append(effects);
             }
-            _ => {
-                let confirmer = Confirmer::new();
-                self.batches.push_back(Batch { state, is_changed, effects, handlers: 1, confirmer, commit: None });
-            }
+            _ => self.batches.push_back(Batch { write, effects, handlers, confirmer: Confirmer::new(), commit: None }),
         }
+    }
+
+    /// H8: checks the states that have waited for that. If one can't be loaded, [`take_rewind`](Self::take_rewind) has to follow.
+    pub(super) fn check_states(&mut self) {
+        if let Some(unchecked) = self.unchecked.take() {
+            let Checked { write, effects, handlers, rewind } = unchecked.check(self.check);
+            self.rewind = rewind;
+            self.push_checked(write, effects, handlers);
+        }
+    }
+
+    /// Returns the state to which the actor has to return before its next handler, if handlers were undone.
+    pub(super) fn take_rewind(&mut self) -> Option<Snapshot> {
+        self.rewind.take()
     }
 
     /// Returns the confirmation of all handlers so far.
     pub(super) fn confirmation(&self) -> Confirmation {
-        self.batches.back().map(|last| last.confirmer.confirmation()).unwrap_or_default()
+        let of_batches = || self.batches.back().map(|last| last.confirmer.confirmation());
+        self.unchecked.as_ref().map(|unchecked| unchecked.confirmation()).or_else(of_batches).unwrap_or_default()
     }
 
-    /// Whether a handler has cancelled or replaced an alarm, which the inbox can't know yet.
+    /// Whether a handler has cancelled or replaced an alarm, which the inbox can't know yet. It knows once the commit has begun, and may
+    /// return the new alarm of that name before the commit is seen to end here.
     pub(super) fn cancels(&self, alarm: &str) -> bool {
-        self.batches.iter().any(|batch| batch.effects.cancel(alarm))
+        self.batches.iter().any(|batch| batch.commit.is_none() && batch.effects.cancel(alarm))
+            || self.unchecked.as_ref().is_some_and(|unchecked| unchecked.cancels(alarm))
     }
 
     /// Awaits `work`, and commits meanwhile. A commit begins only when `work` has to wait, so that queued requests share it.
     pub(super) async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, SaveError> {
         let mut work = pin!(work);
-        poll_fn(|cx| {
-            if self.batches.front().is_some_and(|first| first.commit.is_some()) {
-                self.advance(cx)?;
+        poll_fn(|cx| self.poll_during(cx, work.as_mut())).await
+    }
+
+    /// Like [`during`](Self::during), for a handler. It is dropped if the state that it has begun with is undone.
+    pub(super) async fn during_handler<T>(
+        &mut self,
+        handler: impl Future<Output = Result<T, String>>,
+    ) -> Result<Result<T, String>, SaveError> {
+        let mut handler = pin!(handler);
+        poll_fn(|cx| match self.poll_during(cx, handler.as_mut()) {
+            Poll::Pending | Poll::Ready(Ok(_)) if self.rewind.is_some() => {
+                Poll::Ready(Ok(Err(UNDONE_WITH_EARLIER.into())))
             }
-            let result = work.as_mut().poll(cx);
-            if result.is_pending() {
-                self.advance(cx)?;
-            }
-            result.map(Ok)
+            poll => poll,
         })
         .await
     }
 
+    fn poll_during<F: Future>(
+        &mut self,
+        cx: &mut Context<'_>,
+        work: Pin<&mut F>,
+    ) -> Poll<Result<F::Output, SaveError>> {
+        if self.batches.front().is_some_and(|first| first.commit.is_some()) {
+            self.advance(cx)?;
+        }
+        let result = work.poll(cx);
+        if result.is_pending() {
+            self.advance(cx)?;
+        }
+        result.map(Ok)
+    }
+
     /// Commits until at most this many batches are left.
     pub(super) async fn reduce_to(&mut self, batches: usize) -> Result<(), SaveError> {
+        let is_over = |it: &Commits| it.batches.len() + usize::from(it.unchecked.is_some()) > batches;
         poll_fn(|cx| {
-            if self.batches.len() > batches {
+            if is_over(self) {
                 self.advance(cx)?;
             }
-            if self.batches.len() > batches { Poll::Pending } else { Poll::Ready(Ok(())) }
+            if is_over(self) { Poll::Pending } else { Poll::Ready(Ok(())) }
         })
         .await
     }
 
     /// Releases what waits for committed batches, and begins the next commit.
     fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
-        while let Some(Batch { state, is_changed, effects, confirmer, commit, .. }) = self.batches.front_mut() {
-            if commit.is_none() && (*is_changed || effects.need_commit()) {
-                *commit = Some(effects.add_to(self.ctx.commit_encoded(state.take())).into_future());
+        loop {
+            if self.batches.front().is_none_or(|first| first.commit.is_none()) {
+                self.check_states();
+            }
+            let Some(Batch { write, effects, confirmer, commit, .. }) = self.batches.front_mut() else { return Ok(()) };
+            if commit.is_none() {
+                let begun = match std::mem::take(write) {
+                    Write::Keep => effects.need_commit().then(|| self.ctx.commit_unchanged()),
+                    Write::Save(state) | Write::Unchecked(state, _) => Some(self.ctx.commit_encoded(Some(state))),
+                    Write::Delete => Some(self.ctx.commit_encoded(None)),
+                };
+                *commit = begun.map(|begun| effects.add_to(begun).into_future());
             }
             if let Some(commit) = commit
                 && commit.as_mut().poll(cx)?.is_pending()
             {
-                break;
+                return Ok(());
             }
             confirmer.confirm();
-            effects.after_commit.drain(..).for_each(|act| act(&mut self.subscribers));
+            effects.after_commit.drain(..).for_each(|act| act(&mut self.subscribers, None));
             self.batches.pop_front();
         }
-        Ok(())
     }
 }

@@ -104,14 +104,27 @@ impl<A: Actor> ActorContext<A> {
         self.effects().deletes = true;
     }
 
+    /// Saves the state when this handler has succeeded, even if it is unchanged.
+    ///
+    /// Use it before showing a default that changes slowly or in a deploy, such as the date or a price: otherwise the next start shows
+    /// another value. It also stores the result of a [migration](Actor::migrate). Each call costs a write of the whole state.
+    #[doc(alias = "mark_dirty", alias = "touch")]
+    pub fn force_save(&self) {
+        self.effects().forces_save = true;
+    }
+
     /// Sends an item to all streams of the request `R` that are [kept open](super::Subscriber::keep_open), after the commit. A subscriber
-    /// that is 4,096 items behind is dropped, and gets an error after those.
+    /// that is 4,096 items behind and does not catch up for a second is dropped, and gets an error after its queued items.
     #[doc(alias = "broadcast")]
     pub fn publish<R: Request<Reply: Sync>>(&self, item: R::Reply)
     where
         A: HandleStream<R>,
     {
-        self.effects().after_commit.push(Box::new(|subscribers| subscribers.publish::<R>(item)));
+        self.effects().after_commit.push(Box::new(|subscribers, undone| {
+            if undone.is_none() {
+                subscribers.publish::<R>(item);
+            }
+        }));
     }
 
     /// Returns a clone of the value of this type that the node has [registered](ActorOptions::resource).

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use super::streams::Subscribers;
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
-/// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails.
-pub(super) type AfterCommit = Box<dyn FnOnce(&mut Subscribers) + Send>;
+/// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails. It gets a reason if its
+/// handler was [undone](Effects::undo) after it had returned.
+pub(super) type AfterCommit = Box<dyn FnOnce(&mut Subscribers, Option<&str>) + Send>;
 
 /// The effects of one handler, or of all that share a commit.
 #[derive(Default)]
@@ -19,6 +20,7 @@ pub(super) struct Effects {
     /// H2: why the handler fails, whatever it returns.
     pub(super) error: Option<MessageError>,
     pub(super) deletes: bool,
+    pub(super) forces_save: bool,
     pub(super) done: Vec<Delivery>,
     pub(super) after_commit: Vec<AfterCommit>,
 }
@@ -56,9 +58,23 @@ impl Effects {
         self.deletes || self.alarms.contains_key(alarm)
     }
 
+    /// Returns how many messages, alarms and cancellations they have, and how many bytes of those.
+    pub(super) fn size(&self) -> (usize, usize) {
+        (self.count, self.bytes)
+    }
+
     /// H7: whether later effects fit into the same commit. A delete would cancel their alarms.
     pub(super) fn can_take(&self, later: &Effects) -> bool {
         !self.deletes && fits(self.count + later.count, self.bytes + later.bytes)
+    }
+
+    /// H8: returns what is left of the effects of a handler that fails after it has returned.
+    pub(super) fn undo(self, why: &str) -> Effects {
+        self.done.into_iter().for_each(|delivery| delivery.fail(why));
+        let why = why.to_owned();
+        let report: AfterCommit =
+            Box::new(move |all, _| self.after_commit.into_iter().for_each(|act| act(all, Some(&why))));
+        Effects { after_commit: vec![report], ..Effects::default() }
     }
 
     pub(super) fn append(&mut self, later: Effects) {
@@ -80,6 +96,6 @@ impl Effects {
     }
 }
 
-fn fits(count: usize, bytes: usize) -> bool {
+pub(super) fn fits(count: usize, bytes: usize) -> bool {
     count <= COMMIT_MESSAGES_MAX && bytes <= COMMIT_BYTES_MAX
 }

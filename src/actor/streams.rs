@@ -4,34 +4,46 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::confirmation::Confirmation;
-use crate::{ReplyTo, Request, SendItemError};
+use crate::{ChildContext, ReplyTo, Request, SendItemError};
 
-/// The most items that wait for one subscriber.
+/// How many items may wait for one subscriber without question.
 const QUEUED_MAX: usize = 4_096;
+/// Beyond that, its queue has to get shorter within this time. One commit may publish any number of items at once.
+const CATCH_UP_WITHIN: Duration = Duration::from_secs(1);
 
 /// The caller of a [stream handler](super::HandleStream), which has an example.
 pub struct Subscriber<R: Request> {
     events: mpsc::UnboundedSender<Event<R::Reply>>,
     room: Arc<Semaphore>,
     stays_open: bool,
+    /// While too many items wait: when that was last checked, and how many they were.
+    behind: Option<(SystemTime, usize)>,
 }
 
 enum Event<T> {
-    Item(Arc<T>, OwnedSemaphorePermit),
+    Item(Arc<T>, Place),
     Open,
     Finish,
     Fail(String),
+}
+
+/// The place of an item in a queue. Each holds a reference to the semaphore, so those count the queued items.
+#[allow(dead_code, reason = "they are only held")]
+enum Place {
+    Sent(OwnedSemaphorePermit),
+    Published(Arc<Semaphore>),
 }
 
 impl<R: Request<Reply: Sync>> Subscriber<R> {
     pub(super) fn new(reply: ReplyTo<R>, earlier: Confirmation) -> Self {
         let (events, receiver) = mpsc::unbounded_channel();
         tokio::spawn(forward(reply, earlier, receiver));
-        Subscriber { events, room: Arc::new(Semaphore::new(QUEUED_MAX)), stays_open: false }
+        Subscriber { events, room: Arc::new(Semaphore::new(QUEUED_MAX)), stays_open: false, behind: None }
     }
 
     /// Sends an item as soon as the earlier handlers are committed. It is not undone if this handler fails, so
@@ -43,7 +55,7 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
     /// [`SendItemError::Closed`] if the subscriber is gone, or the actor is told to stop while this waits.
     pub async fn send(&mut self, item: R::Reply) -> Result<(), SendItemError> {
         let room = self.room.clone().acquire_owned().await.map_err(|_| SendItemError::Closed)?;
-        self.events.send(Event::Item(Arc::new(item), room)).map_err(|_| SendItemError::Closed)
+        self.events.send(Event::Item(Arc::new(item), Place::Sent(room))).map_err(|_| SendItemError::Closed)
     }
 
     /// Keeps the stream open after the handler, for the items that this and later handlers [publish](super::ActorContext::publish).
@@ -53,12 +65,28 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
         self.stays_open = true;
     }
 
+    /// Whether it takes its items fast enough. The first check only starts the clock, because the rest of a burst is still to come.
+    fn keeps_up(&mut self, ctx: &ChildContext) -> bool {
+        let queued = Arc::strong_count(&self.room) - 1;
+        if queued < QUEUED_MAX {
+            self.behind = None;
+            return true;
+        }
+        let now = ctx.now();
+        let (checked, before) = *self.behind.get_or_insert((now, usize::MAX));
+        if now.duration_since(checked).is_ok_and(|since| since < CATCH_UP_WITHIN) {
+            return true;
+        }
+        self.behind = Some((now, queued));
+        queued < before
+    }
+
     /// Ends or keeps the stream, when the result of its handler is committed.
     pub(super) fn finish(self, result: Result<(), String>, all: &mut Subscribers) {
         let stays_open = self.stays_open && result.is_ok();
         let event = result.map_or_else(Event::Fail, |()| if stays_open { Event::Open } else { Event::Finish });
         if self.events.send(event).is_ok()
-            && let Some(list) = all.of::<R>().filter(|_| stays_open)
+            && let Some(list) = all.lists.of::<R>().filter(|_| stays_open)
         {
             // Before the list grows, so that this takes constant time on average.
             if list.len() == list.capacity() {
@@ -100,19 +128,31 @@ async fn forward<R: Request<Reply: Sync>>(
 }
 
 /// The streams that are kept open, by the name of their request.
-#[derive(Default)]
-pub(super) struct Subscribers(BTreeMap<&'static str, Box<dyn Any + Send>>);
+pub(super) struct Subscribers {
+    ctx: ChildContext,
+    lists: Lists,
+}
 
-impl Subscribers {
+#[derive(Default)]
+struct Lists(BTreeMap<&'static str, Box<dyn Any + Send>>);
+
+impl Lists {
     fn of<R: Request<Reply: Sync>>(&mut self) -> Option<&mut Vec<Subscriber<R>>> {
         self.0.entry(R::NAME).or_insert_with(|| Box::new(Vec::<Subscriber<R>>::new())).downcast_mut()
+    }
+}
+
+impl Subscribers {
+    pub(super) fn new(ctx: ChildContext) -> Self {
+        Subscribers { ctx, lists: Lists::default() }
     }
 
     /// Queues an item for each subscriber, and drops those that are gone or too far behind.
     pub(super) fn publish<R: Request<Reply: Sync>>(&mut self, item: R::Reply) {
-        let (item, Some(list)) = (Arc::new(item), self.of::<R>()) else { return };
-        list.retain(|Subscriber { events, room, .. }| {
-            room.clone().try_acquire_owned().is_ok_and(|room| events.send(Event::Item(item.clone(), room)).is_ok())
+        let (item, Some(list)) = (Arc::new(item), self.lists.of::<R>()) else { return };
+        list.retain_mut(|to| {
+            to.keeps_up(&self.ctx)
+                && to.events.send(Event::Item(item.clone(), Place::Published(to.room.clone()))).is_ok()
         });
     }
 }

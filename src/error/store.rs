@@ -100,16 +100,29 @@ pub enum LoadError {
     /// Return from the run.
     #[error("this run is outdated and may not load the child's state: return from it")]
     Superseded,
-    /// The saved state does not deserialize as the requested type. Deploy a version that can read it, or delete it.
+    /// The saved state does not deserialize as the requested type, or its migration has failed. Deploy a version that can read it. A
+    /// default for a field that was renamed or split would lose that field's data with the next save.
     #[error(
-        "cannot deserialize the saved state as {type_name}: {reason}; it is kept, so add #[serde(default)] to new \
-         fields, or delete the state"
+        "cannot deserialize the saved state as {type_name}: {reason}; it is kept, so deploy the version that saved it, or one that \
+         migrates it"
     )]
     Deserialize {
         /// The name of the requested type.
         type_name: &'static str,
         /// What went wrong.
         reason: String,
+    },
+    /// A later version of the service has saved the state, with a higher [`VERSION`](crate::actor::Actor::VERSION). It is kept. If the run
+    /// returns this error, the child moves to another node, until one can read it.
+    #[error(
+        "the saved state has version {found}, and this node reads only up to version {supported}; it is kept, so deploy a version \
+         of the service that reads it"
+    )]
+    NewerVersion {
+        /// The version of the saved state.
+        found: u32,
+        /// The highest version that this node reads.
+        supported: u32,
     },
     /// The store has failed for as long as the lease lasts. It is safe to load again.
     #[error("cannot load the saved state: {0}")]

@@ -208,6 +208,8 @@ pub enum Command {
         not: Option<Epoch>,
         /// The spec of a new child.
         spec: Arc<Spec>,
+        /// Whether only a knock waits for the child, so that children with callers go first.
+        is_knock: bool,
     },
     /// Reply when the status of a child differs from `known`.
     Watch {
@@ -242,11 +244,20 @@ pub enum Command {
     },
 }
 
+/// How a lookup starts its child if there is none.
+#[derive(Clone, Debug)]
+pub struct Start {
+    /// The spec of the child.
+    pub spec: Arc<Spec>,
+    /// Whether only a knock waits for it.
+    pub is_knock: bool,
+}
+
 impl Command {
     /// Returns the command for a [`CallOutput::Seek`](super::rpc::CallOutput::Seek).
-    pub fn seek(scope: ScopeId, id: ChildId, not: Option<Epoch>, start: Option<Arc<Spec>>) -> Self {
+    pub fn seek(scope: ScopeId, id: ChildId, not: Option<Epoch>, start: Option<Start>) -> Self {
         match start {
-            Some(spec) => Command::SeekOrStart { scope, id, not, spec },
+            Some(Start { spec, is_knock }) => Command::SeekOrStart { scope, id, not, spec, is_knock },
             None => Command::Seek { scope, id, not },
         }
     }

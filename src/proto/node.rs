@@ -297,8 +297,12 @@ impl Node {
     }
 
     /// Turns durable messages on in a scope with a store. Call it right after joining.
-    pub fn use_messages(&mut self, scope: ScopeId) {
-        self.scopes.get_mut(&scope).and_then(Scope::durability).into_iter().for_each(|mut it| it.use_messages());
+    ///
+    /// Each of `starts` is a prefix of ids, and the spec with which messages start those children if their sender has given none.
+    pub fn use_messages(&mut self, scope: ScopeId, starts: Vec<(ChildId, std::sync::Arc<crate::spec::Spec>)>) {
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
+            durability.use_messages(starts);
+        }
     }
 
     /// Handles the result of an [`Output::Knock`].

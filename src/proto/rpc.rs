@@ -30,9 +30,9 @@ use bytes::Bytes;
 
 use super::crdt::Capabilities;
 pub use super::packet::call_encryption::{Ciphers, Decryptor, Encryptor, Malformed};
-use super::{ConnId, Epoch, InstanceId, Rules, RunId, ScopeId, Stats, Time};
+use super::{ConnId, Epoch, InstanceId, Rules, RunId, ScopeId, Start, Stats, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
-use crate::spec::{Kind, Spec};
+use crate::spec::Kind;
 use connections::{Connection, Connections, LocalMessage};
 pub use draining::LINGER;
 pub use framing::{Incoming, MESSAGE_BYTES_MAX};
@@ -69,8 +69,8 @@ pub enum CallOutput<C, W> {
         not: Option<Epoch>,
         /// How long to wait before the lookup.
         pause: Duration,
-        /// The spec with which to start the child if there is none.
-        start: Option<Arc<Spec>>,
+        /// How to start the child if there is none.
+        start: Option<Start>,
         /// A run on this node that waits for the child. If the lookup has to wait, treat it like `Awaited`.
         by: Option<RunId>,
     },

@@ -20,13 +20,17 @@ use smallvec::SmallVec;
 use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
-use messages::{Claimed, Commit, Committed, Edit, Listed, MessageId};
+use messages::{Claimed, Commit, Committed, Edit, Listed, MessageId, Scan};
 
 /// The largest saved state, in bytes.
 pub const SAVED_BYTES_MAX: usize = 16 << 20;
 
 /// One answer carries states until they exceed this size together. The rest is [`Loaded::Busy`], or goes on the next page.
 pub const ANSWER_BYTES_TARGET: usize = 8 << 20;
+
+/// A load returns a state of up to this size at once, and larger ones while the answer stays within [`QUICK_LOAD_BYTES_MAX`].
+const SMALL_STATE_BYTES_MAX: usize = 4 << 10;
+const QUICK_LOAD_BYTES_MAX: usize = 512 << 10;
 
 /// The most rows on one page of [`Operation::List`] or [`Operation::ListMessages`].
 pub const LISTED_MAX: usize = 1_000;
@@ -142,6 +146,8 @@ pub enum Operation {
         count_max: usize,
         /// Whether to count the overdue messages too.
         counts_overdue: bool,
+        /// Which children.
+        scan: Scan,
     },
     /// Reads a page of messages by due time and id, for an operator.
     ListMessages {
@@ -348,6 +354,15 @@ pub struct Load {
     pub basis: Basis,
     /// S6: the load is refused if one of these kinds has saved the state. Usually empty.
     pub other_kinds: Arc<[Kind]>,
+    /// Whether it returns a state of any size. Otherwise a large one may be [left out](Loaded::Large).
+    pub takes_large: bool,
+}
+
+impl Load {
+    /// Whether it leaves out a state of this size, if the answer has `bytes` of other states so far.
+    pub fn leaves_out(&self, size: usize, bytes: usize) -> bool {
+        !self.takes_large && size > SMALL_STATE_BYTES_MAX && bytes + size > QUICK_LOAD_BYTES_MAX
+    }
 }
 
 /// On what authority a run loads.
@@ -374,6 +389,8 @@ pub enum Basis {
 pub enum Loaded {
     /// The token for saves, and the saved state.
     State(u64, Option<Bytes>),
+    /// The state has this many bytes, which would hold up the other loads. The load has taken its token, and has to be repeated.
+    Large(usize),
     /// The token is outdated, or a later run of the same instance has loaded.
     Superseded,
     /// As [`Grant::Over`].

@@ -2,4 +2,5 @@
 
 pub(crate) mod arguments;
 pub(crate) mod dynamic;
+pub(crate) mod shapes;
 pub(crate) mod values;

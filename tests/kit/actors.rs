@@ -1,10 +1,12 @@
 //! Actors, through a puppet that does what its requests say.
 
 mod alarms;
+mod backlogs;
 mod delivery;
 mod handlers;
 mod monitoring;
 pub(crate) mod puppet;
+mod state;
 mod stored;
 mod streams;
 

@@ -3,10 +3,11 @@
 //! A message is named by its index in [`MessageLog::sent`], which is also its body.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use haulout::proto::Time;
 use haulout::proto::store::messages::MessageRow;
-use haulout::{ChildId, Spec};
+use haulout::{ChildId, Kind, Spec};
 use serde::{Deserialize, Serialize};
 
 use crate::NodeIdx;
@@ -49,6 +50,8 @@ pub(crate) struct Sent {
     pub(crate) alarm: Option<Arc<str>>,
     /// By the store's clock.
     pub(crate) due: Option<u64>,
+    /// How long after `at` that is, unless the clock is stepped.
+    pub(crate) delay: Duration,
     pub(crate) fate: Fate,
 }
 
@@ -73,6 +76,23 @@ pub(crate) struct Fetch {
     pub(crate) request: (u64, u64),
     pub(crate) store_clock: u64,
     pub(crate) is_alone: bool,
+    /// The attempt that the store has counted for it.
+    pub(crate) attempt: u32,
+    /// Whether the store has since heard that the run gives the message back.
+    pub(crate) is_returned: bool,
+}
+
+/// A node has knocked.
+#[derive(Debug)]
+pub(crate) struct Knock {
+    pub(crate) at: Time,
+    pub(crate) node: NodeIdx,
+    pub(crate) to: ChildId,
+    /// The kind with which it starts the child.
+    pub(crate) kind: Option<Kind>,
+    /// How many knocks of that kind the node then had open.
+    pub(crate) open: usize,
+    pub(crate) has_failed: bool,
 }
 
 /// A message has reached its handler.
@@ -108,8 +128,7 @@ pub(crate) struct MessageLog {
     pub(crate) late_loads: Vec<u64>,
     /// When an operator has deleted the messages to a child.
     pub(crate) deletions: Vec<(Time, ChildId)>,
-    /// Each knock, with the number of knocks that its node then had open.
-    pub(crate) knocks: Vec<(Time, NodeIdx, usize)>,
+    pub(crate) knocks: Vec<Knock>,
     /// Each knock that has arrived from another node, and whether the process knew durable messages.
     pub(crate) knocks_received: Vec<(Time, NodeIdx, bool)>,
     /// Each account that was found idle, with the number of messages that it had taken and not acknowledged.

@@ -1,19 +1,27 @@
 //! Durable messages and alarms. A restore returns to an earlier consistent state, so each transaction is checked against the state that
 //! it has found.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::time::Duration;
 
 use haulout::proto::Time;
 
+use super::calm::first_fault;
 use super::{Cases, Checked, Evidence};
 use crate::base::trace::At;
-use crate::checker::message_log::{Books, MessageLog, Transaction};
+use crate::checker::message_log::{Books, Knock, MessageLog, Transaction};
 use crate::checker::store_log::StoreLog;
 use crate::checker::verdict::Violation;
 
-/// The most open knocks of a node.
-const KNOCKS_MAX: usize = 512;
+/// The most open knocks of a node for one kind: the first ones, and the repeats.
+const KNOCKS_MAX: usize = 512 + 64;
+/// Without faults, a due message waits for its knock for no longer than a claim interval and a little.
+const KNOCK_WITHIN: Duration = Duration::from_millis(1_500);
+/// A node that leaves claims nothing, for up to this long before it ends.
+const LEAVE_MAX: Duration = Duration::from_secs(30);
+/// How long it may take until a child's node knows that a caller waits.
+const REMINDED_WITHIN: Duration = Duration::from_millis(100);
 
 fn logs<'a>(evidence: &Evidence<'a>) -> (&'a MessageLog, &'a StoreLog, Cases) {
     (&evidence.view.cluster.messages, evidence.view.cluster.store_log(), Cases::default())
@@ -119,7 +127,13 @@ pub(super) fn messages_keep_order(evidence: &Evidence<'_>) -> Checked {
                     continue;
                 }
                 let is_excused = earlier.fate.failed.is_some_and(|failed| failed <= *at)
-                    || earlier.fate.fetches.get(1).is_some_and(|second| second.at < *at)
+                    || earlier
+                        .fate
+                        .fetches
+                        .iter()
+                        .filter(|it| !it.is_returned)
+                        .nth(1)
+                        .is_some_and(|second| second.at < *at)
                     || store.clock_steps_back.iter().any(|step| (earlier.at..=*at).contains(step))
                     || store.may_be_lost(earlier.at, *at);
                 if cases.judges(is_excused) && !applied[..place].contains(&other) {
@@ -150,6 +164,63 @@ pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
+    let (log, store, mut cases) = logs(evidence);
+    for (index, sent) in log.sent.iter().enumerate() {
+        let mut counted = 0;
+        for fetch in &sent.fate.fetches {
+            if cases.judges(store.may_be_lost(sent.at, fetch.at)) && fetch.attempt > counted + 1 {
+                let what = format!("is at attempt {}, but only {counted} earlier runs have kept it", fetch.attempt);
+                return violation("stops-count-no-attempt", fetch.at, log, index, what);
+            }
+            counted += u32::from(!fetch.is_returned);
+        }
+    }
+    Ok(cases)
+}
+
+/// Checks the first message to each on-demand receiver whose kind answers its knocks.
+pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
+    let ((log, store, mut cases), calm_until) = (logs(evidence), first_fault(evidence.view.cluster));
+    let failing: BTreeSet<_> = log.knocks.iter().filter(|it| it.has_failed).map(|it| it.kind.as_ref()).collect();
+    let knocked: BTreeMap<_, _> = log.knocks.iter().rev().map(|knock| (&knock.to, knock.at)).collect();
+    let (lives, mut receivers) = (&evidence.view.cluster.history().lives, BTreeSet::new());
+    for (index, sent) in log.sent.iter().enumerate().filter(|(_, sent)| receivers.insert(&sent.to)) {
+        let (Some(spec), Some(fetch)) = (&sent.spec, sent.fate.fetches.first()) else { continue };
+        let due = sent.at + sent.delay;
+        let woken = knocked.get(&sent.to).map_or(fetch.at, |at| fetch.at.min(*at));
+        let is_excused = due + KNOCK_WITHIN >= calm_until
+            || lives.iter().any(|life| life.to.is_some_and(|to| (sent.at..woken + LEAVE_MAX).contains(&to)))
+            || store.clock_steps_back.iter().any(|step| *step <= woken)
+            || failing.contains(&Some(&spec.kind));
+        if cases.judges(is_excused) && woken > due + KNOCK_WITHIN {
+            let what = format!("was due at {}, and its receiver was not woken until {}", At(due), At(woken));
+            return violation("kinds-wake-apart", woken, log, index, what);
+        }
+    }
+    Ok(cases)
+}
+
+/// Checks the first run of each child that is called, against the runs of its kind and node that only messages have started.
+pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
+    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let (calm_until, runs) = (first_fault(cluster), cluster.journal().runs());
+    let called: BTreeMap<_, _> = cluster.asks().iter().rev().map(|ask| (&ask.to.1, ask)).collect();
+    for (id, ask) in called.iter().filter(|_| !cluster.messages.sent.is_empty()) {
+        let Some(own) = cluster.journal().of(id).next().filter(|run| run.spec.is_on_demand()) else { continue };
+        let waited = ask.asked + REMINDED_WITHIN..own.began.min(ask.until);
+        let others =
+            runs.iter().filter(|it| it.node == own.node && it.spec.kind == own.spec.kind && waited.contains(&it.began));
+        let (with_callers, without): (Vec<_>, Vec<_>) = others.partition(|run| called.contains_key(&run.id));
+        // Those without callers get one turn in eight.
+        if cases.judges(waited.end >= calm_until) && without.len() > 1 + with_callers.len() / 7 {
+            let detail = format!("{} children without a caller started while its caller waited", without.len());
+            return Err(Violation::safety("callers-go-first", own.began, detail).of(id));
+        }
+    }
+    Ok(cases)
+}
+
 pub(super) fn wakes_are_kept(evidence: &Evidence<'_>) -> Checked {
     let (log, ..) = logs(evidence);
     match log.transactions.iter().find_map(|it| Some((it.at, it.without_wake?))) {
@@ -166,8 +237,8 @@ pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
 
 pub(super) fn knocks_are_bounded(evidence: &Evidence<'_>) -> Checked {
     let knocks = &logs(evidence).0.knocks;
-    match knocks.iter().find(|(.., open)| *open > KNOCKS_MAX) {
-        Some((at, node, open)) => {
+    match knocks.iter().find(|knock| knock.open > KNOCKS_MAX) {
+        Some(Knock { at, node, open, .. }) => {
             Err(Violation::safety("knocks-are-bounded", *at, format!("{open} are open")).on(*node))
         }
         None => Ok(Cases::judged(knocks.len())),

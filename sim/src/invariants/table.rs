@@ -642,6 +642,30 @@ pub(super) const ROWS: &[Row] = &[
     row!(
         Safety,
         "messages",
+        "stops-count-no-attempt",
+        messages::stops_count_no_attempt,
+        "a message that a stopping run gives back has no attempt counted for that run",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "kinds-wake-apart",
+        messages::kinds_wake_apart,
+        "without faults, a due message wakes its receiver within 1.5 s, whatever the backlog of other kinds",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "callers-go-first",
+        messages::callers_go_first,
+        "without faults, a child that a caller waits for gets room before those that only have messages",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
         "wakes-are-kept",
         messages::wakes_are_kept,
         "the receiver of every stored message has a wake time: at its next attempt, or within 30 s",
@@ -660,7 +684,7 @@ pub(super) const ROWS: &[Row] = &[
         "messages",
         "knocks-are-bounded",
         messages::knocks_are_bounded,
-        "no node has more than 512 open knocks",
+        "no node has more than 576 open knocks for one kind",
     )
     .of_nodes(),
     row!(

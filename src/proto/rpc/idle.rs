@@ -112,6 +112,10 @@ impl<C, W> Calls<C, W> {
         if usage.take_knock() || is_uncalled && usage.assume_knock() {
             mailbox.knock();
         }
+        if mailbox.has_delivered() {
+            // It was started for those, so it must not hold its room for a request that nobody has sent.
+            usage.expects_until = Time::ZERO;
+        }
         if std::mem::replace(&mut usage.has_messages, mailbox.is_busy()) {
             usage.last = now;
         }

@@ -73,6 +73,8 @@ struct Inbox<W> {
     waker: Option<W>,
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
     unread: Vec<(ReplyAddress, Ended)>,
+    /// A11: whether the run has begun to read. Until then knocks wait, so that their limit also bounds the runs that fail to load.
+    is_read: bool,
     usage: Usage,
     rate: Rate,
 }
@@ -128,6 +130,18 @@ impl<W> Inbox<W> {
         Some(waiting)
     }
 
+    /// Notes that the run reads the inbox. The first time, that answers the knocks that have waited.
+    fn note_read(&mut self, to: &Target, conns: &mut Connections<W>) {
+        if std::mem::replace(&mut self.is_read, true) {
+            return;
+        }
+        while let Some(at) = self.waiting.iter().position(|waiting| waiting.request.is_knock())
+            && let Some(Waiting { conn, call, request, .. }) = self.remove(at, to, conns)
+        {
+            conns.answer(conn, Answer::Replied { call, run: self.run, body: request.body });
+        }
+    }
+
     fn block(&mut self, conn: ConnId, conns: &Connections<W>) {
         self.blocked.retain(|blocked| *blocked != conn && conns.is_open(*blocked));
         self.blocked.push_back(conn);
@@ -161,6 +175,7 @@ impl<W> Inboxes<W> {
             blocked: VecDeque::new(),
             waker: None,
             unread: Vec::new(),
+            is_read: false,
             usage: Usage::default(),
             rate: Rate::default(),
         };
@@ -305,6 +320,8 @@ impl<W> Inboxes<W> {
         }
         if waiting.request.is_knock() {
             inbox.usage.note_knock();
+        }
+        if waiting.request.is_knock() && inbox.is_read {
             conns.answer(conn, Answer::Replied { call, run: inbox.run, body: waiting.request.body });
             return inbox.waker.take().map(CallOutput::Wake);
         }
@@ -349,6 +366,7 @@ impl<W> Inboxes<W> {
         conns: &mut Connections<W>,
     ) -> Option<Taken> {
         let inbox = self.open.get_mut(to).filter(|inbox| inbox.run == run)?;
+        inbox.note_read(to, conns);
         for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
             conns.answer(conn, Answer::Ended { call, how });
         }

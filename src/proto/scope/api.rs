@@ -8,9 +8,9 @@ use super::roster::Roster;
 use super::state::States;
 use super::sync::SyncState;
 use super::table::Table;
-use super::waiters::Waiters;
+use super::waiters::{Lookup, Waiters};
 use crate::error::{ApplyError, DurabilityError, SpecError, StartError, StoreError, Unavailable, WaitError};
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Command, Reply, RequestId, Time};
@@ -42,12 +42,23 @@ pub(crate) struct ApiState {
     pub(super) unmerged: Unmerged,
     /// Until when applies wait for their earlier starts to be delivered.
     applies_paused_until: Time,
+    /// The commands that wait for this node to be ready, while something else than settling holds that up.
+    awaiting_ready: Option<OrdSet<RequestId>>,
 }
 
 impl ApiState {
     /// The number of commands that wait for this node to settle.
     pub(super) fn queued_len(&self) -> usize {
         self.queued.len()
+    }
+
+    /// Keeps this node from being ready until [`release_ready`](Self::release_ready).
+    pub(super) fn hold_ready(&mut self) {
+        self.awaiting_ready.get_or_insert_default();
+    }
+
+    pub(super) fn release_ready(&mut self, cx: &mut Context) {
+        self.awaiting_ready.take().into_iter().flatten().for_each(|request| cx.reply(request, Reply::Ready));
     }
 
     pub(super) fn take_for_store(&mut self) -> Vec<(RequestId, Command)> {
@@ -155,14 +166,19 @@ impl Api<'_> {
                 cx.reply(request, Reply::Children(ChildInfo::sorted(all.children)))
             }
             Command::Whereis { id, .. } => cx.reply(request, Reply::Whereis(self.listing().locate(&ChildKey::new(id)))),
-            Command::AwaitReady { .. } => cx.reply(request, Reply::Ready),
+            Command::AwaitReady { .. } => match &mut self.state.awaiting_ready {
+                Some(waiting) => _ = waiting.insert(request),
+                None => cx.reply(request, Reply::Ready),
+            },
             Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
-            Command::Seek { id, not, .. } => self.look_up(cx, request, ChildKey::new(id), not),
-            Command::SeekOrStart { ref id, not, ref spec, .. } => {
+            Command::Seek { id, not, .. } => {
+                self.look_up(cx, request, ChildKey::new(id), Lookup { not, is_knock: false })
+            }
+            Command::SeekOrStart { ref id, not, ref spec, is_knock, .. } => {
                 let key = ChildKey::new(id.clone());
                 match self.table.has_store() && self.needs_start(&key, spec) {
                     true => self.state.for_store.push((request, command)),
-                    false => self.start_on_demand(cx, request, (key, not), spec),
+                    false => self.start_on_demand(cx, request, (key, Lookup { not, is_knock }), spec),
                 }
             }
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
@@ -210,6 +226,7 @@ impl Api<'_> {
         if self.state.queued.get(&request).is_some_and(|command| !is_change(command)) {
             self.state.queued.remove(&request);
         }
+        self.state.awaiting_ready.iter_mut().for_each(|waiting| _ = waiting.remove(&request));
         self.state.searches.retain(|_, search| !search.ends_with(request));
         if let Some(key) = self.waiters.cancel(request) {
             self.delivery.cancel(&key, request);
@@ -221,13 +238,14 @@ impl Api<'_> {
 
     /// Fails all commands, because the node has left.
     pub(super) fn close(&mut self, cx: &mut Context) {
-        let ApiState { queued, searches, .. } = std::mem::take(self.state);
+        let ApiState { queued, searches, awaiting_ready, .. } = std::mem::take(self.state);
         let sets = std::mem::take(self.declarations.sets().applying());
         let searching = searches.into_values().map(|search| search.request());
         let applying = sets.into_values().filter_map(|applying| applying.request);
         let all = queued.into_keys().chain(searching).chain(self.waiters.take_all()).chain(applying);
         self.declarations.sets().take_losers();
         self.delivery().close(cx);
+        let all = all.chain(awaiting_ready.into_iter().flatten());
         all.for_each(|request| cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)));
     }
 

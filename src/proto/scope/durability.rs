@@ -139,6 +139,7 @@ impl Durability<'_> {
         self.release_replies(cx);
         self.advance_deletions(cx);
         self.publish_loading_kinds(cx);
+        self.check_ready(cx);
         if let Some(refusal) = self.state.status.refusal() {
             let findings = self.store.saves.refuse_all(cx, refusal);
             self.runner().handle_findings(cx, findings);
@@ -208,7 +209,7 @@ impl Durability<'_> {
             self.store.wakes.iter_mut().for_each(|wakes| wakes.send(cx, self.table, may_claim));
         }
         if may_send && may_load {
-            self.store.saves.send(cx, self.table, self.store.lease.floor());
+            self.store.saves.send(cx, self.table, (self.store.lease.floor(), self.store.wakes.as_ref()));
         }
         let (store, state) = (&self.store, &self.state);
         let requests = [

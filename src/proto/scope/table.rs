@@ -213,7 +213,7 @@ impl Table {
     }
 
     /// Returns the claims that decline this version of a child.
-    pub(super) fn declines(&self, key: &ChildKey, version: Dot) -> impl Iterator<Item = (InstanceId, &Claim)> {
+    pub(crate) fn declines(&self, key: &ChildKey, version: Dot) -> impl Iterator<Item = (InstanceId, &Claim)> {
         self.claims(key).filter(move |(_, claim)| claim.state == ClaimState::Declined && claim.version == version)
     }
 

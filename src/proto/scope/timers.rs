@@ -67,6 +67,7 @@ impl Scope {
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
         self.runner().continue_trials();
+        self.runner().remove_unreadable(cx);
         self.durability().into_iter().for_each(|mut it| it.release_restored_locks(cx));
         self.reconcile_dirty(cx);
         self.runner().audit(cx);

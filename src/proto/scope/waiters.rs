@@ -22,11 +22,20 @@ pub(crate) struct Waiters {
     /// The commands that wait for a child to run.
     for_run: BucketMap<ChildKey, Vec<RequestId>>,
     /// Those of them that look up where calls go, each with the run that has refused them.
-    lookups: OrdMap<RequestId, Option<Epoch>>,
+    lookups: OrdMap<RequestId, Lookup>,
     /// The commands that watch a child, each with the status that it knows.
     watchers: OrdMap<ChildKey, OrdMap<RequestId, Option<ChildStatus>>>,
     outcomes: Outcomes,
     demand: Demand,
+}
+
+/// A lookup of the member that runs a child.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lookup {
+    /// A run to exclude, because it no longer accepts calls.
+    pub(crate) not: Option<Epoch>,
+    /// Whether only durable messages wait for it, and no caller.
+    pub(crate) is_knock: bool,
 }
 
 impl Waiters {
@@ -100,9 +109,9 @@ impl Waiters {
         }
     }
 
-    /// Registers a lookup of the member that runs a child, in another run than `not`.
-    pub(super) fn add_lookup(&mut self, request: RequestId, key: &ChildKey, not: Option<Epoch>) {
-        self.lookups.insert(request, not);
+    /// Registers a lookup of the member that runs a child.
+    pub(super) fn add_lookup(&mut self, request: RequestId, key: &ChildKey, lookup: Lookup) {
+        self.lookups.insert(request, lookup);
         self.add_for_run(request, key);
     }
 
@@ -123,7 +132,7 @@ impl Waiters {
         }
         let Some(mut waiting) = self.for_run.remove(key) else { return };
         waiting.retain(|request| {
-            let Some(found) = self.lookups.get(request).and_then(|not| find(*not)) else { return true };
+            let Some(found) = self.lookups.get(request).and_then(|lookup| find(lookup.not)) else { return true };
             self.lookups.remove(request);
             self.answer(cx, *request, Reply::Found(found));
             false

@@ -451,6 +451,14 @@ pub enum Rule {
     SavesOutlastLateRenewals,
     /// A pause of the process does not count towards the expiry of other sessions, because it may be a jump of the clock.
     ExpirySkipsPauses,
+    /// Each kind has its own limit of open knocks, and claims pass over the backlog of a kind that has reached it.
+    KindsKnockApart,
+    /// Claims go back to the start from time to time, for the rows that have appeared behind their cursor.
+    ClaimsSweep,
+    /// At `on_demand_max`, a child that a caller waits for starts before those that only have durable messages.
+    CallersGoFirst,
+    /// A run that stops gives back the messages that it has not taken, and their attempt does not count.
+    StopsGiveBack,
 }
 }
 

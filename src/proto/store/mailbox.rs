@@ -1,4 +1,4 @@
-//! The durable messages that one run holds: when it fetches, what it delivers, and which commits it may make (A3, A5).
+//! The durable messages that one run holds: when it fetches, what it delivers, which commits it may make, and what it gives back (A3, A5, A15).
 //!
 //! This is not part of the node, because it has to change in step with the child's own code. The driver keeps one for each run, and
 //! has at most one load, save or fetch of that run in progress.
@@ -14,6 +14,8 @@ use crate::spec::Spec;
 
 /// A run that holds this many messages fetches no more.
 const HELD_MAX: usize = 1_024;
+/// A16: one in this many requests has no cursor, and so finds a message behind it that nothing else has shown.
+const CURSOR_USES_MAX: u32 = 32;
 
 /// Counts the loads of a run. A delivery or a commit is void after the next one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,6 +39,27 @@ enum Open {
     Awaited(Option<BTreeSet<Arc<str>>>),
 }
 
+/// What a commit does to the saved state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StateChange {
+    /// It leaves the state as it is.
+    #[default]
+    Keep,
+    /// It saves a state.
+    Save,
+    /// It deletes the state, and with that all alarms.
+    Delete,
+}
+
+/// Why a run takes no more messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// It is to continue elsewhere or later, so a message that it does not finish keeps its place.
+    Planned,
+    /// An operator restarts it, so a message that it does not finish is a likely cause.
+    Restart,
+}
+
 /// The request in progress.
 #[derive(Debug)]
 struct Sent {
@@ -54,12 +77,17 @@ pub struct Mailbox {
     /// Whether the run has used messages. Until then, its saves are plain ones.
     is_used: bool,
     is_knocked: bool,
+    has_delivered: bool,
     /// Whether the store has said that more may be due.
     has_more: bool,
     /// The held messages that the child has not taken yet.
     queue: VecDeque<MessageRow>,
     held: OrdMap<MessageId, Held>,
     failures: Vec<(MessageId, Arc<str>)>,
+    returns: Vec<MessageId>,
+    /// Where the store may begin to look for its messages, and the number of requests that have passed that on.
+    cursor: (u64, u32),
+    stop: Option<Stop>,
     open: Open,
     sent: Option<Sent>,
 }
@@ -86,6 +114,11 @@ impl Mailbox {
         self.is_delivering() && (has_work || self.sent.is_some()) && !self.rules.lacks(Rule::MessagesPreventIdle)
     }
 
+    /// Whether the child has taken any message.
+    pub fn has_delivered(&self) -> bool {
+        self.has_delivered
+    }
+
     fn is_delivering(&self) -> bool {
         self.is_loaded && !matches!(self.open, Open::Unconfirmed)
     }
@@ -94,7 +127,7 @@ impl Mailbox {
     pub fn begin_load(&mut self) {
         self.generation.0 += u64::from(!self.rules.lacks(Rule::LoadsVoidDeliveries));
         (self.is_loaded, self.is_knocked) = (false, self.is_knocked || !self.held.is_empty());
-        (self.queue, self.held) = Default::default();
+        (self.queue, self.held, self.cursor) = Default::default();
     }
 
     /// Notes that the child has received its saved state, and whether it could decode that.
@@ -112,6 +145,7 @@ impl Mailbox {
                 _ => !self.held.contains_key(&row.id),
             };
             if !is_cancelled || self.rules.lacks(Rule::CancelsReachFetched) {
+                self.has_delivered = true;
                 return Some((self.generation, row));
             }
         }
@@ -123,6 +157,38 @@ impl Mailbox {
         if generation == self.generation && self.held.remove(&id).is_some() {
             self.failures.push((id, error));
         }
+    }
+
+    /// Notes that the child has dropped a message that it has taken, without a result.
+    pub fn abandon(&mut self, generation: Generation, id: MessageId) {
+        let error = match self.stop {
+            None => "the child has dropped the delivery: acknowledge it with Commit::done",
+            Some(Stop::Restart) => "the child was restarted before it had handled the message",
+            Some(Stop::Planned) => return,
+        };
+        self.fail(generation, id, error.into());
+    }
+
+    /// Notes that the child has taken a message, and has not begun to handle it because it stops.
+    pub fn give_back(&mut self, generation: Generation, id: MessageId) {
+        if generation == self.generation && self.held.remove(&id).is_some() {
+            self.returns.push(id);
+        }
+    }
+
+    /// A15: notes the stop signal. The next request gives back the messages that the child has not taken.
+    pub fn stop(&mut self, stop: Stop) {
+        self.stop.get_or_insert(stop);
+        std::mem::take(&mut self.queue).into_iter().for_each(|row| self.give_back(self.generation, row.id));
+    }
+
+    /// Whether a run that stops has messages to give back or failures to report, or may have after the request in progress.
+    pub fn has_last_report(&self) -> bool {
+        let is_reporting = |it: &Exchange| it.fetch.is_some() || !it.returns.is_empty() || !it.failures.is_empty();
+        let is_sent = self.sent.as_ref().is_some_and(|sent| is_reporting(&sent.exchange));
+        self.stop.is_some()
+            && self.is_delivering()
+            && (is_sent || !self.returns.is_empty() || !self.failures.is_empty())
     }
 
     /// Checks that the child may save the state that it has now. It may acknowledge only deliveries of the returned generation.
@@ -147,9 +213,9 @@ impl Mailbox {
     }
 
     /// Notes that the open commit is complete and valid, and waits for its turn.
-    pub fn await_commit(&mut self, generation: Generation, changes: &Changes, deletes: bool) {
+    pub fn await_commit(&mut self, generation: Generation, changes: &Changes, state: StateChange) {
         if generation == self.generation && self.is_loaded {
-            self.open = Open::Awaited((!deletes).then(|| changes.cancels.clone()));
+            self.open = Open::Awaited((state != StateChange::Delete).then(|| changes.cancels.clone()));
         }
     }
 
@@ -161,7 +227,7 @@ impl Mailbox {
         &mut self,
         generation: Generation,
         mut changes: Changes,
-        deletes: bool,
+        state: StateChange,
         may_fetch: bool,
     ) -> Result<Arc<Exchange>, SaveError> {
         if generation != self.generation {
@@ -169,7 +235,8 @@ impl Mailbox {
         }
         // An earlier commit may have cancelled an alarm that the child had taken.
         changes.done = changes.done.iter().copied().filter(|id| self.held.contains_key(id)).collect();
-        Ok(self.send(Exchange { changes, ..Exchange::default() }, (deletes, true), may_fetch))
+        let exchange = Exchange { changes, keeps_state: state == StateChange::Keep, ..Exchange::default() };
+        Ok(self.send(exchange, (state == StateChange::Delete, true), may_fetch))
     }
 
     /// Returns what goes with a save that changes no messages, or `None` if it is a plain save.
@@ -178,9 +245,10 @@ impl Mailbox {
         is_needed.then(|| self.send(Exchange::default(), (deletes, false), may_fetch))
     }
 
-    /// Returns a request that only fetches or reports failures, if one is needed. Call it while no other is in progress.
+    /// Returns a request that only fetches, gives back or reports failures, if one is needed. Call it while no other is in progress.
     pub fn send_fetch(&mut self) -> Option<Arc<Exchange>> {
-        let is_needed = self.wants_fetch(&BTreeSet::new()) || self.queue.is_empty() && !self.failures.is_empty();
+        let has_report = self.queue.is_empty() && !self.failures.is_empty() || !self.returns.is_empty();
+        let is_needed = has_report || self.wants_fetch(&BTreeSet::new());
         let is_free = self.is_loaded && matches!(self.open, Open::None);
         (is_needed && is_free)
             .then(|| self.send(Exchange { keeps_state: true, ..Exchange::default() }, (false, false), true))
@@ -190,7 +258,7 @@ impl Mailbox {
     fn wants_fetch(&self, done: &BTreeSet<MessageId>) -> bool {
         let awaits_retry = || self.held.iter().any(|(id, held)| held.is_retry && !done.contains(id));
         let has_room = self.is_delivering() && self.queue.is_empty() && self.held.len() - done.len() < HELD_MAX;
-        has_room && (self.is_knocked || self.has_more && !awaits_retry())
+        has_room && self.stop.is_none() && (self.is_knocked || self.has_more && !awaits_retry())
     }
 
     fn send(
@@ -204,7 +272,9 @@ impl Mailbox {
             exchange.fetch = Some(self.held.keys().copied().filter(|id| !done.contains(id)).collect());
             self.is_knocked = false;
         }
-        (exchange.failures, self.is_used) = (std::mem::take(&mut self.failures), true);
+        (exchange.failures, exchange.returns) = (std::mem::take(&mut self.failures), std::mem::take(&mut self.returns));
+        self.cursor = if self.cursor.1 < CURSOR_USES_MAX { (self.cursor.0, self.cursor.1 + 1) } else { (0, 0) };
+        (exchange.cursor, self.is_used) = (self.cursor.0, true);
         self.sent.insert(Sent { exchange: Arc::new(exchange), deletes, is_open_commit }).exchange.clone()
     }
 
@@ -221,12 +291,16 @@ impl Mailbox {
             let is_cancelled = |held: &Held| held.alarm.as_ref().is_some_and(|name| deletes || cancels.contains(name));
             self.held.retain(|id, held| !is_cancelled(held) || fetched.is_none() && !queued.contains(id));
         }
-        let Some(Fetched { messages, has_more }) = fetched else { return self.has_more = false };
+        let Some(Fetched { messages, has_more, cursor }) = fetched else {
+            return (self.has_more, self.cursor.0) = (false, 0);
+        };
+        self.cursor.0 = has_more.map_or(self.cursor.0, |_| cursor);
         done.iter().for_each(|id| _ = self.held.remove(id));
         self.has_more = has_more.unwrap_or(self.has_more);
         for row in messages {
             self.held.insert(row.id, Held { alarm: row.content.alarm.clone(), is_retry: row.attempts > 1 });
             self.queue.push_back(row);
         }
+        self.stop.into_iter().for_each(|stop| self.stop(stop));
     }
 }

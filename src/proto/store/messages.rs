@@ -13,7 +13,7 @@ use bytes::Bytes;
 use super::{Save, Saved};
 use crate::error::MessageError;
 use crate::proto::crdt::ChildKey;
-use crate::spec::Spec;
+use crate::spec::{ChildId, Kind, Spec};
 
 /// The largest durable message, in bytes of its serialized request.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -28,6 +28,8 @@ pub const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 pub const FETCH_MAX: usize = 256;
 /// A fetch ends at this size of its messages, and a claim at this size of its specs.
 pub const FETCH_BYTES_TARGET: usize = 64 << 10;
+/// A claim ends after this many wake rows, also if it has passed over all of them.
+pub const SCANNED_MAX: usize = 20_000;
 /// Overdue messages are counted up to this number.
 pub const OVERDUE_MAX: u64 = 10_000;
 /// The latest time: the last second of the year 9999.
@@ -153,6 +155,47 @@ pub struct Wake {
     pub spec: Option<Arc<Spec>>,
 }
 
+impl Wake {
+    /// Returns the group in which it is claimed next.
+    pub fn group(&self) -> WakeGroup {
+        WakeGroup { kind: self.spec.as_ref().map(|spec| spec.kind.clone()), is_repeat: self.claims > 0 }
+    }
+}
+
+/// A14: wake rows that may wait for each other, and for no others.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WakeGroup {
+    /// The kind in their spec, if they have one.
+    pub kind: Option<Kind>,
+    /// Whether an earlier claim has not led to a fetch.
+    pub is_repeat: bool,
+}
+
+/// A place in the order of wake rows: before all rows with this time, or after the one with this time and id.
+pub type WakePosition = (u64, Option<ChildId>);
+
+/// Which of the due wake rows a claim takes. The default is all.
+#[derive(Clone, Debug, Default)]
+pub struct Scan {
+    /// Where it begins.
+    pub from: WakePosition,
+    /// The groups that it passes over.
+    pub groups: Vec<WakeGroup>,
+    /// Whether it takes those groups instead, and passes over the others.
+    pub is_inverted: bool,
+}
+
+/// How far a claim has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scanned {
+    /// It has seen all due rows.
+    All,
+    /// It has reached one of its limits here.
+    UpTo(WakePosition),
+    /// The store has taken the earliest rows of any group, because it lacks the SQL for a [`Scan`].
+    Unsupported,
+}
+
 /// What a child changes together with its state.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
@@ -164,17 +207,35 @@ pub struct Changes {
     pub sends: Vec<Outgoing>,
 }
 
+impl Changes {
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.done.is_empty() && self.cancels.is_empty() && self.sends.is_empty()
+    }
+}
+
 /// What a request of a run does with messages.
 #[derive(Clone, Debug, Default)]
 pub struct Exchange {
-    /// Whether it leaves the state alone, because it only fetches or reports failures.
+    /// Whether it leaves the state alone.
     pub keeps_state: bool,
     /// What the child has asked for.
     pub changes: Changes,
     /// The messages that the child could not handle, each with its error.
     pub failures: Vec<(MessageId, Arc<str>)>,
+    /// A15: the messages that the run has fetched, and gives back because it stops.
+    pub returns: Vec<MessageId>,
     /// If it fetches, the messages to leave out, because the run holds them.
     pub fetch: Option<BTreeSet<MessageId>>,
+    /// A16: the [cursor](Fetched::cursor) of the run's last request, or 0.
+    pub cursor: u64,
+}
+
+impl Exchange {
+    /// Whether the child has asked for nothing in it, so that nothing is lost if it fails.
+    pub fn is_bookkeeping(&self) -> bool {
+        self.keeps_state && self.changes.is_empty()
+    }
 }
 
 /// A1: a save that may change and fetch messages.
@@ -184,7 +245,7 @@ pub struct Commit {
     pub save: Save,
     /// A2: the last number of this run that the store has confirmed.
     pub confirmed: u64,
-    /// The spec of the run, if it is on demand and sends itself a message.
+    /// The spec with which its messages start the child, to replace the one in its wake row.
     pub spec: Option<Arc<Spec>>,
     /// What it does with messages. A repetition does the same.
     pub exchange: Arc<Exchange>,
@@ -198,11 +259,18 @@ impl Commit {
 
     /// Whether it reads or changes the messages to its own child.
     pub fn touches_own(&self) -> bool {
-        let Exchange { changes, failures, fetch, .. } = &*self.exchange;
+        let Exchange { changes, failures, returns, fetch, .. } = &*self.exchange;
         self.deletes()
             || fetch.is_some()
-            || !(changes.done.is_empty() && changes.cancels.is_empty() && failures.is_empty())
+            || !(changes.done.is_empty() && changes.cancels.is_empty() && failures.is_empty() && returns.is_empty())
             || changes.sends.iter().any(|send| send.to == self.save.key)
+    }
+
+    /// A16: returns from which time on the store looks for the child's messages, unless the wake row shows that one may be earlier.
+    pub fn cursor(&self) -> u64 {
+        let own =
+            self.exchange.changes.sends.iter().filter(|send| send.to == self.save.key).filter_map(|send| send.due);
+        own.fold(if self.exchange.returns.is_empty() { self.exchange.cursor } else { 0 }, u64::min)
     }
 
     /// Returns the messages that it sends, with their ids.
@@ -224,6 +292,8 @@ pub struct Fetched {
     pub messages: Vec<MessageRow>,
     /// Whether another fetch may find more. `None` unless the commit [touches its own messages](Commit::touches_own).
     pub has_more: Option<bool>,
+    /// If it touches them, a time before which none of them may be fetched, or 0.
+    pub cursor: u64,
 }
 
 /// The result of a commit.
@@ -235,11 +305,13 @@ pub struct Committed {
     pub fetched: Fetched,
     /// The wake time that it has set for its own child.
     pub wake_at: Option<u64>,
+    /// A17: when the child's next message is due, if that is so soon that the node has to knock without a claim.
+    pub knock_at: Option<u64>,
 }
 
 impl From<Saved> for Committed {
     fn from(saved: Saved) -> Self {
-        Committed { saved, fetched: Fetched::default(), wake_at: None }
+        Committed { saved, fetched: Fetched::default(), wake_at: None, knock_at: None }
     }
 }
 
@@ -250,7 +322,9 @@ pub struct Claimed {
     pub now: u64,
     /// The children to wake, earliest first, each with its postponed row.
     pub wakes: Vec<(ChildKey, Wake)>,
-    /// The earliest wake time that is left.
+    /// How far it has come.
+    pub scanned: Scanned,
+    /// The earliest wake time after `now`. It is earlier if a due row was locked, or the store has ignored the [`Scan`].
     pub next: Option<u64>,
     /// If it was asked for, the number of overdue messages, and the due time of the oldest or else `now`.
     pub overdue: Option<(u64, u64)>,

@@ -87,6 +87,10 @@ pub trait Tables: MessageTables {
     fn has_state(&mut self, key: &ChildKey) -> Result<bool> {
         Ok(self.state(key)?.is_some())
     }
+    /// Returns the size of the saved state of a child, or 0.
+    fn state_len(&mut self, key: &ChildKey) -> Result<usize> {
+        Ok(self.state(key)?.map_or(0, |state| state.len()))
+    }
     /// Returns one page for [`Operation::List`].
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>>;
     /// Returns the names of the scopes of the same cluster.
@@ -137,7 +141,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Commit(commits) => transaction.commit_all(commits),
-        Operation::Claim { count_max, counts_overdue } => transaction.claim(*count_max, *counts_overdue),
+        Operation::Claim { count_max, counts_overdue, scan } => transaction.claim(*count_max, *counts_overdue, scan),
         Operation::ListMessages { to, after } => transaction.list_messages(to.as_ref(), *after),
         Operation::EditMessages(edit) => transaction.edit_messages(edit),
         Operation::Scopes => tables.scope_names().map(Answer::Scopes),
@@ -287,9 +291,12 @@ impl<T: Tables> Transaction<'_, T> {
                 Ok(token) => token,
                 Err(refusal) => return Ok(refusal),
             };
-            let state = self.tables.state(&load.key)?;
-            bytes += state.as_ref().map_or(0, Bytes::len);
-            Ok(Loaded::State(token, state))
+            let size = self.tables.state_len(&load.key)?;
+            if load.leaves_out(size, bytes) {
+                return Ok(Loaded::Large(size));
+            }
+            bytes += size;
+            Ok(Loaded::State(token, self.tables.state(&load.key)?))
         };
         loads.iter().map(load).collect::<Result<_>>().map(Answer::Loaded)
     }
@@ -299,7 +306,7 @@ impl<T: Tables> Transaction<'_, T> {
         &mut self,
         sessions: &[Session],
         (instance, floor): (InstanceId, u64),
-        Load { key, basis, other_kinds }: &Load,
+        Load { key, basis, other_kinds, .. }: &Load,
     ) -> Result<std::result::Result<u64, Loaded>> {
         if self.tables.is_busy(key) {
             return Ok(Err(Loaded::Busy));

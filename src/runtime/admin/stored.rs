@@ -14,6 +14,7 @@ use crate::error::{CallError, Undelivered};
 use crate::proto::InstanceId;
 use crate::proto::base::sort::sort_by;
 use crate::runtime::child::kinds::{guarded, is_actor_of};
+use crate::runtime::child::saved_state::EncodedState;
 use crate::runtime::store::PendingMessage;
 use crate::spec::ChildId;
 use crate::status::MemberInfo;
@@ -39,7 +40,9 @@ impl Answers<'_> {
         let state = states.get(id.as_bytes()).await.map_err(|error| error.to_string())?;
         let actor = id.clone();
         let check = self.in_loop(move |access| access.state_check(scope, &actor)).await?;
-        let error = check.zip(state.as_ref()).and_then(|(check, state)| guarded(|| check(state)).err());
+        let error = check
+            .zip(state.as_ref())
+            .and_then(|(check, state)| guarded(|| check(&EncodedState(state.bytes().to_vec().into()))).err());
         let has_failed = error.is_some();
         self.in_loop(move |access| access.note_state_check(scope, &id, has_failed)).await?;
         Ok(StateCheck {

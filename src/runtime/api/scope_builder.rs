@@ -19,7 +19,7 @@ use crate::runtime::driver::ScopeParts;
 use crate::runtime::observe::event_queue::EVENTS_KEPT;
 use crate::runtime::rpc::unexpected;
 use crate::runtime::store::Store;
-use crate::spec::{ChildSpec, Kind};
+use crate::spec::{ChildId, ChildSpec, Kind, Spec};
 
 /// A builder for this node's membership in a scope. Create it with [`Node::scope`] and finish it with [`join`](Self::join).
 #[must_use = "nothing happens until it is joined"]
@@ -31,6 +31,7 @@ pub struct ScopeBuilder {
     types: OrdMap<TypeId, Vec<Kind>>,
     store: Option<Store>,
     has_messages: bool,
+    message_starts: Vec<(ChildId, Arc<Spec>)>,
     error: Option<JoinScopeError>,
 }
 
@@ -54,6 +55,7 @@ impl ScopeBuilder {
             types: OrdMap::new(),
             store: None,
             has_messages: false,
+            message_starts: Vec::new(),
             error: None,
         }
     }
@@ -237,6 +239,29 @@ impl ScopeBuilder {
         self
     }
 
+    /// Lets [durable messages](crate::messages) start the children whose ids begin with the id of this spec, on demand and with this spec,
+    /// even if the sender has given none. It turns durable messages on. Registering an [actor](Self::actor) does this for `KIND/`.
+    ///
+    /// Use it when a kind that was started by commands becomes on demand, so that its alarms go on starting it.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails if the spec can't be [on demand](Supervisor::on_demand).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(scope: haulout::ScopeBuilder) -> Result<(), haulout::BoxError> {
+    /// let supervisor = scope.start_for_messages(haulout::ChildSpec::raw("cart/", "cart", "")?).join().await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn start_for_messages(mut self, spec: ChildSpec) -> Self {
+        let prefix = spec.id().clone();
+        match spec.into_on_demand() {
+            Ok(spec) => self.message_starts.push((prefix, Arc::new(spec))),
+            Err(error) => _ = self.error.get_or_insert(error.into()),
+        }
+        self.durable_messages()
+    }
+
     /// Limits the [on-demand](Supervisor::on_demand) children of a kind on this node. Default: no limit. 0 counts as 1.
     ///
     /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
@@ -320,7 +345,7 @@ impl ScopeBuilder {
     /// # Errors
     /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
-        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, error } = self;
+        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, error } = self;
         if let Some(error) = error {
             return Err(error);
         } else if has_messages && store.is_none() {
@@ -342,6 +367,7 @@ impl ScopeBuilder {
             runners: workers.defer_drop(runners),
             store,
             has_messages,
+            message_starts,
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };

@@ -79,6 +79,9 @@ impl Supervisor {
     /// Until then, the node runs no children and commands wait. Once ready, it stays ready. Use this for a readiness probe, with your own
     /// timeout.
     ///
+    /// With actors or durable messages, it also stays pending while the database lacks their tables or the rights on them, so that a
+    /// rollout stops. The log says what is missing, and children run meanwhile.
+    ///
     /// # Errors
     /// - [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after 30 s in the corresponding
     ///   [`Standing`](crate::Standing). The node keeps trying, so you can call this again.

@@ -151,7 +151,7 @@ impl Inbox {
         let own = move |node: &crate::proto::Node| node.own_run(scope, &id).zip(node.own_kind(scope, &id));
         let Some((run, kind)) = self.ctx.dispatcher().read(own).await.ok()? else {
             // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
-            let _ = self.ctx.dispatcher().command(Command::AwaitReady { scope }, None).await;
+            let _ = self.ctx.dispatcher().command(Command::Whereis { scope, id: self.ctx.id().clone() }, None).await;
             return None;
         };
         // If this has outlived its run, the node may have the next one by now.
@@ -323,6 +323,7 @@ impl Drop for Received {
         } else if let Some(delivery) = self.delivery.take() {
             match self.unreadable.take() {
                 Some(why) => delivery.fail(format_args!("cannot deserialize the message: {why}")),
+                None if self.ctx.is_stopping() => delivery.give_back(),
                 None => delivery.fail("the child does not handle this type of request as a durable message"),
             }
         }

@@ -9,10 +9,10 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use super::context::{Child, ChildContext};
+use super::saved_state::EncodedState;
 use super::tasks::{Report, supervise};
 use crate::error::BoxError;
 use crate::runtime::codec::{arguments, dynamic};
-use crate::runtime::store::SavedState;
 use crate::runtime::sync::panic_text;
 use crate::spec::{ChildId, ChildSpec, Encoding, Forms, Kind, Spec};
 
@@ -21,7 +21,7 @@ type Run = dyn Fn(&Handle, Report, Arc<Spec>) -> AbortHandle + Send + Sync;
 /// Checks that the arguments decode, and returns the reason if not.
 type Read = fn(&Spec) -> Result<(), String>;
 /// Checks that an actor can load a state, and returns the reason if not. It runs user code.
-pub(crate) type CheckState = fn(&SavedState) -> Result<(), String>;
+pub(crate) type CheckState = fn(&EncodedState) -> Result<(), String>;
 
 /// How to run children of a kind.
 #[derive(Clone)]

@@ -3,6 +3,7 @@
 mod commit;
 mod delivery;
 mod message;
+mod stopping;
 
 pub use commit::Commit;
 pub use delivery::Delivery;

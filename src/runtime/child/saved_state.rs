@@ -13,22 +13,67 @@ use super::state_codec::{self, StateType};
 use super::store_use::Completed;
 use crate::error::{LoadError, SaveError, StateError};
 use crate::proto::ChildEvent;
-use crate::proto::store::SAVED_BYTES_MAX;
-use crate::proto::store::mailbox::{Generation, Mailbox};
+use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::Changes;
-use crate::runtime::codec::values;
+use crate::proto::store::{SAVED_BYTES_MAX, state_header};
+use crate::runtime::codec::{shapes, values};
 
 /// A serialized state, from [`ChildContext::encode`]. Cheap to clone. Two are equal if their bytes are.
 #[derive(Clone, PartialEq, Eq)]
-pub struct EncodedState(pub(super) Bytes);
+pub struct EncodedState(pub(crate) Bytes);
 
 impl EncodedState {
-    /// Deserializes the state. Fields that serde skips have their defaults.
+    /// Deserializes the state. Fields that serde skips have their defaults. It does not check the [version](Self::version).
     ///
     /// # Errors
     /// [`LoadError::Deserialize`] if the state is not an `S`.
     pub fn decode<S: DeserializeOwned>(&self) -> Result<S, LoadError> {
-        values::read(&self.0).map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
+        let value = state_header::split(&self.0).1;
+        values::read(value).map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
+    }
+
+    /// Returns the version of the state's type. It is 0 unless [`with_version`](Self::with_version) has set another.
+    pub fn version(&self) -> u32 {
+        state_header::split(&self.0).0
+    }
+
+    /// Returns the state with this version. Once it is committed with a version above 0, only [`ChildContext::load_with`] loads it, which
+    /// has an example. Such a state takes 7 more bytes, and costs a copy.
+    ///
+    /// # Errors
+    /// [`SaveError::TooLarge`] if it then exceeds 16 MiB.
+    pub fn with_version(&self, version: u32) -> Result<EncodedState, SaveError> {
+        let state = state_header::join(version, self.value());
+        let (len, max) = (state.len(), SAVED_BYTES_MAX);
+        if len > max { Err(SaveError::TooLarge { len, max }) } else { Ok(EncodedState(state)) }
+    }
+
+    /// Returns its size in bytes.
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    fn value(&self) -> Bytes {
+        self.0.slice_ref(state_header::split(&self.0).1)
+    }
+}
+
+// How an actor compares a saved state with what it has read. See `shapes`.
+impl EncodedState {
+    pub(crate) fn is_like(&self, other: &EncodedState) -> bool {
+        shapes::are_alike(&self.value(), &other.value())
+    }
+
+    pub(crate) fn is_read_like(&self, other: &EncodedState, saved: Option<&EncodedState>) -> bool {
+        shapes::are_read_alike(&self.value(), &other.value(), saved.map(EncodedState::value).as_ref())
+    }
+
+    pub(crate) fn fields_dropped_by(&self, read: &EncodedState) -> Vec<String> {
+        shapes::dropped_fields(&self.value(), &read.value()).into_iter().collect()
+    }
+
+    pub(crate) fn with_fields_added_by(&self, read: &EncodedState) -> Option<EncodedState> {
+        shapes::with_added_fields(&self.value(), &read.value()).map(EncodedState)
     }
 }
 
@@ -68,6 +113,34 @@ impl ChildContext {
     /// ```
     #[doc(alias = "restore", alias = "read_state")]
     pub async fn load<S: DeserializeOwned>(&self) -> Result<Option<S>, LoadError> {
+        self.load_with(|state| match state.version() {
+            0 => state.decode(),
+            found => Err(LoadError::NewerVersion { found, supported: 0 }),
+        })
+        .await
+    }
+
+    /// Like [`load`](Self::load), with a function that deserializes the state, for example to migrate it.
+    ///
+    /// # Errors
+    /// As for `load`, and that of `read`. After that error too, the state is kept and this run can't save over it.
+    ///
+    /// # Example
+    /// ```
+    /// # async fn example(ctx: haulout::ChildContext) -> Result<(), haulout::BoxError> {
+    /// let cents = ctx.load_with(|saved| match saved.version() {
+    ///     0 => Ok(saved.decode::<u64>()? * 100),
+    ///     1 => saved.decode(),
+    ///     found => Err(haulout::LoadError::NewerVersion { found, supported: 1 }),
+    /// });
+    /// let cents = cents.await?.unwrap_or(0) + 5;
+    /// ctx.commit_encoded(Some(ctx.encode(&cents)?.with_version(1)?)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn load_with<S: DeserializeOwned>(
+        &self,
+        read: impl FnOnce(&EncodedState) -> Result<S, LoadError>,
+    ) -> Result<Option<S>, LoadError> {
         let store = self.store_use().ok_or(LoadError::NoStore)?;
         let send = || {
             store.with_mailbox(Mailbox::begin_load);
@@ -77,7 +150,7 @@ impl ChildContext {
         let Some(Completed::Load(result)) = store.request(send).await else {
             return Err(LoadError::Superseded);
         };
-        let state = result?.1.map(|bytes| EncodedState(bytes).decode()).transpose();
+        let state = result?.1.map(|bytes| read(&EncodedState(bytes))).transpose();
         store.note_load(StateType::of::<S>(), state.is_ok());
         state
     }
@@ -153,18 +226,20 @@ impl ChildContext {
         store.with_mailbox(|mailbox| mailbox.check_save()).unwrap_or(Ok(Generation::default()))
     }
 
-    /// `changes` are those of the mailbox's open commit.
+    /// `changes` are those of the mailbox's open commit. Without them, no state means a delete.
     pub(super) async fn replace_saved(
         &self,
         state: Option<Bytes>,
-        changes: Option<Box<(Generation, Changes)>>,
+        changes: Option<Box<(Generation, Changes, StateChange)>>,
     ) -> Result<(), SaveError> {
         let store = self.store_use().ok_or(SaveError::NoStore)?;
         let mut may_be_saved = false;
         let send = || {
             let (deletes, may_fetch) = (state.is_none(), !self.is_stopping());
             let exchange = store.with_mailbox(|mailbox| match changes.map(|it| *it) {
-                Some((generation, changes)) => mailbox.send_commit(generation, changes, deletes, may_fetch).map(Some),
+                Some((generation, changes, state)) => {
+                    mailbox.send_commit(generation, changes, state, may_fetch).map(Some)
+                }
                 None => Ok(mailbox.send_save(deletes, may_fetch)),
             });
             self.send_event(match exchange.transpose()?.flatten() {

@@ -177,6 +177,16 @@ impl StoreUse {
         mailbox.send_fetch().inspect(|_| turn.forget())
     }
 
+    pub(crate) fn has_last_report(&self) -> bool {
+        !self.turn.is_closed() && self.with_mailbox(|mailbox| mailbox.has_last_report()) == Some(true)
+    }
+
+    /// Waits for the previous request. Returns one that the caller must send, if the mailbox of a run that stops needs it.
+    pub(crate) async fn next_report(&self) -> Option<Arc<Exchange>> {
+        let turn = self.turn.acquire().await.ok()?;
+        self.with_mailbox(Mailbox::send_fetch).flatten().inspect(|_| turn.forget())
+    }
+
     /// Waits for the previous request, even one whose future was dropped, then calls `send` and waits for its result. Returns `None` if
     /// the run has ended.
     pub(crate) async fn request(&self, send: impl FnOnce() -> Result<(), SaveError>) -> Option<Completed> {

@@ -122,7 +122,8 @@ impl Tasks {
 
     fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, start_info: Arc<StartInfo>) {
         let ctx = ChildContext::new(&start, start_info);
-        let (report, spawn) = (Report { ctx: ctx.clone(), is_sent: false, span: None }, runner.run.clone());
+        let (report, spawn) =
+            (Report { ctx: ctx.clone(), is_sent: false, is_detached: false, span: None }, runner.run.clone());
         self.wake_batches.add(move |user| {
             let ctx = report.ctx.clone();
             if ctx.stop_level() < StopLevel::Abort {
@@ -192,6 +193,7 @@ impl Tasks {
         let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
+        ctx.stop_messages(&reason, shutdown);
         let new_deadline = match shutdown {
             Shutdown::Brutal => {
                 ctx.signal().raise(StopLevel::Abort, StopNotice { reason, abort_at: Some(now) }).wake();
@@ -234,12 +236,19 @@ impl Tasks {
 
     /// Passes the result of a load or save to its run.
     pub(crate) fn complete(&mut self, run: RunId, completed: Completed) {
-        let Some(store) = self.runs.get(run).and_then(|run| run.ctx.store_use()).cloned() else { return };
+        let Some(ctx) = self.runs.get(run).map(|run| run.ctx.clone()) else { return };
+        let Some(store) = ctx.store_use().cloned() else { return };
         let is_superseded = matches!(
             completed,
             Completed::Load(Err(LoadError::Superseded)) | Completed::Save(Err(SaveError::Superseded { .. }))
         );
-        let wake = store.complete(completed);
+        let wake_requester = store.complete(completed);
+        let wake = move || {
+            wake_requester();
+            if ctx.is_stopping() {
+                ctx.send_last_report();
+            }
+        };
         if is_superseded {
             // The stop signal follows in this turn. Without it, a run that ignores the error and returns `Ok` would count as complete.
             self.wake_batches.add_after_turn(move |_| wake());
@@ -381,14 +390,21 @@ where
 {
     async move {
         report.span = report.ctx.span();
-        let mut run = pin!(Some(start(report.ctx.clone())));
-        let ended = caught(run.as_mut(), &report).await;
-        let dropped = catch_unwind(AssertUnwindSafe(|| report.polled(|| run.set(None))));
-        let ended = match (ended, dropped) {
-            (Err(panic), _) | (Ok(_), Err(panic)) => Err(panic_text(&*panic).to_owned()),
-            (Ok(result), Ok(())) => Ok(result),
+        let (event, has_failed) = {
+            let mut run = pin!(Some(start(report.ctx.clone())));
+            let ended = caught(run.as_mut(), &report).await;
+            let dropped = catch_unwind(AssertUnwindSafe(|| report.polled(|| run.set(None))));
+            report.end(match (ended, dropped) {
+                (Err(panic), _) | (Ok(_), Err(panic)) => Err(panic_text(&*panic).to_owned()),
+                (Ok(result), Ok(())) => Ok(result),
+            })
         };
-        report.end(ended);
+        if report.ctx.has_last_report() {
+            // Boxed, so that it adds nothing to the task of every child.
+            Box::pin(report.send_after_messages(event, has_failed)).await;
+        } else {
+            report.send(event, has_failed);
+        }
     }
 }
 
@@ -414,6 +430,8 @@ where
 pub(crate) struct Report {
     ctx: ChildContext,
     is_sent: bool,
+    /// Whether the run was aborted, and this waits for the store in a task of its own.
+    is_detached: bool,
     /// The span around the child's log lines. Only the task owns it, so that it is also closed there.
     span: Option<Box<Span>>,
 }
@@ -425,16 +443,28 @@ impl Report {
         self.ctx.polled(poll)
     }
 
-    fn end(&mut self, ended: Result<Result<(), Failure>, String>) {
+    /// Closes the inbox. Returns the event to send, and whether the run has failed.
+    fn end(&self, ended: Result<Result<(), Failure>, String>) -> (ChildEvent, bool) {
         let has_failed = !matches!(ended, Ok(Ok(())));
         self.ctx.end_inbox(has_failed);
-        let event = self.event_of(ended);
+        (self.event_of(ended), has_failed)
+    }
+
+    async fn send_after_messages(&mut self, event: ChildEvent, has_failed: bool) {
+        self.ctx.finish_last_report().await;
         self.send(event, has_failed);
     }
 
     fn event_of(&self, ended: Result<Result<(), Failure>, String>) -> ChildEvent {
+        let load_error = match &ended {
+            Ok(Err(Failure::Error(error))) => error.downcast_ref(),
+            _ => None,
+        };
+        if let Some(error @ LoadError::NewerVersion { .. }) = load_error {
+            return ChildEvent::Declined(shortened(&error.to_string()));
+        }
         // A run that could not load had nothing to lose, and the store's status has the error.
-        let has_not_loaded = matches!(&ended, Ok(Err(Failure::Error(error))) if matches!(error.downcast_ref(), Some(LoadError::Store(_))));
+        let has_not_loaded = matches!(load_error, Some(LoadError::Store(_)));
         let outcome = match ended {
             Ok(Err(Failure::Declined(why))) => return ChildEvent::Declined(shortened(&why)),
             Ok(Ok(())) => Outcome::Success,
@@ -468,12 +498,22 @@ impl Report {
 
 impl Drop for Report {
     fn drop(&mut self) {
-        if !self.is_sent {
-            let outcome = match self.ctx.stop_level() {
-                StopLevel::StartTimeout => self.not_started(),
-                StopLevel::Run | StopLevel::Stop | StopLevel::Abort => Outcome::Aborted,
-            };
-            self.send(ChildEvent::Exited(outcome), true);
+        if self.is_sent {
+            return;
+        }
+        let event = ChildEvent::Exited(match self.ctx.stop_level() {
+            StopLevel::StartTimeout => self.not_started(),
+            StopLevel::Run | StopLevel::Stop | StopLevel::Abort => Outcome::Aborted,
+        });
+        // A message that a restart has interrupted is reported as failed, or the next run would begin with it and hang again.
+        let is_restart = !self.is_detached && self.ctx.stop_reason() == Some(StopReason::Restart);
+        match Handle::try_current().ok().filter(|_| is_restart && self.ctx.has_last_report()) {
+            Some(runtime) => {
+                self.ctx.end_inbox(true);
+                let mut report = Report { ctx: self.ctx.clone(), is_sent: false, is_detached: true, span: None };
+                runtime.spawn(erased(async move { report.send_after_messages(event, true).await }));
+            }
+            None => self.send(event, true),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
 use crate::runtime::store::{PendingMessages, SavedStates, Store};
-use crate::spec::{ChildId, Kind};
+use crate::spec::{ChildId, Kind, Spec};
 use crate::status::{Event, MemberInfo};
 
 /// What the protocol loop needs to serve a scope.
@@ -27,6 +27,8 @@ pub(crate) struct ScopeParts {
     /// The loop takes it when it registers the scope.
     pub(crate) store: Option<Store>,
     pub(crate) has_messages: bool,
+    /// The prefixes of ids that messages start on demand, each with its spec.
+    pub(crate) message_starts: Vec<(ChildId, Arc<Spec>)>,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,

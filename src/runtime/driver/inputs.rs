@@ -141,6 +141,7 @@ impl Driver {
         let scope = ScopeId::of(&setup.name);
         let new = !self.scopes.contains_key(&scope);
         let (store, has_messages) = (parts.store.take(), new && parts.has_messages);
+        let message_starts = std::mem::take(&mut parts.message_starts);
         let store_setup = store.as_ref().map(Store::setup);
         if new {
             let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
@@ -158,7 +159,7 @@ impl Driver {
         };
         self.node.write().command(self.clock.now(), request, command);
         if has_messages {
-            self.node.write().use_messages(scope);
+            self.node.write().use_messages(scope, message_starts);
         }
     }
 

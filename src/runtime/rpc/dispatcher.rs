@@ -21,13 +21,12 @@ use super::timers::Timers;
 use super::{LoopRequest, unexpected};
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
-use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Stats, Time};
+use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Start, Stats, Time};
 use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::handlers::HandlerLog;
 use crate::runtime::observe::histogram::Durations;
 use crate::runtime::sync::{erased, lock};
 use crate::runtime::system::clock::Clock;
-use crate::spec::Spec;
 use crate::status::{ChildStatus, NotRunning};
 
 /// Where the result of a call goes.
@@ -196,7 +195,7 @@ impl Dispatcher {
         self: &Arc<Self>,
         to: Target,
         (not, pause): (Option<Epoch>, Duration),
-        start: Option<Arc<Spec>>,
+        start: Option<Start>,
         by: Option<RunId>,
     ) {
         if pause.is_zero()
@@ -239,7 +238,7 @@ impl Dispatcher {
         &self,
         to: &Target,
         not: Option<Epoch>,
-        start: Option<Arc<Spec>>,
+        start: Option<Start>,
     ) -> Option<Result<InstanceId, Undelivered>> {
         if let Some(node) = to.node() {
             return Some(self.read(move |state| find_node(state, node)).await.unwrap_or_else(|why| Err(why.into())));

@@ -135,7 +135,12 @@ impl SavedStates {
         let instance = InstanceId::new(random);
         for run in (1..=DELETE_ATTEMPTS).map(RunId) {
             // Taking a token supersedes the child's run.
-            let load = Load { key: key.clone(), basis: Basis::First { run, version: None }, other_kinds: [].into() };
+            let load = Load {
+                key: key.clone(),
+                basis: Basis::First { run, version: None },
+                other_kinds: [].into(),
+                takes_large: true,
+            };
             let answer = self.run(Operation::Load { instance, floor: 0, loads: vec![load] }).await?;
             let Answer::Loaded(loaded) = answer else { return Err(unexpected_answer().into()) };
             let token = match loaded.first() {

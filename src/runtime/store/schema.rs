@@ -16,7 +16,7 @@ use crate::error::StoreError;
 pub(super) const VERSION: u32 = 1;
 
 /// The number of the last addition that this release knows.
-pub(super) const ADDITIONS: u32 = 2;
+pub(super) const ADDITIONS: u32 = 3;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -34,6 +34,7 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
         include_str!("postgres/sql/addition-2-commits.sql"),
         include_str!("postgres/sql/addition-2-operators.sql")
     ),
+    concat!(include_str!("postgres/sql/addition-3-commits.sql"), include_str!("postgres/sql/addition-3-claims.sql")),
 ];
 
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.

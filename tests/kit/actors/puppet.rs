@@ -26,6 +26,7 @@ pub(crate) enum Step {
     Note(u64),
     /// Notes how long after its due time the message is handled.
     NoteDelay,
+    NoteAttempt,
     Ballast(usize),
     Text(String),
     Send(char, Do),
@@ -66,6 +67,7 @@ impl<const EXCLUSIVE: bool> Handle<Do> for Puppet<EXCLUSIVE> {
                     let delay = ctx.now().duration_since(ctx.delivery().ok_or("a call")?.due());
                     self.notes.push(delay.map_or(u64::MAX, |it| it.as_millis() as u64));
                 }
+                Step::NoteAttempt => self.notes.push(ctx.delivery().ok_or("a call")?.attempt().into()),
                 Step::Ballast(bytes) => self.ballast = "x".repeat(bytes),
                 Step::Send(to, request) => ctx.actor::<Self>(to).send(request),
                 Step::SendIn(delay, to, request) => ctx.actor::<Self>(to).send_at(ctx.now() + millis(delay), request),

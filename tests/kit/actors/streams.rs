@@ -60,15 +60,33 @@ fn a_subscriber_that_falls_behind_is_dropped_and_the_actor_becomes_idle() {
     seeds(1, async |cluster| {
         let a = start(&cluster, 1).await?;
         let stream = a.subscribe(Follow::KeepOpen).await?;
-        for _ in 0..3 {
+        for _ in 0..5 {
             a.call(steps((0..3_000).map(Publish))).await?;
             cluster.advance(secs(1)).await;
         }
         let (items, error) = collect(stream).await;
-        assert!((4_096..9_000).contains(&items.len()) && error.is_some_and(|it| it.is_temporary()), "{}", items.len());
+        assert!((4_096..15_000).contains(&items.len()) && error.is_some_and(|it| it.is_temporary()), "{}", items.len());
         drop(a.subscribe(Follow::KeepOpen).await?);
         cluster.advance(secs(3)).await;
         assert_eq!(stats(&cluster).await.scopes.children_desired, 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_prompt_subscriber_gets_any_number_of_items_of_one_commit() {
+    seeds(1, async |cluster| {
+        let a = start(&cluster, 1).await?;
+        let mut stream = a.subscribe(Follow::KeepOpen).await?;
+        for first in [0, 10_000] {
+            let items = first..first + 10_000;
+            let call = begin(a.call(steps(items.clone().map(Publish))));
+            for expected in items {
+                assert_eq!(stream.next().await.transpose()?, Some(expected));
+            }
+            call.await??;
+            cluster.advance(secs(3)).await;
+        }
         Ok(())
     });
 }

@@ -81,6 +81,7 @@ impl Cluster {
             (Operation::Commit(commits), Answer::Committed { results, .. }) => {
                 for (commit, result) in commits.iter().zip(results).filter(|(_, it)| it.saved == Saved::Done) {
                     self.record_fetch(&commit.save, &result.fetched.messages);
+                    self.record_returns(commit);
                     released.extend(self.record_changes(pending, commit));
                 }
             }
@@ -133,8 +134,17 @@ impl Cluster {
         for row in rows {
             let fetches = &mut self.messages.sent[index_of(row)].fate.fetches;
             if fetches.iter().all(|fetch| fetch.request != request) {
-                fetches.push(Fetch { at: self.now, request, store_clock, is_alone: rows.len() == 1 });
+                let (is_alone, attempt) = (rows.len() == 1, row.attempts);
+                fetches.push(Fetch { at: self.now, request, store_clock, is_alone, attempt, is_returned: false });
             }
+        }
+    }
+
+    fn record_returns(&mut self, commit: &Commit) {
+        for id in &commit.exchange.returns {
+            let Some(index) = self.main_tables().messages.rows().get(id).map(index_of) else { continue };
+            let last = self.messages.sent[index].fate.fetches.last_mut();
+            last.filter(|fetch| fetch.request.0 == commit.save.token).into_iter().for_each(|it| it.is_returned = true);
         }
     }
 

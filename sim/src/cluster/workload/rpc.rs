@@ -14,7 +14,8 @@ use haulout::proto::rpc::{
     Request, RequestName, RequestOptions, RunMark, Taken, Target,
 };
 use haulout::proto::{
-    ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, StreamEvent, Time,
+    ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, Start, StreamEvent,
+    Time,
 };
 use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavailable, Undelivered};
 
@@ -86,7 +87,7 @@ pub(in crate::cluster) enum Due {
     Ask(usize),
     Withdraw(usize),
     GiveUp(usize),
-    Seek(Target, Option<Epoch>, Option<Arc<Spec>>),
+    Seek(Target, Option<Epoch>, Option<Start>),
     SeekAgain(RequestId),
     /// A run waits for the child.
     Await(Target, RunId),
@@ -504,7 +505,7 @@ impl Cluster {
         });
     }
 
-    fn seek_child(&mut self, at: NodeIdx, boot: u32, (to, not): (Target, Option<Epoch>), start: Option<Arc<Spec>>) {
+    fn seek_child(&mut self, at: NodeIdx, boot: u32, (to, not): (Target, Option<Epoch>), start: Option<Start>) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
         if let Some(found) = process.node.host_of(to.scope(), to.id(), not).filter(|it| it.is_ok() || start.is_none()) {
             return self

@@ -248,6 +248,10 @@ const MESSAGES: &[Rule] = &[
     Rule::KnocksNeedCapability,
     Rule::MessagesPreventIdle,
     Rule::UncalledRunsFetch,
+    Rule::StopsGiveBack,
+    Rule::KindsKnockApart,
+    Rule::CallersGoFirst,
+    Rule::ClaimsSweep,
 ];
 
 #[cfg(test)]

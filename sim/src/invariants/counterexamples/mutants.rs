@@ -101,6 +101,10 @@ const MESSAGES: &[Mutant] = &[
     ("wakes-are-kept", Rule::ClaimsOnlyPostpone, "messages-and-alarms-of-one-account"),
     ("messages-prevent-idle", Rule::MessagesPreventIdle, "messages-and-alarms-of-one-account"),
     ("knocks-are-bounded", Rule::KnocksAreBounded, "messages-to-many-children"),
+    ("stops-count-no-attempt", Rule::StopsGiveBack, "messages-are-given-back-in-a-deploy"),
+    ("kinds-wake-apart", Rule::KindsKnockApart, "messages-to-a-kind-that-cannot-start"),
+    ("callers-go-first", Rule::CallersGoFirst, "messages-fill-the-limit-of-a-kind"),
+    ("messages-arrive", Rule::ClaimsSweep, "message-is-retried-behind-the-cursor"),
     ("knocks-are-understood", Rule::KnocksNeedCapability, "message-waits-for-an-upgrade"),
     ("messages-arrive", Rule::UncalledRunsFetch, "message-to-a-child-that-starts-slowly"),
 ];

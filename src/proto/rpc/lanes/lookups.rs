@@ -8,7 +8,7 @@ use crate::error::Undelivered;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::rpc::messages::kind_hash;
 use crate::proto::rpc::{CallNo, CallOutput, Target};
-use crate::proto::{Epoch, InstanceId, Rule, Time};
+use crate::proto::{Epoch, InstanceId, Rule, Start, Time};
 use crate::spec::Spec;
 
 /// The delay before looking up a child again that was not where it was expected.
@@ -40,18 +40,21 @@ impl<C, W> Calling<'_, C, W> {
         let start = self.state.first_start(to);
         let Some(lane) = self.state.lanes.get_mut(to) else { return };
         let by = lane.waiting.iter().find_map(|call| self.state.calls.get(call)?.request.options.by);
-        lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)) };
+        let is_knock = |call: &CallNo| self.state.calls.get(call).is_some_and(|call| call.request.is_knock());
+        let is_knock = start.is_some() && lane.waiting.iter().all(is_knock);
+        lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)), is_knock };
         // It is normal that an on-demand child has ended since its last call.
         let pause = lane.tries.checked_sub(1 + u32::from(start.is_some())).map_or(Duration::ZERO, |n| PAUSE.nth(n));
         if start.is_some() {
             lane.why = None;
         }
+        let start = start.map(|spec| Start { spec, is_knock });
         self.out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start, by });
     }
 
     /// Handles the result of a lookup.
     pub(in crate::proto::rpc) fn found(&mut self, now: Time, to: &Target, found: Result<InstanceId, Undelivered>) {
-        let Some(Route::LookingUp { starts }) = self.state.lanes.get(to).map(|lane| lane.route) else { return };
+        let Some(Route::LookingUp { starts, .. }) = self.state.lanes.get(to).map(|lane| lane.route) else { return };
         let may_start = starts.is_some();
         // The child has ended during the lookup, or an on-demand call has come since that began.
         let starts_again = found.as_ref().is_err_and(|why| *why == Undelivered::NotFound || !may_start)

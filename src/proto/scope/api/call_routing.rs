@@ -6,6 +6,7 @@ use crate::error::{Unavailable, Undelivered};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::rpc::{MarkState, RunMark};
+use crate::proto::scope::waiters::Lookup;
 use crate::proto::{Epoch, InstanceId, Reply, RequestId, Rule, Rules};
 use crate::status::NotRunning;
 
@@ -74,12 +75,12 @@ impl Listing<'_> {
 }
 
 impl Api<'_> {
-    /// Answers when the child runs in another run than `not`, or will not run.
-    pub(super) fn look_up(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, not: Option<Epoch>) {
+    /// Answers when the child runs in another run than the one that the lookup excludes, or will not run.
+    pub(super) fn look_up(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, lookup: Lookup) {
         if self.table.live(&key).is_none() {
-            return self.search(cx, request, key, Purpose::Lookup(not));
+            return self.search(cx, request, key, Purpose::Lookup(lookup));
         }
-        self.waiters.add_lookup(request, &key, not);
+        self.waiters.add_lookup(request, &key, lookup);
         self.answer_lookups(cx, &key);
         self.waiters.begin_reminders(cx, self.table, &key);
     }

@@ -13,7 +13,8 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::table::Table;
-use crate::proto::{Dot, Epoch, Reply, RequestId, Rule};
+use crate::proto::scope::waiters::Lookup;
+use crate::proto::{Dot, Reply, RequestId, Rule};
 use crate::spec::{ChildSpec, Spec};
 use crate::status::{NotRunning, Unplaced};
 
@@ -64,18 +65,18 @@ impl Api<'_> {
         &mut self,
         cx: &mut Context,
         request: RequestId,
-        (key, not): (ChildKey, Option<Epoch>),
+        (key, lookup): (ChildKey, Lookup),
         spec: &Arc<Spec>,
     ) {
         if !self.needs_start(&key, spec) {
-            return self.look_up(cx, request, key, not);
+            return self.look_up(cx, request, key, lookup);
         }
         let expected = self.expected_version(&key);
         let may_exist = expected.is_some() || self.sync.may_lack_early_starts() && self.table.live(&key).is_none();
         if may_exist && !cx.lacks(Rule::UnmergedAsksCount) {
-            return self.search(cx, request, key, Purpose::Start { spec: spec.clone(), not, expected });
+            return self.search(cx, request, key, Purpose::Start { spec: spec.clone(), lookup, expected });
         }
-        self.write_on_demand(cx, request, (key, not), spec);
+        self.write_on_demand(cx, request, (key, lookup), spec);
     }
 
     /// Returns the version of a child that another member is about to start, unless it has been merged.
@@ -87,7 +88,7 @@ impl Api<'_> {
         &mut self,
         cx: &mut Context,
         request: RequestId,
-        (key, not): (ChildKey, Option<Epoch>),
+        (key, lookup): (ChildKey, Lookup),
         spec: &Spec,
     ) {
         match self.checked(cx, &key, spec) {
@@ -96,7 +97,7 @@ impl Api<'_> {
                 self.writer().write(cx, &key, spec);
                 self.delivery().publish(cx, &key);
                 self.delivery().send_to_affected(cx, &key);
-                self.look_up(cx, request, key, not);
+                self.look_up(cx, request, key, lookup);
             }
             Err(why) => cx.reply(request, Reply::Found(Err(why))),
         }

@@ -9,8 +9,9 @@ use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::delivery::{Acks, Notice};
+use crate::proto::scope::waiters::Lookup;
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Epoch, InstanceId, Reply, RequestId, Wakeup};
+use crate::proto::{Dot, InstanceId, Reply, RequestId, Wakeup};
 use crate::spec::{ChildSpec, Spec};
 
 /// How many likely owners are asked in a large cluster, for a command that changes nothing.
@@ -36,11 +37,11 @@ pub(super) enum Purpose {
         replicated: usize,
     },
     Wait,
-    Lookup(Option<Epoch>),
+    Lookup(Lookup),
     /// A lookup that starts the child on demand if it is not found. `expected` is the unmerged version that it looks for.
     Start {
         spec: Arc<Spec>,
-        not: Option<Epoch>,
+        lookup: Lookup,
         expected: Option<Dot>,
     },
 }
@@ -151,21 +152,21 @@ impl Api<'_> {
     fn end_search(&mut self, cx: &mut Context, token: u64) {
         let Some(Search { request, key, purpose, .. }) = self.state.searches.remove(&token) else { return };
         // This node may have permitted a start during the search.
-        if let Purpose::Start { spec, not, expected } = &purpose
+        if let Purpose::Start { spec, lookup, expected } = &purpose
             && self.expected_version(&key).is_some_and(|version| Some(version) != *expected)
         {
-            return self.start_on_demand(cx, request, (key, *not), spec);
+            return self.start_on_demand(cx, request, (key, *lookup), spec);
         }
         self.state.unmerged.forget(&key);
         match purpose {
-            Purpose::Start { spec, not, .. } if self.needs_start(&key, &spec) => {
-                self.write_on_demand(cx, request, (key, not), &spec)
+            Purpose::Start { spec, lookup, .. } if self.needs_start(&key, &spec) => {
+                self.write_on_demand(cx, request, (key, lookup), &spec)
             }
             _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
             Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),
             Purpose::Update { spec, replicated } => self.update_child(cx, request, *spec, replicated),
             Purpose::Wait => self.wait_until_running(cx, request, key),
-            Purpose::Lookup(not) | Purpose::Start { not, .. } => self.look_up(cx, request, key, not),
+            Purpose::Lookup(lookup) | Purpose::Start { lookup, .. } => self.look_up(cx, request, key, lookup),
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Channel, Journal, REQUEST_TIMEOUT};
+use crate::proto::scope::waiters::Lookup;
 use crate::proto::store::{Answer, Difference, Operation};
 use crate::proto::{Command, Dot, Reply, RequestId, Rule, ScopeId, Time};
 use crate::spec::Kind;
@@ -259,9 +260,9 @@ impl Durability<'_> {
 
     fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
         // A call promises nothing about the record, so it does not wait for the commit.
-        if let Command::SeekOrStart { not, spec, .. } = &command {
+        if let Command::SeekOrStart { not, spec, is_knock, .. } = &command {
             if self.state.commands.open.remove(&request).is_some() {
-                self.api().start_on_demand(cx, request, (key, *not), spec);
+                self.api().start_on_demand(cx, request, (key, Lookup { not: *not, is_knock: *is_knock }), spec);
             }
             return;
         }

@@ -1,15 +1,28 @@
 //! Connects the claims and knocks for durable messages with the rest of the scope.
 
+use std::sync::Arc;
+
 use super::Durability;
 use crate::error::{CallError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store::{Findings, Wakes};
 use crate::proto::store::Answer;
+use crate::spec::{ChildId, Spec};
 
 impl Durability<'_> {
-    pub(crate) fn use_messages(&mut self) {
-        self.store.wakes.get_or_insert_with(Wakes::new);
+    pub(crate) fn use_messages(&mut self, starts: Vec<(ChildId, Arc<Spec>)>) {
+        self.store.wakes.get_or_insert_with(Wakes::new).starts.0 = starts;
+        self.api.hold_ready();
+    }
+
+    /// Lets this node be ready unless it lacks the tables or the rights for messages, or is about to find that out. A rollout then stops
+    /// at the first node. An outage of the store does not count, because the other nodes have it too.
+    pub(super) fn check_ready(&mut self, cx: &mut Context) {
+        let is_out = self.store.saves.health.has_failure() || self.state.status.refusal().is_some();
+        if self.store.wakes.as_ref().is_some_and(|it| it.refusal().is_none() && (!it.awaits_clock() || is_out)) {
+            self.api.release_ready(cx);
+        }
     }
 
     /// Whether this node wakes children for the messages of others. A claim that it could not follow up would delay them.
@@ -30,10 +43,9 @@ impl Durability<'_> {
     pub(super) fn note_commits(&mut self, cx: &mut Context, findings: &Findings) {
         let Some((wakes, (sent, now))) = self.store.wakes.as_mut().zip(findings.clock) else { return };
         wakes.note_clock(cx, self.table, sent, now);
-        for (key, exchange, wake_at) in &findings.commits {
+        for (key, exchange, committed) in &findings.commits {
             wakes.note_commit(cx, self.table, now, key, exchange);
-            // The run fetches what is due already.
-            wake_at.iter().filter(|at| **at > now).for_each(|at| wakes.claim_by(*at));
+            wakes.note_own_times(now, key, committed);
         }
     }
 

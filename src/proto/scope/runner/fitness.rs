@@ -47,6 +47,8 @@ const FAULTY_MAX: usize = 1_024;
 pub(super) struct Fitness {
     kinds: OrdMap<Kind, KindHealth>,
     store: StoreFitness,
+    /// The on-demand children that this node has declined because of their saved state, with the time of that.
+    unreadable: OrdMap<ChildKey, Time>,
     has_deferred: bool,
     /// Whether another member has started a kind that is broken here, so that children that back off here may have somewhere to go.
     needs_recheck: bool,

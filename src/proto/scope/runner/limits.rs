@@ -4,6 +4,8 @@
 //! limit, because it may be in use and has nowhere else to go. Idle ones are then stopped until the limit holds again. A child that backs
 //! off takes no room, and its next run waits like a new child.
 //!
+//! A child that a caller waits for gets room before those that only have durable messages, which still get one turn in eight.
+//!
 //! A child that another one waits for may exceed the limit, or children that call each other could take all room and never become idle.
 //! Each step of such a chain of calls gets more room than the one before.
 
@@ -14,6 +16,7 @@ use super::{Runner, RunnerState};
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::start_budget::LEVELS;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Run, Wait, WaitingFor, has_run};
@@ -29,6 +32,8 @@ const PUBLISH_AFTER: Duration = Duration::from_millis(50);
 const WAIT_MAX: Duration = Duration::from_secs(5);
 /// Each step in a chain of calls may exceed the limit by this part of it.
 const STEP_DIVISOR: usize = 8;
+/// How many children in a row may get room before the one that has waited longest.
+const OVERTAKES_MAX: u32 = 7;
 /// How often a full node logs that.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -43,8 +48,10 @@ struct Limit {
     count: usize,
     stopping: usize,
     waiting: OrdSet<(Time, ChildKey)>,
-    /// Those of them that other children wait for, the highest level first, and some that no longer wait.
+    /// Those of them that callers wait for, the highest level first, and some that no longer wait.
     awaited: OrdSet<(Reverse<u8>, Time, ChildKey)>,
+    /// How many of those in a row have overtaken the child that has waited longest.
+    overtakes: u32,
     /// Whether an eviction waits for the store, or for other stops.
     is_held: bool,
     retry: Duration,
@@ -61,14 +68,19 @@ impl Limit {
 
     /// Takes the child that starts next, if there is room for it, with its level.
     fn admit_next(&mut self) -> Option<(ChildKey, u8)> {
-        while self.awaited.first().is_some_and(|(Reverse(level), ..)| self.has_room(*level))
+        let may_go = |limit: &Limit, level| limit.has_room(level) && (level > 1 || limit.overtakes < OVERTAKES_MAX);
+        while self.awaited.first().is_some_and(|(Reverse(level), ..)| may_go(self, *level))
             && let Some((Reverse(level), since, key)) = self.awaited.pop_first()
         {
             if let Some((_, key)) = self.waiting.take(&(since, key)) {
+                let overtakes = self.waiting.first().is_some_and(|(first, _)| *first < since);
+                self.overtakes = if overtakes { self.overtakes + 1 } else { 0 };
                 return Some((key, level));
             }
         }
-        self.has_room(1).then(|| self.waiting.pop_first()).flatten().map(|(_, key)| (key, 1))
+        let (_, key) = self.has_room(1).then(|| self.waiting.pop_first())??;
+        self.overtakes = 0;
+        Some((key, 1))
     }
 
     /// Returns how many more children have to be stopped.
@@ -141,7 +153,7 @@ impl Runner<'_> {
         let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return };
         if run.room().is_none() {
             if limit.waiting.remove(&(run.started(), key.clone())) {
-                limit.awaited.retain(|(_, _, awaited)| awaited != key);
+                (1..=LEVELS).for_each(|level| _ = limit.awaited.remove(&(Reverse(level), run.started(), key.clone())));
             }
             return;
         }
@@ -160,11 +172,11 @@ impl Runner<'_> {
         self.admit_waiting(cx, &kind);
     }
 
-    /// Lets a child that waits for room go ahead, if another child waits for it.
+    /// Lets a child that waits for room go ahead, if a caller waits for it.
     pub(super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
-        let run = self.table.run(key).filter(|run| run.lacks_room());
-        let Some(run) = run.filter(|_| !cx.lacks(Rule::AwaitedStartsExceedLimit)) else { return };
-        let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 1);
+        let Some(run) = self.table.run(key).filter(|run| run.lacks_room()) else { return };
+        let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 0);
+        let level = level.map(|level| if cx.lacks(Rule::AwaitedStartsExceedLimit) { 1 } else { level });
         if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec().kind)) {
             limit.awaited.insert((Reverse(level), run.started(), key.clone()));
             self.admit_waiting(cx, &run.spec().kind.clone());

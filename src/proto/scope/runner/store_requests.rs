@@ -114,7 +114,8 @@ impl Runner<'_> {
         let is_checked =
             spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
         let other_kinds = self.roster.kinds().others().get(&spec.kind).filter(|_| is_checked).cloned();
-        store.saves.push(cx, (run, key), store.locks.token_of(key, run), Action::Load(other_kinds.unwrap_or_default()));
+        let load = Action::Load(other_kinds.unwrap_or_default());
+        store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), load);
         if self.state.is_unfit_for_store() {
             self.review_store(cx);
         }
@@ -123,11 +124,11 @@ impl Runner<'_> {
     /// Passes a save or commit of a run to the store.
     pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
         let Some(store) = &mut self.store else { return cx.output(action.answer(run, Err(SaveError::NoStore))) };
-        if let (Some(error), Action::Save(_, Some(_))) = (store.wakes.as_ref().and_then(Wakes::refusal), &action) {
+        if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal).filter(|_| action.needs_messages()) {
             return cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
         }
-        let bytes = (!action.keeps_state()).then(|| action.bytes());
-        if store.saves.push(cx, (run, key), store.locks.token_of(key, run), action) {
+        let bytes = (!action.is_bookkeeping()).then(|| action.bytes());
+        if store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), action) {
             self.save_began(cx, run, bytes);
         }
     }

@@ -234,11 +234,12 @@ impl Runner<'_> {
         self.table.mark(key);
     }
 
-    /// Handles a run that could not decode its arguments.
+    /// Handles a run that could not decode its arguments, or whose saved state is of a later version.
     fn run_declined(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         match self.table.run(key).map(Run::phase) {
             None => {}
             Some(Phase::Stopping) => self.end_run(cx, key),
+            Some(Phase::Running) => self.decline_for_state(cx, key, error),
             Some(_) => self.decline_unreadable(cx, key, error),
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! The runtime has at most one load or save of a run in progress. Time in a queue does not count against it: it fails only when the store
 //! has failed it, or every request like it, for the length of the lease.
+//!
+//! Large loads and saves have queues and requests of their own, so small ones never wait for a transfer. A load counts as small until the
+//! store has reported the size of its state.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,23 +13,30 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::health::Class;
-use super::{Channel, Health, REQUEST_TIMEOUT};
+use super::{Channel, Health, REQUEST_TIMEOUT, Wakes};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
-use crate::proto::store::messages::{Commit, Exchange, Fetched};
+use crate::proto::store::messages::{Commit, Committed, Exchange, Fetched};
 use crate::proto::store::{Basis, Load, Operation, Save};
 use crate::proto::{Output, RunId, Time};
 use crate::spec::Kind;
 
 mod answers;
+mod queue;
+
+use queue::Queue;
 
 /// The most runs in one request.
 const BATCH_MAX: usize = 1_024;
 /// A batch of saves ends at this size.
 const BYTES_TARGET: usize = 1 << 20;
+/// A batch of large loads ends at this size. It takes two statements, so it is larger.
+const LOAD_BYTES_TARGET: usize = 4 << 20;
+/// A larger save is large. One that acknowledges a whole fetch of messages is not.
+const SMALL_SAVE_BYTES_MAX: usize = 80 << 10;
 /// What each change of a message counts towards that, beside its content.
 const ROW_BYTES: usize = 256;
 /// The most fetches in one request, which bounds its answer.
@@ -49,16 +59,26 @@ impl Action {
         }
     }
 
-    /// Whether it only fetches messages or reports failures, so that nothing is lost if it fails.
-    pub(crate) fn keeps_state(&self) -> bool {
+    fn keeps_state(&self) -> bool {
         self.exchange().is_some_and(|exchange| exchange.keeps_state)
+    }
+
+    /// Whether it only fetches messages or reports on them, so that nothing is lost if it fails.
+    pub(crate) fn is_bookkeeping(&self) -> bool {
+        self.exchange().is_some_and(|exchange| exchange.is_bookkeeping())
+    }
+
+    /// Whether it needs the tables for messages. A fetch that only comes along with a save can be left out.
+    pub(crate) fn needs_messages(&self) -> bool {
+        self.exchange().is_some_and(|exchange| exchange.keeps_state || !exchange.changes.is_empty())
     }
 
     /// Returns about how many bytes it sends.
     pub(crate) fn bytes(&self) -> usize {
         let Action::Save(state, exchange) = self else { return 0 };
-        let of_messages = |Exchange { changes, failures, fetch, .. }: &Exchange| {
-            let rows = changes.sends.len() + changes.done.len() + changes.cancels.len() + failures.len();
+        let of_messages = |Exchange { changes, failures, returns, fetch, .. }: &Exchange| {
+            let rows =
+                changes.sends.len() + changes.done.len() + changes.cancels.len() + failures.len() + returns.len();
             let sent =
                 changes.sends.iter().map(|it| it.content.body.len() + it.spec.as_ref().map_or(0, |it| it.args.len()));
             sent.sum::<usize>() + rows * ROW_BYTES + fetch.as_ref().map_or(0, |_| BYTES_TARGET / FETCHES_MAX)
@@ -80,7 +100,10 @@ impl Action {
 struct Pending {
     run: RunId,
     key: ChildKey,
+    kind: Option<Kind>,
     action: Action,
+    /// About how many bytes it sends, or the size of the state that an earlier attempt has left out.
+    bytes: usize,
     /// The token of the run, if it had one when it asked.
     token: Option<u64>,
     number: u64,
@@ -113,7 +136,7 @@ struct User {
     is_patient: bool,
 }
 
-/// One request in flight. There are two, so that a large state does not hold up all others.
+/// One request in flight.
 #[derive(Debug, Default)]
 struct Lane {
     channel: Channel,
@@ -122,6 +145,21 @@ struct Lane {
     batch: Vec<Pending>,
     forgetting: Vec<(ChildKey, u64)>,
 }
+
+/// The small loads and saves, or the large ones.
+#[derive(Debug, Default)]
+struct Tier {
+    loads: Queue,
+    saves: Queue,
+    /// Two, so that one request is sent while the other is committed.
+    lanes: [Lane; 2],
+    /// Counts requests, so that loads, saves, unused slots and probes take turns.
+    turn: usize,
+}
+
+/// The positions of the tiers. Unused slots and probes go with the small requests.
+const SMALL: usize = 0;
+const LARGE: usize = 1;
 
 /// What the caller has to do after loads and saves have ended.
 #[derive(Debug, Default)]
@@ -134,8 +172,8 @@ pub(crate) struct Findings {
     pub(crate) other_kind: Vec<ChildKey>,
     /// The runs whose save has ended, and whether it is committed: `None` if it had nothing to lose.
     pub(crate) saves_ended: Vec<(RunId, Option<bool>)>,
-    /// The commits that are done, each with the wake time of its child.
-    pub(crate) commits: Vec<(ChildKey, Arc<Exchange>, Option<u64>)>,
+    /// The commits that are done, each with its result but without the fetched messages.
+    pub(crate) commits: Vec<(ChildKey, Arc<Exchange>, Committed)>,
     /// When their request was sent, and the store's time in its answer.
     pub(crate) clock: Option<(Time, u64)>,
     pub(crate) highest_token: u64,
@@ -148,16 +186,10 @@ pub(crate) struct Saves {
     /// How long a load or save is repeated.
     timeout: Duration,
     users: OrdMap<RunId, User>,
-    loads: VecDeque<Pending>,
-    saves: VecDeque<Pending>,
+    tiers: [Tier; 2],
     delayed: VecDeque<(Time, Pending)>,
     /// The slots without a state whose runs have ended, with their tokens.
     unused: OrdMap<ChildKey, u64>,
-    lanes: [Lane; 2],
-    /// Counts requests, so that loads, saves, unused slots and probes take turns.
-    turn: usize,
-    /// The most loads in the next request. It is lower after a full answer, which has made the store take tokens in vain.
-    loads_max: usize,
 }
 
 impl Pending {
@@ -166,6 +198,11 @@ impl Pending {
             Action::Load(_) => Class::Load,
             Action::Save(..) => Class::Save,
         }
+    }
+
+    fn tier(&self) -> usize {
+        let small_max = if self.class() == Class::Load { 0 } else { SMALL_SAVE_BYTES_MAX };
+        if self.bytes > small_max { LARGE } else { SMALL }
     }
 
     fn state(&self) -> Option<&Bytes> {
@@ -178,13 +215,14 @@ impl Pending {
 
 impl Saves {
     pub(super) fn new(timeout: Duration) -> Self {
-        Saves { timeout, loads_max: BATCH_MAX, ..Saves::default() }
+        Saves { timeout, ..Saves::default() }
     }
 
     /// Queues a load or save. `granted` is the token of an exclusive run. Returns whether it was accepted.
     pub(crate) fn push(
         &mut self,
         cx: &mut Context,
+        table: &Table,
         (run, key): (RunId, &ChildKey),
         granted: Option<u64>,
         action: Action,
@@ -200,17 +238,23 @@ impl Saves {
         }
         user.number += 1;
         let (key, token, number) = (key.clone(), user.token, user.number);
+        let (kind, bytes, asked) = (table.run(&key).map(|run| run.spec().kind.clone()), action.bytes(), cx.now());
         let pending =
-            Pending { run, key, action, token, number, asked: cx.now(), stuck_since: None, is_in_doubt: false };
+            Pending { run, key, kind, action, bytes, token, number, asked, stuck_since: None, is_in_doubt: false };
         self.queue_of(&pending).push_back(pending);
         true
     }
 
-    fn queue_of(&mut self, pending: &Pending) -> &mut VecDeque<Pending> {
+    fn queue_of(&mut self, pending: &Pending) -> &mut Queue {
+        let tier = &mut self.tiers[pending.tier()];
         match pending.action {
-            Action::Load(_) => &mut self.loads,
-            Action::Save(..) => &mut self.saves,
+            Action::Load(_) => &mut tier.loads,
+            Action::Save(..) => &mut tier.saves,
         }
+    }
+
+    fn lanes(&self) -> impl Iterator<Item = &Lane> {
+        self.tiers.iter().flat_map(|tier| &tier.lanes)
     }
 
     /// Returns the size of a run's state, or `None` if it has not loaded, and so has nothing to save.
@@ -236,92 +280,121 @@ impl Saves {
     /// Whether nothing but a probe waits for the store.
     pub(crate) fn is_idle(&self) -> bool {
         let is_free = |lane: &Lane| !lane.channel.is_busy() || lane.class == Some(Class::Probe);
-        !self.has_queued() && self.delayed.is_empty() && self.lanes.iter().all(is_free)
+        !self.has_queued(SMALL) && !self.has_queued(LARGE) && self.delayed.is_empty() && self.lanes().all(is_free)
     }
 
-    fn has_queued(&self) -> bool {
-        !(self.loads.is_empty() && self.saves.is_empty() && self.unused.is_empty())
+    fn has_queued(&self, tier: usize) -> bool {
+        let Tier { loads, saves, .. } = &self.tiers[tier];
+        !loads.is_empty() || !saves.is_empty() || tier == SMALL && !self.unused.is_empty()
     }
 
     /// Returns a function that says whether a request of a class is queued or in flight.
     fn tried(&self) -> impl Fn(Class) -> bool + use<> {
-        let mut tried = [!self.loads.is_empty(), !self.saves.is_empty(), false];
-        self.lanes.iter().filter_map(|lane| lane.class).for_each(|class| tried[class as usize] = true);
+        let [small, large] = &self.tiers;
+        let has_any = |one: &Queue, other: &Queue| !one.is_empty() || !other.is_empty();
+        let mut tried = [has_any(&small.loads, &large.loads), has_any(&small.saves, &large.saves), false];
+        self.lanes().filter_map(|lane| lane.class).for_each(|class| tried[class as usize] = true);
         move |class| tried[class as usize]
     }
 
     pub(crate) fn channels(&self) -> impl Iterator<Item = &Channel> {
-        self.lanes.iter().map(|lane| &lane.channel)
+        self.lanes().map(|lane| &lane.channel)
     }
 
     pub(crate) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
-        self.lanes.iter_mut().map(|lane| &mut lane.channel)
+        self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes).map(|lane| &mut lane.channel)
     }
 
     /// Returns the runs that wait for their first load, with their children.
     pub(crate) fn first_loads(&self) -> Vec<(RunId, ChildKey)> {
         let is_first = |pending: &&Pending| self.users.get(&pending.run).is_some_and(|user| !user.is_loaded);
-        let sent = self.lanes.iter().filter(|lane| lane.class == Some(Class::Load)).flat_map(|lane| &lane.batch);
-        self.loads.iter().chain(sent).filter(is_first).map(|pending| (pending.run, pending.key.clone())).collect()
+        let sent = self.lanes().filter(|lane| lane.class == Some(Class::Load)).flat_map(|lane| &lane.batch);
+        let queued = self.tiers.iter().flat_map(|tier| tier.loads.iter());
+        queued.chain(sent).filter(is_first).map(|pending| (pending.run, pending.key.clone())).collect()
     }
 
     /// Fails the loads of the runs for which `is_given_up` holds. Other loads of their requests are sent again.
     pub(crate) fn fail_loads(&mut self, cx: &mut Context, is_given_up: impl Fn(RunId) -> bool, error: &StoreError) {
-        for lane in &mut self.lanes {
-            if lane.class == Some(Class::Load) && lane.batch.iter().any(|pending| is_given_up(pending.run)) {
-                lane.class = None;
-                lane.channel.abandon();
-                self.loads.extend(lane.batch.drain(..));
+        for Tier { loads, lanes, .. } in &mut self.tiers {
+            for lane in lanes {
+                if lane.class == Some(Class::Load) && lane.batch.iter().any(|pending| is_given_up(pending.run)) {
+                    lane.class = None;
+                    lane.channel.abandon();
+                    lane.batch.drain(..).for_each(|pending| loads.push_back(pending));
+                }
+            }
+            for pending in loads.take_all() {
+                match is_given_up(pending.run) {
+                    true => {
+                        cx.output(Output::Loaded { run: pending.run, result: Err(LoadError::Store(error.clone())) })
+                    }
+                    false => loads.push_back(pending),
+                }
             }
         }
-        self.loads.retain(|Pending { run, .. }| {
-            let result = || Err(LoadError::Store(error.clone()));
-            is_given_up(*run).then(|| cx.output(Output::Loaded { run: *run, result: result() })).is_none()
-        });
+    }
+
+    /// Returns when a tier has its next request.
+    fn due(&self, tier: usize) -> Option<Time> {
+        let probe = || (tier == SMALL).then(|| self.health.probe_due(self.tried()))?;
+        self.has_queued(tier).then_some(Time::ZERO).or_else(probe)
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let due = if self.has_queued() { Some(Time::ZERO) } else { self.health.probe_due(self.tried()) };
-        let lanes = self.channels().map(|channel| channel.deadline(due));
-        lanes.chain([self.delayed.front().map(|(due, _)| *due)]).flatten().min()
+        let of_tier = |tier: usize| {
+            let due = self.due(tier);
+            self.tiers[tier].lanes.iter().map(move |lane| lane.channel.deadline(due))
+        };
+        of_tier(SMALL).chain(of_tier(LARGE)).chain([self.delayed.front().map(|(due, _)| *due)]).flatten().min()
     }
 
-    fn is_probe_due(&self, now: Time) -> bool {
-        self.health.probe_due(self.tried()).is_some_and(|due| due <= now)
-    }
-
-    /// Sends a batch on each free lane.
-    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64) {
+    /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
+    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, (floor, wakes): (u64, Option<&Wakes>)) {
         while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now())
             && let Some((_, pending)) = self.delayed.pop_front()
         {
             self.queue_of(&pending).push_front(pending);
         }
-        while (self.has_queued() || self.is_probe_due(cx.now()))
-            && let Some(lane) = self.lanes.iter().position(|lane| lane.channel.is_ready(cx.now()))
-        {
-            self.turn += 1;
-            let (class, operation) = match self.turn % 4 {
-                0 => (Some(Class::Load), self.next_loads(lane, table, floor)),
-                1 => (Some(Class::Save), self.next_saves(lane, table)),
-                2 => (None, self.next_unused(lane)),
-                _ => (Some(Class::Probe), self.is_probe_due(cx.now()).then_some(Operation::Probe)),
-            };
-            let (Some(operation), lane) = (operation, &mut self.lanes[lane]) else { continue };
-            let bytes: usize = lane.batch.iter().map(|pending| pending.action.bytes()).sum();
-            // The last attempt may have timed out on the other lane.
-            let least = REQUEST_TIMEOUT * if lane.batch.iter().any(|it| it.is_in_doubt) { 2 } else { 1 };
-            // The server needs time to write them, which shows no progress: a second for each megabyte.
-            let timeout = lane.channel.stretched(REQUEST_TIMEOUT).max(least) + Duration::from_micros(bytes as u64);
-            lane.class = class;
-            lane.channel.send(cx, table.scope(), timeout, operation);
+        for tier in [SMALL, LARGE] {
+            while self.due(tier).is_some_and(|due| due <= cx.now())
+                && let Some(lane) = self.tiers[tier].lanes.iter().position(|lane| lane.channel.is_ready(cx.now()))
+            {
+                self.take_turn(cx, table, (tier, lane), (floor, wakes));
+            }
         }
     }
 
-    fn next_loads(&mut self, lane: usize, table: &Table, floor: u64) -> Option<Operation> {
-        let mut loads = Vec::new();
-        while loads.len() < self.loads_max
-            && let Some(pending) = self.loads.pop_front()
+    fn take_turn(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        at @ (tier, lane): (usize, usize),
+        (floor, wakes): (u64, Option<&Wakes>),
+    ) {
+        self.tiers[tier].turn += 1;
+        let is_probe_due = || self.health.probe_due(self.tried()).is_some_and(|due| due <= cx.now());
+        let (class, operation) = match self.tiers[tier].turn % 4 {
+            0 => (Some(Class::Load), self.next_loads(at, table, floor)),
+            1 => (Some(Class::Save), self.next_saves(at, table, wakes)),
+            _ if tier == LARGE => return,
+            2 => (None, self.next_unused(lane)),
+            _ => (Some(Class::Probe), is_probe_due().then_some(Operation::Probe)),
+        };
+        let (Some(operation), lane) = (operation, &mut self.tiers[tier].lanes[lane]) else { return };
+        let bytes: usize = lane.batch.iter().filter(|it| it.class() == Class::Save).map(|it| it.bytes).sum();
+        // The last attempt may have timed out on the other lane.
+        let least = REQUEST_TIMEOUT * if lane.batch.iter().any(|it| it.is_in_doubt) { 2 } else { 1 };
+        // The server needs time to write them, which shows no progress: a second for each megabyte.
+        let timeout = lane.channel.stretched(REQUEST_TIMEOUT).max(least) + Duration::from_micros(bytes as u64);
+        lane.class = class;
+        lane.channel.send(cx, table.scope(), timeout, operation);
+    }
+
+    fn next_loads(&mut self, (tier, lane): (usize, usize), table: &Table, floor: u64) -> Option<Operation> {
+        let (Tier { loads: queue, lanes, .. }, mut loads, mut bytes) = (&mut self.tiers[tier], Vec::new(), 0);
+        while loads.len() < BATCH_MAX
+            && bytes < LOAD_BYTES_TARGET
+            && let Some(pending) = queue.pop()
         {
             let Some((user, run)) = self.users.get(&pending.run).zip(table.run(&pending.key)) else { continue };
             let Action::Load(other_kinds) = &pending.action else { continue };
@@ -329,17 +402,19 @@ impl Saves {
                 Some(token) => Basis::Token { token, number: pending.number },
                 None => Basis::First { run: pending.run, version: Some(run.version()) },
             };
-            loads.push(Load { key: pending.key.clone(), basis, other_kinds: other_kinds.clone() });
-            self.lanes[lane].batch.push(pending);
+            let (key, other_kinds) = (pending.key.clone(), other_kinds.clone());
+            loads.push(Load { key, basis, other_kinds, takes_large: tier == LARGE });
+            bytes += pending.bytes;
+            lanes[lane].batch.push(pending);
         }
         (!loads.is_empty()).then(|| Operation::Load { instance: table.me(), floor, loads })
     }
 
-    fn next_saves(&mut self, lane: usize, table: &Table) -> Option<Operation> {
-        let (mut saves, mut bytes) = (Vec::new(), 0);
+    fn next_saves(&mut self, (tier, lane): (usize, usize), table: &Table, wakes: Option<&Wakes>) -> Option<Operation> {
+        let (Tier { saves: queue, lanes, .. }, mut saves, mut bytes) = (&mut self.tiers[tier], Vec::new(), 0);
         while saves.len() < BATCH_MAX
             && bytes < BYTES_TARGET
-            && let Some(pending) = self.saves.pop_front()
+            && let Some(pending) = queue.pop()
         {
             let Some(user) = self.users.get_mut(&pending.run) else { continue };
             let (Some(token), state) = (user.token, pending.state().cloned()) else { continue };
@@ -348,31 +423,37 @@ impl Saves {
                 user.has_kind &= state.is_some();
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
             }
-            bytes += pending.action.bytes();
-            let run = if user.has_kind || state.is_none() { None } else { table.run(&pending.key) };
-            let kind = run.map(|run| run.spec().kind.clone());
+            bytes += pending.bytes;
+            let kind = pending.kind.clone().filter(|_| !user.has_kind && state.is_some());
             saves.push(Save { key: pending.key.clone(), token, number: pending.number, state, kind });
-            self.lanes[lane].batch.push(pending);
+            lanes[lane].batch.push(pending);
         }
-        let batch = &self.lanes[lane].batch;
-        if batch.iter().all(|pending| pending.action.exchange().is_none()) {
+        let (batch, is_refused) = (&self.tiers[tier].lanes[lane].batch, wakes.and_then(Wakes::refusal).is_some());
+        let is_plain = |it: &Pending| it.action.exchange().is_none() || is_refused && !it.action.needs_messages();
+        let Some(wakes) = wakes.filter(|_| !batch.iter().all(is_plain)) else {
             return (!saves.is_empty()).then_some(Operation::Save(saves));
-        }
-        Some(Operation::Commit(saves.into_iter().zip(batch).map(|(save, it)| self.commit(table, save, it)).collect()))
+        };
+        let commits = saves.into_iter().zip(batch).map(|(save, it)| self.commit(table, wakes, save, it));
+        Some(Operation::Commit(commits.collect()))
     }
 
-    fn commit(&self, table: &Table, save: Save, pending: &Pending) -> Commit {
+    fn commit(&self, table: &Table, wakes: &Wakes, save: Save, pending: &Pending) -> Commit {
         let Some((exchange, user)) = pending.action.exchange().cloned().zip(self.users.get(&pending.run)) else {
             return save.into();
         };
-        let run = table.run(&save.key).filter(|_| exchange.changes.sends.iter().any(|send| send.to == save.key));
-        let spec = run.map(|run| run.spec()).filter(|spec| spec.is_on_demand()).cloned();
-        Commit { save, confirmed: user.confirmed, spec, exchange }
+        let own = exchange.changes.sends.iter().filter(|send| send.to == save.key);
+        let spec = table.run(&save.key).map(|run| run.spec()).and_then(|spec| match spec.is_on_demand() {
+            true => own.clone().next().map(|_| spec),
+            // It may have been started as a plain child, whose kind has become an actor since.
+            false => wakes.starts.find(&save.key).filter(|start| start.kind == spec.kind),
+        });
+        let spec = spec.or_else(|| own.clone().find_map(|send| send.spec.as_ref()));
+        Commit { spec: spec.cloned(), save, confirmed: user.confirmed, exchange }
     }
 
     fn next_unused(&mut self, lane: usize) -> Option<Operation> {
         let slots: Vec<_> = std::iter::from_fn(|| self.unused.pop_first()).take(BATCH_MAX).collect();
-        self.lanes[lane].forgetting.clone_from(&slots);
+        self.tiers[SMALL].lanes[lane].forgetting.clone_from(&slots);
         (!slots.is_empty()).then_some(Operation::Forget(slots))
     }
 }

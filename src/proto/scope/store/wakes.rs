@@ -1,6 +1,9 @@
 //! Wakes the children whose durable messages are due: claims them in the store, and knocks (A8 to A11). It also follows the store's clock.
 //!
 //! Claims and knocks may be lost or repeated, because the store keeps a child's wake time until its messages are gone.
+//!
+//! A14: a group of receivers whose knocks are all taken is *behind*. The usual claims pass over its rows, and it makes claims of its own
+//! as it gets room.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,46 +14,73 @@ use crate::logging::{Escaped, line};
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
-use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
-use crate::proto::store::messages::{Claimed, Exchange, TIME_MAX, micros};
+use crate::proto::store::messages::{Claimed, Committed, Exchange, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, Rule, Time};
-use crate::spec::Spec;
+use crate::spec::{ChildId, Spec};
+
+mod cursor;
+mod knocks;
+mod soon;
+
+use cursor::Cursor;
+use knocks::{Knock, Knocks};
+use soon::Soon;
 
 /// The longest time between two claims. It bounds the delay of a message whose sender has crashed.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest one, so that alarms which are close together share a claim.
 const CLAIM_PAUSE: Duration = Duration::from_millis(20);
+/// The most children in a claim: half of a group's knocks, so that the nodes share a backlog.
+const CLAIMED_MAX: usize = 256;
 /// How often a claim also counts the overdue messages.
 const COUNT_INTERVAL: Duration = Duration::from_secs(5);
-/// A11: the most open knocks.
-const KNOCKS_MAX: usize = 512;
-/// Enough for a start or a move. A child that can't start takes one of the open knocks for this long.
-const KNOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// A failed knock is logged from this claim on, 15 s after the first. A failover takes less.
-const CLAIMS_REPORTED: u32 = 5;
 /// How often a warning is logged at most, and for how many children.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 const WARNED_CHILDREN_MAX: usize = 8;
 
-/// A knock that has no result yet.
-#[derive(Debug)]
-struct Knock {
-    start: Option<Arc<Spec>>,
-    claims: u32,
-    /// Whether another message has become due, which the fetch for this knock may miss.
-    is_repeated: bool,
+/// What a claim is for.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Purpose {
+    /// It takes no children, and only reads the clock.
+    #[default]
+    Clock,
+    /// It takes those of all groups that are not behind.
+    Usual,
+    Behind(WakeGroup),
+}
+
+/// The specs with which messages start children that have none in their wake row, each for the ids with a prefix.
+#[derive(Debug, Default)]
+pub(crate) struct Starts(pub(crate) Vec<(ChildId, Arc<Spec>)>);
+
+impl Starts {
+    pub(super) fn find(&self, key: &ChildKey) -> Option<&Arc<Spec>> {
+        let found = self.0.iter().filter(|(prefix, _)| key.id().as_bytes().starts_with(prefix.as_bytes()));
+        found.max_by_key(|(prefix, _)| prefix.as_bytes().len()).map(|(_, spec)| spec)
+    }
 }
 
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Wakes {
     pub(crate) channel: Channel,
+    pub(crate) starts: Starts,
+    /// When the last claim was sent, and for what.
     claimed: Option<Time>,
+    purpose: Purpose,
+    /// When the next usual claim is due.
     claim_at: Time,
     count_at: Time,
-    knocks: OrdMap<ChildKey, Knock>,
+    cursor: Cursor,
+    /// The groups that are behind, each with the time of its last claim.
+    behind: OrdMap<WakeGroup, (Cursor, Time)>,
+    /// The earliest wake time that this node has committed since its last claim began, which may have missed it.
+    committed: Option<u64>,
+    knocks: Knocks,
+    soon: Soon,
     /// What the store's clock showed at [`Time::ZERO`].
     origin: Option<u64>,
     /// Why the tables for messages can't be used.
@@ -58,24 +88,30 @@ pub(crate) struct Wakes {
     /// The number of overdue messages, and how long ago the oldest was due.
     overdue: (u64, Duration),
     overdue_warnings: LogThrottle<()>,
+    refusal_warnings: LogThrottle<()>,
     failure_warnings: LogThrottle<ChildKey>,
-    knock_warnings: LogThrottle<ChildKey>,
 }
 
 impl Wakes {
     pub(crate) fn new() -> Self {
         Wakes {
             channel: Channel::default(),
+            starts: Starts::default(),
             claimed: None,
+            purpose: Purpose::Clock,
             claim_at: Time::ZERO,
             count_at: Time::ZERO,
-            knocks: OrdMap::new(),
+            cursor: Cursor::default(),
+            behind: OrdMap::new(),
+            committed: None,
+            knocks: Knocks::new(LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX)),
+            soon: Soon::default(),
             origin: None,
             refusal: None,
             overdue: (0, Duration::ZERO),
             overdue_warnings: LogThrottle::new(WARN_INTERVAL, 1),
+            refusal_warnings: LogThrottle::new(WARN_INTERVAL, 1),
             failure_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX),
-            knock_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX),
         }
     }
 
@@ -84,7 +120,7 @@ impl Wakes {
         self.origin.is_none() && self.refusal.is_none()
     }
 
-    /// Returns why a commit would fail, and with it the plain saves in its batch. A node that has used the tables keeps trying instead.
+    /// Returns why a commit with messages would fail. A node that has used the tables keeps trying instead.
     pub(crate) fn refusal(&self) -> Option<&StoreError> {
         self.refusal.as_ref().filter(|_| self.origin.is_none())
     }
@@ -93,28 +129,103 @@ impl Wakes {
         self.overdue
     }
 
-    fn room(&self, cx: &Context) -> usize {
-        if cx.lacks(Rule::KnocksAreBounded) { KNOCKS_MAX } else { KNOCKS_MAX - self.knocks.len() }
+    /// Returns how many children a usual claim may take.
+    fn usual_room(&self, cx: &Context) -> usize {
+        if self.knocks.has_groups { CLAIMED_MAX } else { self.knocks.room(cx, &WakeGroup::default()).div_ceil(2) }
     }
 
-    /// `may_claim` says whether this node can reach children. If not, it only reads the clock.
-    pub(crate) fn deadline(&self, cx: &Context, may_claim: bool) -> Option<Time> {
-        let wanted = |last: Time| match may_claim && self.room(cx) > 0 || self.awaits_clock() {
+    /// Returns the group that is behind, has room and has waited longest for its claim.
+    fn next_behind(&self, cx: &Context) -> Option<&WakeGroup> {
+        let with_room = self.behind.iter().filter(|(group, _)| self.knocks.wants_more(cx, group));
+        with_room.min_by_key(|(_, (_, claimed))| *claimed).map(|(group, _)| group)
+    }
+
+    fn claim_due(&self, cx: &Context, may_claim: bool) -> Option<Time> {
+        let wanted = |last: Time| match may_claim && self.usual_room(cx) > 0 || self.awaits_clock() {
+            true if may_claim && self.next_behind(cx).is_some() => last + CLAIM_PAUSE,
             true => self.claim_at.clamp(last + CLAIM_PAUSE, last + CLAIM_INTERVAL),
             false => last + CLAIM_INTERVAL,
         };
         self.channel.deadline(Some(self.claimed.map_or(Time::ZERO, wanted)))
     }
 
+    /// `may_claim` says whether this node can reach children. If not, it only reads the clock.
+    pub(crate) fn deadline(&self, cx: &Context, may_claim: bool) -> Option<Time> {
+        self.claim_due(cx, may_claim).into_iter().chain(self.knocks.deadline()).chain(self.soon.deadline()).min()
+    }
+
     /// Sends a claim if one is due.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_claim: bool) {
-        if self.channel.is_busy() || self.deadline(cx, may_claim).is_none_or(|due| due > cx.now()) {
+        self.knocks.expire(cx, table);
+        while let Some(key) = self.soon.pop_due(cx.now()) {
+            // If the run has ended or the knock finds no room, the child's wake time follows within a second.
+            if table.run(&key).is_some() {
+                _ = self.knock(cx, table, &key, Knock { start: None, claims: 0 });
+            }
+        }
+        if self.channel.is_busy() || self.claim_due(cx, may_claim).is_none_or(|due| due > cx.now()) {
             return;
         }
-        (self.claimed, self.claim_at) = (Some(cx.now()), cx.now() + CLAIM_INTERVAL);
-        let count_max = if may_claim { self.room(cx).div_ceil(2) } else { 0 };
-        let claim = Operation::Claim { count_max, counts_overdue: self.count_at <= cx.now() };
+        if let Some(at) = self.committed.take() {
+            self.cursor.rewind(at);
+            self.behind.values_mut().for_each(|(cursor, _)| cursor.rewind(at));
+        }
+        // Usual claims get every other turn, however many groups are behind.
+        let is_usual_due = self.claim_at <= cx.now() && self.purpose != Purpose::Usual;
+        self.purpose = match self.next_behind(cx).filter(|_| !is_usual_due) {
+            _ if !may_claim || self.usual_room(cx) == 0 => Purpose::Clock,
+            Some(group) => Purpose::Behind(group.clone()),
+            None => Purpose::Usual,
+        };
+        let (count_max, scan) = self.begin_scan(cx);
+        let claim = Operation::Claim { count_max, counts_overdue: self.count_at <= cx.now(), scan };
+        self.claimed = Some(cx.now());
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), claim);
+    }
+
+    fn begin_scan(&mut self, cx: &Context) -> (usize, Scan) {
+        let may_sweep = !cx.lacks(Rule::ClaimsSweep);
+        if let Purpose::Behind(group) = &self.purpose
+            && let Some((cursor, claimed)) = self.behind.get_mut(group)
+        {
+            *claimed = cx.now();
+            let scan = Scan { from: cursor.begin(cx.now(), may_sweep), groups: vec![group.clone()], is_inverted: true };
+            return (self.knocks.room(cx, group).div_ceil(2), scan);
+        } else if self.purpose == Purpose::Clock {
+            // The claims begin as soon as they may.
+            self.claim_at = cx.now();
+            return (0, Scan::default());
+        }
+        self.claim_at = cx.now() + CLAIM_INTERVAL;
+        let (from, groups) = (self.cursor.begin(cx.now(), may_sweep), self.behind.keys().cloned().collect());
+        (self.usual_room(cx), Scan { from, groups, is_inverted: false })
+    }
+
+    fn end_scan(&mut self, cx: &Context, sent: Time, scanned: Scanned, clock: u64) {
+        self.knocks.has_groups = scanned != Scanned::Unsupported && !cx.lacks(Rule::KindsKnockApart);
+        if !self.knocks.has_groups {
+            self.behind.clear();
+        }
+        let up_to = match scanned {
+            Scanned::All => None,
+            Scanned::UpTo(position) => Some(position),
+            Scanned::Unsupported => return,
+        };
+        match &self.purpose {
+            Purpose::Clock => {}
+            Purpose::Usual => {
+                if self.cursor.end((sent, cx.now()), up_to, clock) {
+                    self.claim_at = cx.now();
+                }
+            }
+            Purpose::Behind(group) => {
+                if self.behind.get_mut(group).is_some_and(|(cursor, _)| !cursor.end((sent, cx.now()), up_to, clock)) {
+                    self.behind.remove(group);
+                    // The usual claims go on from where this one has ended, which includes what was committed meanwhile.
+                    self.claim_at = cx.now();
+                }
+            }
+        }
     }
 
     /// Handles the result of a claim.
@@ -124,13 +235,18 @@ impl Wakes {
             _ => Err(unexpected()),
         });
         if let Err(error @ StoreError::Permission(_)) = &result {
-            self.refusal = Some(error.clone());
+            self.note_refusal(cx, table, error);
         }
-        let Some((sent, Claimed { now, wakes, next, overdue })) = self.channel.finish(cx, result) else {
+        let Some((sent, Claimed { now, wakes, scanned, next, overdue })) = self.channel.finish(cx, result) else {
             return self.claim_at = cx.now();
         };
         self.note_clock(cx, table, sent, now);
-        wakes.into_iter().for_each(|(key, wake)| self.knock(cx, table, &key, wake.spec, wake.claims));
+        self.end_scan(cx, sent, scanned, now);
+        for (key, Wake { spec, claims, .. }) in wakes {
+            if let Err((group, knock)) = self.knock(cx, table, &key, Knock { start: spec, claims }) {
+                self.knocks.queue(key, &group, knock);
+            }
+        }
         next.into_iter().for_each(|at| self.claim_by(at));
         let Some((messages, oldest)) = overdue else { return };
         let (before, late) = (self.overdue.0, Duration::from_micros(now.saturating_sub(oldest)));
@@ -145,6 +261,21 @@ impl Wakes {
         }
     }
 
+    fn note_refusal(&mut self, cx: &Context, table: &Table, error: &StoreError) {
+        self.refusal = Some(error.clone());
+        if self.refusal_warnings.note(cx.now(), ()).is_some() {
+            line!(
+                SCOPE,
+                [scope = table.scope_name(), error = error.clone()],
+                error!(
+                    scope = &*scope, %error,
+                    "actors and durable messages can't use the tables durable_messages and wakes, and a node that starts stays not \
+                     ready; run the SQL of Store::schema_sql, and GRANT the rights on all tables and functions again"
+                )
+            );
+        }
+    }
+
     /// Moves the estimate of the store's clock as little as possible, given that it showed `time` between `sent` and now.
     pub(crate) fn note_clock(&mut self, cx: &mut Context, table: &Table, sent: Time, time: u64) {
         let origin_if = |at: Time| time.min(TIME_MAX).saturating_sub(micros(at.since(Time::ZERO)));
@@ -155,9 +286,27 @@ impl Wakes {
     }
 
     /// Claims again when the store's clock shows this time, at the latest.
-    pub(crate) fn claim_by(&mut self, at: u64) {
-        self.claim_at =
-            self.claim_at.min(Time::ZERO + Duration::from_micros(at.saturating_sub(self.origin.unwrap_or(0))));
+    fn claim_by(&mut self, at: u64) {
+        self.claim_at = self.claim_at.min(self.local(at));
+    }
+
+    /// Returns when the store's clock shows this time.
+    fn local(&self, at: u64) -> Time {
+        Time::ZERO + Duration::from_micros(at.saturating_sub(self.origin.unwrap_or(0)))
+    }
+
+    /// Claims a wake time that this node has committed.
+    fn note_wake(&mut self, at: u64) {
+        self.committed = Some(self.committed.map_or(at, |earlier| earlier.min(at)));
+        self.claim_by(at);
+    }
+
+    /// Acts on the times that a commit has returned for its own child. The run fetches what is due already.
+    pub(crate) fn note_own_times(&mut self, now: u64, key: &ChildKey, committed: &Committed) {
+        committed.wake_at.iter().filter(|at| **at > now).for_each(|at| self.note_wake(*at));
+        if committed.fetched.has_more.is_some() {
+            self.soon.set(key, committed.knock_at.map(|at| self.local(at)));
+        }
     }
 
     /// Acts on a commit that the store has made at its time `now`. The sender learns of its own messages from the answer.
@@ -176,11 +325,15 @@ impl Wakes {
         let mut receivers = OrdMap::new();
         for send in changes.sends.iter().filter(|send| send.to != *from) {
             match send.due.filter(|due| *due > now) {
-                Some(due) => self.claim_by(due),
+                Some(due) => self.note_wake(due),
                 None => _ = receivers.insert(send.to.clone(), send.spec.clone()),
             }
         }
-        receivers.into_iter().for_each(|(to, start)| self.knock(cx, table, &to, start, 0));
+        for (to, start) in receivers {
+            if self.knock(cx, table, &to, Knock { start, claims: 0 }).is_err() {
+                self.note_wake(now);
+            }
+        }
         if let Some((id, error)) = failures.first().cloned()
             && self.failure_warnings.note(cx.now(), from.clone()).is_some()
         {
@@ -192,31 +345,31 @@ impl Wakes {
         }
     }
 
-    fn knock(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, start: Option<Arc<Spec>>, claims: u32) {
-        if let Some(open) = self.knocks.get_mut(key) {
-            *open = Knock { start: start.or(open.start.take()), claims: claims.max(open.claims), is_repeated: true };
-        } else if self.room(cx) == 0 {
-            self.claim_at = cx.now();
-        } else {
-            self.knocks.insert(key.clone(), Knock { start: start.clone(), claims, is_repeated: false });
-            cx.output(Output::Knock { scope: table.scope(), id: key.id().clone(), start, timeout: KNOCK_TIMEOUT });
+    /// Knocks, or returns the knock with its group, which is then behind.
+    fn knock(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        key: &ChildKey,
+        mut knock: Knock,
+    ) -> Result<(), (WakeGroup, Knock)> {
+        let kind = knock.start.as_ref().map(|spec| spec.kind.clone());
+        // Children without a spec share their groups, so those that are down must not take the places of the others.
+        let is_down = || !table.claims(key).any(|(_, claim)| claim.state == ClaimState::Running);
+        let is_repeat = knock.claims > 1 || kind.is_none() && is_down();
+        let group = self.knocks.counted_in(WakeGroup { kind, is_repeat });
+        if knock.start.is_none() && table.live(key).is_none() {
+            knock.start = self.starts.find(key).cloned();
         }
+        let Err(knock) = self.knocks.try_knock(cx, table, (key, &group), knock) else { return Ok(()) };
+        if self.knocks.has_groups {
+            self.behind.entry(group.clone()).or_insert_with(|| (self.cursor.fork(cx.now()), Time::ZERO));
+        }
+        Err((group, knock))
     }
 
-    /// Handles the result of a knock. A later claim repeats one that has failed.
+    /// Handles the result of a knock.
     pub(crate) fn knocked(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, result: Result<(), CallError>) {
-        let Some(Knock { start, claims, is_repeated }) = self.knocks.remove(key) else { return };
-        cx.count().knocks_failed += u64::from(result.is_err());
-        match result {
-            Ok(()) if is_repeated => self.knock(cx, table, key, start, claims),
-            Err(error) if claims >= CLAIMS_REPORTED && self.knock_warnings.note(cx.now(), key.clone()).is_some() => {
-                line!(
-                    SCOPE,
-                    [scope = table.scope_name(), child = key.id().clone(), error],
-                    warn!(scope = &*scope, child = %Escaped(&child), error = %Escaped(&error), "durable messages wait for a child that can't be reached; see the error")
-                );
-            }
-            _ => {}
-        }
+        self.knocks.end(cx, table, key, result);
     }
 }

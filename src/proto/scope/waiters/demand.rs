@@ -3,6 +3,7 @@
 //! Without that, children whose `init` calls a sibling can hold every start slot while the sibling waits for one. The caller's node
 //! reminds the child's node for as long as the call waits. A child has a *level*: 1 if any call waits for it, and one more than the
 //! caller's if the call comes from a child. Higher levels may use more of the reserve, so a chain of calls always makes progress.
+//! An on-demand child for which only durable messages wait has level 0, and each kind gets a few slots of the reserve for those.
 //!
 //! A slot of the reserve neither permits a start nor shortens a backoff. The child is asked for like any other.
 
@@ -30,6 +31,8 @@ const DOUBT_PAUSE: Duration = Duration::from_millis(320);
 const WANTED_FOR: Duration = Duration::from_millis(3_500);
 /// How many children that other children have called are remembered. Further ones are at level 1.
 const DEPENDENCIES_MAX: usize = 65_536;
+/// The most slots of the reserve that one kind gets at level 0. A backlog for a kind whose starts hang would otherwise take all.
+const KNOCKED_MAX: usize = 8;
 
 /// A level, and until when it applies.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +85,7 @@ impl Demand {
     /// Returns the level of the children that this one calls.
     pub(crate) fn level_below(&self, table: &Table, key: &ChildKey) -> u8 {
         let for_room = table.run(key).and_then(|run| run.room()).unwrap_or(1);
-        (self.admitted.get(key).map_or(1, |admitted| admitted.level).max(for_room) + 1).min(LEVELS)
+        (self.admitted.get(key).map_or(1, |admitted| admitted.level).max(for_room).max(1) + 1).min(LEVELS)
     }
 
     /// Returns the level at which calls wait for a child.
@@ -96,7 +99,7 @@ impl Demand {
             return;
         }
         let known = self.wanted.get(key).filter(|(known, _)| known.until > now);
-        let (before, since) = known.map_or((1, now), |(known, since)| (known.level, *since));
+        let (before, since) = known.map_or((0, now), |(known, since)| (known.level, *since));
         let wanted = Level { level: level.clamp(before, LEVELS), until: now + WANTED_FOR };
         self.wanted.insert(key.clone(), (wanted, since));
         table.mark(key);
@@ -112,13 +115,18 @@ impl Demand {
 
     /// Returns the level of the child that is next in line for the reserve, and since when it is wanted.
     pub(crate) fn next_for_reserve(&self) -> Option<(Reverse<u8>, Time)> {
-        self.blocked.first().map(|(level, since, _)| (*level, *since))
+        self.blocked.first().map(|(Reverse(level), since, _)| (Reverse(1.max(*level)), *since))
     }
 
     /// Gives that child a slot of the reserve and returns it, if it still needs one.
     pub(crate) fn admit_next(&mut self, cx: &mut Context, table: &Table) -> Option<ChildKey> {
         let (_, _, key) = self.blocked.pop_first()?;
         let (level, _) = self.needs_reserve(cx.now(), table, &key)?;
+        let kind = |key| table.record(key).map(|record| &record.value.spec.kind);
+        let knocked = self.admitted.iter().filter(|(other, admitted)| admitted.level == 0 && kind(other) == kind(&key));
+        if level == 0 && knocked.count() >= KNOCKED_MAX {
+            return None;
+        }
         cx.budget_mut().take_reserve();
         cx.count().starts_from_reserve += 1;
         cx.set_scope_timer(table.scope(), SLOW_START, Wakeup::Ask, ScopeTimer::Reserve(key.clone()));
@@ -162,10 +170,10 @@ impl Waiters {
     /// `init`, because elsewhere it is the usual end of a batch start.
     fn level_of(&self, cx: &Context, key: &ChildKey) -> Option<u8> {
         let waiters = self.for_run.get(key)?;
-        let is_called = || waiters.iter().any(|request| self.lookups.contains_key(request));
+        let lookups = waiters.iter().filter_map(|request| self.lookups.get(request));
         match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now()) {
             Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
-            _ => is_called().then_some(1),
+            _ => lookups.map(|it| u8::from(!it.is_knock || cx.lacks(Rule::CallersGoFirst))).max(),
         }
     }
 

@@ -6,9 +6,8 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::Transaction;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::TOKEN_EPOCH;
-use crate::proto::store::messages::{MessageId, MessageRow, OVERDUE_MAX, Wake};
+use crate::proto::store::messages::{MessageId, MessageRow, OVERDUE_MAX, Wake, WakePosition};
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
-use crate::spec::ChildId;
 
 /// The messages of one scope, with the same indexes as in a database.
 #[derive(Clone, Debug, Default)]
@@ -18,7 +17,7 @@ pub struct MemoryMessages {
     by_due: BTreeSet<(u64, MessageId)>,
     alarms: BTreeMap<(ChildKey, String), MessageId>,
     wakes: BTreeMap<ChildKey, Wake>,
-    by_wake: BTreeSet<(u64, ChildId)>,
+    by_wake: BTreeSet<WakePosition>,
 }
 
 impl MemoryMessages {
@@ -99,15 +98,15 @@ impl MessageTables for Transaction<'_> {
     fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()> {
         let all = &mut self.scope.messages;
         if let Some(old) = all.wakes.get(key) {
-            all.by_wake.remove(&(old.at, key.id().clone()));
+            all.by_wake.remove(&(old.at, Some(key.id().clone())));
         }
-        all.by_wake.extend(wake.map(|wake| (wake.at, key.id().clone())));
+        all.by_wake.extend(wake.map(|wake| (wake.at, Some(key.id().clone()))));
         super::set(&mut all.wakes, key.clone(), wake)
     }
 
-    fn wakes(&mut self, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
+    fn wakes(&mut self, from: &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
         let all = &self.scope.messages;
-        let keys = all.by_wake.iter().map(|(_, id)| ChildKey::new(id.clone()));
+        let keys = all.by_wake.range((Excluded(from), Unbounded)).filter_map(|(_, id)| id.clone().map(ChildKey::new));
         keys.map(|key| (key.clone(), all.wakes[&key].clone())).all(visit);
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
     Claimed, Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageRow, OVERDUE_AFTER,
-    Outgoing, Wake, micros,
+    Outgoing, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
 };
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Saved};
 use crate::spec::Spec;
@@ -19,6 +19,11 @@ use crate::spec::Spec;
 const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(3_600) };
 /// A11: the delay before a child is woken again.
 const WAKE: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(30) };
+
+/// A17: a message that is due within this time is left to the node of its receiver.
+const SOON: Duration = Duration::from_millis(500);
+/// A17: a wake time is left alone if it is at least this long after the time of such a message.
+const SLACK: Duration = Duration::from_millis(250);
 
 /// Is given rows until it returns `false`.
 pub type Visit<'a, T> = &'a mut dyn FnMut(T) -> bool;
@@ -49,8 +54,8 @@ pub trait MessageTables {
     fn wake(&mut self, key: &ChildKey) -> Result<Option<Wake>>;
     /// Inserts, replaces or deletes the wake row of a child.
     fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()>;
-    /// Visits the wake rows, by their time and the bytes of their child's id.
-    fn wakes(&mut self, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()>;
+    /// Visits the wake rows, by their time and the bytes of their child's id, from a position on.
+    fn wakes(&mut self, from: &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()>;
 }
 
 // Commits.
@@ -107,10 +112,15 @@ impl<T: Tables> Transaction<'_, T> {
             let (next_at, error) = (retry_at(now, &row), Some(error.clone()));
             self.tables.set_message(*id, Some(&MessageRow { next_at, error, fetched: None, ..row }))?;
         }
+        for id in exchange.returns.iter().filter(|_| !self.rules.lacks(Rule::StopsGiveBack)) {
+            let row = self.tables.message(*id)?.filter(|row| row.fetched.is_some_and(|(token, _)| token == save.token));
+            row.map(|row| self.tables.set_message(*id, Some(&given_back(row)))).transpose()?;
+        }
         for (id, Outgoing { to, spec, due, content }) in commit.sends() {
             let (to, content, due) = (to.clone(), content.clone(), due.unwrap_or(now));
             let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
-            self.put(&row, spec.as_ref())?;
+            // `finish` sets the wake row of the sender.
+            if row.to == save.key { self.tables.set_message(id, Some(&row)) } else { self.put(&row, spec.as_ref()) }?;
         }
         Ok(())
     }
@@ -126,7 +136,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// Removes the alarms of a child whose state is deleted outside a commit.
     pub(super) fn cancel_alarms(&mut self, key: &ChildKey) -> Result<()> {
-        if self.cancel(key, None)? { self.reset_wake(key, false, None).map(drop) } else { Ok(()) }
+        if self.cancel(key, None)? { self.reset_wake(key) } else { Ok(()) }
     }
 
     /// Writes a message, and lowers the wake time of its receiver. A sender's spec replaces no other, because it may be wrong.
@@ -137,36 +147,40 @@ impl<T: Tables> Transaction<'_, T> {
         self.tables.set_wake(&row.to, Some(&Wake { at, spec: wake.spec.or_else(|| spec.cloned()), ..wake }))
     }
 
-    fn finish(&mut self, Commit { save, spec, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
-        let (key, mark) = (&save.key, (save.token, save.number));
-        let (mut messages, mut has_more, mut wake_at) = (Vec::new(), true, None);
+    fn finish(&mut self, commit @ Commit { save, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
+        let (key, mark, now) = (&save.key, (save.token, save.number), self.tables.now());
+        // A16: whatever puts a message behind the cursor lowers the wake time, and only a claim raises that again.
+        let shown = self.tables.wake(key)?.map_or(now, |wake| if wake.claims > 0 { 0 } else { wake.at.min(now) });
+        let (cursor, mut committed) = (commit.cursor().min(shown), Committed::from(Saved::Done));
+        let (mut messages, mut has_more) = (Vec::new(), None);
         match &exchange.fetch {
             Some(held) if is_new || self.rules.lacks(Rule::RepeatedFetchesAreEqual) => {
-                (messages, has_more) = self.fetch(key, mark, held)?;
-                wake_at = self.reset_wake(key, true, spec.as_ref())?.0;
+                (messages, has_more) = self.fetch((key, cursor), mark, held).map(|(rows, more)| (rows, Some(more)))?;
+                committed = self.renew_wake(commit, cursor)?;
             }
             Some(_) => self.tables.queue(key, 0, &mut |row| {
                 messages.extend((row.fetched == Some(mark)).then_some(row));
                 true
             })?,
-            None if is_new => (wake_at, has_more) = self.reset_wake(key, false, spec.as_ref())?,
+            None if is_new => committed = self.renew_wake(commit, cursor)?,
             None => {}
         }
         messages.sort_by_key(|row| (row.due, row.id));
-        Ok(Committed { saved: Saved::Done, fetched: Fetched { messages, has_more: Some(has_more) }, wake_at })
+        let has_more = has_more.or(committed.fetched.has_more).or(Some(true));
+        Ok(Committed { fetched: Fetched { messages, has_more, ..committed.fetched }, ..committed })
     }
 
     /// A6, A7: takes the next due messages. Returns them, and whether there are more.
     fn fetch(
         &mut self,
-        key: &ChildKey,
+        (key, cursor): (&ChildKey, u64),
         mark: (u64, u64),
         held: &BTreeSet<MessageId>,
     ) -> Result<(Vec<MessageRow>, bool)> {
         let (now, rules) = (self.tables.now(), self.rules);
         let (mut rows, mut bytes, mut has_more) = (Vec::<MessageRow>::new(), 0, false);
         let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
-        self.tables.queue(key, 0, &mut |row| {
+        self.tables.queue(key, cursor, &mut |row| {
             if row.next_at > now && !(row.attempts == 0 && rules.lacks(Rule::OnlyDueAreFetched)) {
                 return false;
             } else if held.contains(&row.id) && !rules.lacks(Rule::HeldAreNotFetched) {
@@ -188,19 +202,41 @@ impl<T: Tables> Transaction<'_, T> {
         Ok((rows, has_more))
     }
 
-    /// A8: sets the wake time of a child from its messages. Returns it, and whether a message is due.
+    /// A8, A17: sets the wake time of a child that commits. The result says in `has_more` whether a message is due.
     ///
-    /// A run goes on fetching by itself, so for due messages the time matters only if the run ends. Only a fetch postpones it then.
-    fn reset_wake(&mut self, key: &ChildKey, is_fetch: bool, spec: Option<&Arc<Spec>>) -> Result<(Option<u64>, bool)> {
+    /// A run goes on fetching by itself, and its node knocks for what is due soon. The time then matters only if the run ends, so it is
+    /// moved seldom: in PostgreSQL each move leaves a dead row, which later commits pass while a snapshot is open.
+    fn renew_wake(&mut self, Commit { save, spec, exchange, .. }: &Commit, cursor: u64) -> Result<Committed> {
+        let (key, now, is_fetch) = (&save.key, self.tables.now(), exchange.fetch.is_some());
+        let (old, soon, latest) = (self.tables.wake(key)?, now + micros(SOON), now + micros(WAKE.min));
+        // The cursor is only a hint, so it never decides that nothing is to be done soon.
+        let first = match self.first_from(key, cursor)? {
+            Some(first) if first <= soon => Some(first),
+            _ => self.first_from(key, 0)?,
+        };
+        let has_due = first.is_some_and(|at| at <= now);
+        let next = if has_due { self.first_from(key, now + 1)? } else { first };
+        let knock_at = next.filter(|at| *at <= soon);
+        let is_covered = knock_at.is_some() || has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
+        let earliest = if has_due && !is_fetch { 0 } else { knock_at.unwrap_or(now) + micros(SLACK) };
+        let kept = old.as_ref().map(|old| old.at).filter(|at| (earliest..=latest).contains(at));
+        let at = is_covered.then(|| kept.unwrap_or(latest)).into_iter().chain(next.filter(|at| *at > soon)).min();
+        let spec = spec.clone().or_else(|| old.as_ref()?.spec.clone());
+        let new = at.map(|at| Wake { at, claims: 0, spec });
+        if new != old {
+            self.tables.set_wake(key, new.as_ref())?;
+        }
+        let fetched = Fetched { messages: Vec::new(), has_more: Some(has_due), cursor: first.unwrap_or(now).min(now) };
+        Ok(Committed { saved: Saved::Done, fetched, wake_at: at, knock_at })
+    }
+
+    /// A8: sets the wake time of a child from its messages, after someone else has removed some.
+    fn reset_wake(&mut self, key: &ChildKey) -> Result<()> {
         let (now, old) = (self.tables.now(), self.tables.wake(key)?);
         let has_due = self.first_from(key, 0)?.is_some_and(|at| at <= now);
-        let kept = old.as_ref().filter(|_| !is_fetch).map_or(u64::MAX, |old| old.at);
-        let is_covered = has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
-        let again = is_covered.then(|| kept.min(now + micros(WAKE.min)));
+        let again = has_due.then(|| old.as_ref().map_or(u64::MAX, |old| old.at).min(now + micros(WAKE.min)));
         let at = again.into_iter().chain(self.first_from(key, now + 1)?).min();
-        let spec = spec.cloned().or_else(|| old?.spec);
-        self.tables.set_wake(key, at.map(|at| Wake { at, claims: 0, spec }).as_ref())?;
-        Ok((at, has_due))
+        self.tables.set_wake(key, at.map(|at| Wake { at, claims: 0, spec: old.and_then(|old| old.spec) }).as_ref())
     }
 
     fn first_from(&mut self, key: &ChildKey, from: u64) -> Result<Option<u64>> {
@@ -213,6 +249,13 @@ impl<T: Tables> Transaction<'_, T> {
     }
 }
 
+/// A15: undoes a fetch. A message that an earlier attempt has left without a result is still fetched alone.
+fn given_back(row: MessageRow) -> MessageRow {
+    let attempts = row.attempts.saturating_sub(1);
+    let fetched = row.fetched.filter(|_| attempts > 0 && row.error.is_none());
+    MessageRow { next_at: row.due, attempts, fetched, ..row }
+}
+
 /// Never before the due time, even if the clock was set back.
 fn retry_at(now: u64, row: &MessageRow) -> u64 {
     row.due.max(now + micros(RETRY.nth(row.attempts.saturating_sub(1))))
@@ -220,25 +263,35 @@ fn retry_at(now: u64, row: &MessageRow) -> u64 {
 
 // Claims and operators.
 impl<T: Tables> Transaction<'_, T> {
-    pub(super) fn claim(&mut self, count_max: usize, counts_overdue: bool) -> Result<Answer> {
-        let (now, mut wakes, mut bytes, mut next) = (self.tables.now(), Vec::new(), 0, None);
-        self.tables.wakes(&mut |(key, wake)| {
-            let fits = wake.at <= now && wakes.len() < count_max && bytes < FETCH_BYTES_TARGET;
-            bytes += wake.spec.as_ref().map_or(0, |spec| spec.args.len());
-            wakes.extend(fits.then_some((key, wake)));
-            fits
+    pub(super) fn claim(&mut self, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Answer> {
+        let (now, mut wakes, mut bytes, mut passed, mut next) = (self.tables.now(), Vec::new(), 0, 0, None);
+        let mut scanned = if count_max == 0 { Scanned::UpTo(scan.from.clone()) } else { Scanned::All };
+        self.tables.wakes(&scan.from, &mut |(key, wake)| {
+            if wake.at > now || scanned != Scanned::All {
+                return false;
+            }
+            let position = (wake.at, Some(key.id().clone()));
+            passed += 1;
+            if scan.groups.contains(&wake.group()) == scan.is_inverted {
+                bytes += wake.spec.as_ref().map_or(0, |spec| spec.args.len());
+                wakes.push((key, wake));
+            }
+            if wakes.len() >= count_max || bytes >= FETCH_BYTES_TARGET || passed >= SCANNED_MAX {
+                scanned = Scanned::UpTo(position);
+            }
+            true
         })?;
         for (key, wake) in &mut wakes {
             (wake.at, wake.claims) = (now + micros(WAKE.nth(wake.claims)), wake.claims.saturating_add(1));
             self.tables.set_wake(key, Some(&*wake).filter(|_| !self.rules.lacks(Rule::ClaimsOnlyPostpone)))?;
         }
-        self.tables.wakes(&mut |(_, wake)| {
+        self.tables.wakes(&(now + 1, None), &mut |(_, wake)| {
             next = Some(wake.at);
             false
         })?;
         let overdue = counts_overdue.then(|| self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER))));
         let overdue = overdue.transpose()?.map(|(count, oldest)| (count, oldest.unwrap_or(now)));
-        Ok(Answer::Claimed(Claimed { now, wakes, next, overdue }))
+        Ok(Answer::Claimed(Claimed { now, wakes, scanned, next, overdue }))
     }
 
     pub(super) fn list_messages(&mut self, to: Option<&ChildKey>, after: Option<(u64, MessageId)>) -> Result<Answer> {
@@ -271,7 +324,7 @@ impl<T: Tables> Transaction<'_, T> {
     fn delete_message(&mut self, id: MessageId) -> Result<bool> {
         let Some(row) = self.tables.message(id)? else { return Ok(false) };
         self.tables.set_message(id, None)?;
-        self.reset_wake(&row.to, false, None).map(|_| true)
+        self.reset_wake(&row.to).map(|()| true)
     }
 
     fn import_message(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<bool> {

@@ -12,7 +12,7 @@ use super::message::checked;
 use super::{Delivery, Message};
 use crate::error::{MessageError, SaveError};
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::store::mailbox::{Generation, Mailbox};
+use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Outgoing, to_system_time};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::saved_state::EncodedState;
@@ -55,6 +55,20 @@ impl ChildContext {
         Commit::new(self, Ok(state))
     }
 
+    /// Like [`commit`](Self::commit), but leaves the saved state as it is, so that a large one is not written again. If nothing is added
+    /// to it, it costs no statement. Save a state before setting an alarm, because only deleting that state cancels the alarm in order.
+    ///
+    /// # Example
+    /// ```
+    /// async fn ignore(ctx: &haulout::ChildContext, message: haulout::messages::Delivery) -> Result<(), haulout::SaveError> {
+    ///     ctx.commit_unchanged().done(message).await
+    /// }
+    /// ```
+    pub fn commit_unchanged(&self) -> Commit {
+        let parts = self.check_save().map(|generation| Parts { generation, ..Parts::default() });
+        Commit { ctx: self.clone(), is_open: false, parts }
+    }
+
     /// Returns the time of the store's clock, which alone decides when a message is due. It costs no statement, is accurate to a round
     /// trip, and follows a step of that clock within about a second.
     ///
@@ -89,6 +103,7 @@ pub struct Commit {
 struct Parts {
     generation: Generation,
     state: Option<Bytes>,
+    state_change: StateChange,
     changes: Changes,
     alarms: OrdMap<Arc<str>, Outgoing>,
     count: usize,
@@ -104,7 +119,11 @@ impl Parts {
 
 impl Commit {
     fn new(ctx: &ChildContext, state: Result<Option<EncodedState>, SaveError>) -> Self {
-        let parts = |generation| Ok(Parts { generation, state: state?.map(|it| it.0), ..Parts::default() });
+        let parts = |generation| {
+            let state = state?.map(|it| it.0);
+            let state_change = if state.is_some() { StateChange::Save } else { StateChange::Delete };
+            Ok(Parts { generation, state, state_change, ..Parts::default() })
+        };
         Commit { ctx: ctx.clone(), is_open: false, parts: ctx.check_save().and_then(parts) }
     }
 
@@ -185,14 +204,16 @@ impl IntoFuture for Commit {
 
     fn into_future(self) -> Self::IntoFuture {
         let Commit { ctx, is_open, parts } = self;
-        let parts = parts.map(|Parts { generation, state, mut changes, alarms, .. }| {
-            let Some(store) = ctx.store_use().filter(|_| is_open) else { return (state, None) };
-            changes.sends.extend(alarms.into_values().filter(|_| state.is_some()));
-            store.with_mailbox(|mailbox| mailbox.await_commit(generation, &changes, state.is_none()));
-            (state, Some(Box::new((generation, changes))))
+        let parts = parts.map(|Parts { generation, state, state_change, mut changes, alarms, .. }| {
+            let Some(store) = ctx.store_use().filter(|_| is_open) else {
+                return (state_change != StateChange::Keep).then_some((state, None));
+            };
+            changes.sends.extend(alarms.into_values().filter(|_| state_change != StateChange::Delete));
+            store.with_mailbox(|mailbox| mailbox.await_commit(generation, &changes, state_change));
+            Some((state, Some(Box::new((generation, changes, state_change)))))
         });
         Box::pin(async move {
-            let (state, changes) = parts?;
+            let Some((state, changes)) = parts? else { return Ok(()) };
             ctx.replace_saved(state, changes).await
         })
     }

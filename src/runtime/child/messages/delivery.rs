@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::proto::store::mailbox::Generation;
+use crate::proto::store::mailbox::{Generation, Mailbox};
 use crate::proto::store::messages::{MessageId, MessageRow, to_system_time};
 use crate::runtime::child::store_use::StoreUse;
 use crate::runtime::child::tasks::shortened;
@@ -44,7 +44,7 @@ impl Delivery {
         to_system_time(self.row.due)
     }
 
-    /// Returns the number of this attempt, from 1. It also counts a run that had fetched the message and ended before it took it.
+    /// Returns the number of this attempt, from 1. It also counts a run that had fetched the message and crashed before it took it.
     pub fn attempt(&self) -> u32 {
         self.row.attempts
     }
@@ -52,12 +52,18 @@ impl Delivery {
     /// Reports that the message could not be handled. It comes again after 1 s, and then after twice as long each time, up to an hour.
     /// Operators see the first 256 bytes of the error, unless the run ends before it next reads its inbox or saves.
     pub fn fail(mut self, error: impl fmt::Display) {
-        self.report(&error.to_string());
+        let error = shortened(&error.to_string());
+        self.end(|mailbox, generation, id| mailbox.fail(generation, id, error));
     }
 
-    fn report(&mut self, error: &str) {
+    /// Leaves the message to the next run, with no attempt counted.
+    pub(in super::super) fn give_back(mut self) {
+        self.end(Mailbox::give_back);
+    }
+
+    fn end(&mut self, report: impl FnOnce(&mut Mailbox, Generation, MessageId)) {
         if let Some(store) = self.store.take() {
-            store.with_mailbox(|mailbox| mailbox.fail(self.generation, self.row.id, shortened(error)));
+            store.with_mailbox(|mailbox| report(mailbox, self.generation, self.row.id));
             store.wake_reader();
         }
     }
@@ -78,7 +84,7 @@ impl Delivery {
 
 impl Drop for Delivery {
     fn drop(&mut self) {
-        self.report("the child has dropped the delivery: acknowledge it with Commit::done");
+        self.end(Mailbox::abandon);
     }
 }
 

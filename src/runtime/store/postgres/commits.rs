@@ -1,10 +1,11 @@
-//! Saves that change and fetch messages. Their SQL is in `sql/addition-2-commits.sql`.
+//! Saves that change and fetch messages. Their SQL is in `sql/addition-3-commits.sql`, and for older schemas in
+//! `sql/addition-2-commits.sql`.
 
 use std::collections::BTreeMap;
 
 use tokio_postgres::Row;
 
-use super::messages::{AFTER_MESSAGE, call, contents, message, message_ids, specs};
+use super::messages::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
 use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed};
 use crate::proto::store::messages::{Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageRow};
 use crate::proto::store::transactions::Result;
@@ -22,10 +23,14 @@ pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<An
     let numbers =
         |column| get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + column).map(Option::unwrap_or_default);
     let (times, with_more, unread) = (numbers(2)?, numbers(4)?, numbers(5)?);
+    let newer = |column| if AFTER_MESSAGE + column < first.len() { numbers(column) } else { Ok(Vec::new()) };
+    let (knocks, cursors) = (newer(6)?, newer(7)?);
+    let time = |all: &[Option<i64>], at: usize| all.get(at).copied().flatten().map(columns::time);
+    let cursor = |at| time(&cursors, at).unwrap_or(0);
     let has_due = get::<Option<Vec<bool>>>(first, AFTER_MESSAGE + 3)?.unwrap_or_default();
     let unread = commits.iter().enumerate().filter_map(|(at, commit)| match verdicts[at] {
-        REPEATED => commit.exchange.fetch.as_ref().map(|_| (commit, FETCH_MAX as i64)),
-        _ => Some((commit, unread.get(at)?.filter(|count| *count > 0)?)),
+        REPEATED => commit.exchange.fetch.as_ref().map(|_| (commit, FETCH_MAX as i64, 0)),
+        _ => Some((commit, unread.get(at)?.filter(|count| *count > 0)?, cursor(at))),
     });
     let (unread, mut fetched) = (Vec::from_iter(unread), BTreeMap::<_, Vec<MessageRow>>::new());
     for row in read_fetched(caller, unread).await?.iter().chain(inline) {
@@ -43,8 +48,8 @@ pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<An
         };
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
         messages.sort_by_key(|row| (row.due, row.id));
-        let fetched = Fetched { messages, has_more: commit.touches_own().then_some(has_more) };
-        Ok(Committed { saved: Saved::Done, fetched, wake_at: times.get(at).and_then(|at| at.map(columns::time)) })
+        let fetched = Fetched { messages, has_more: commit.touches_own().then_some(has_more), cursor: cursor(at) };
+        Ok(Committed { saved: Saved::Done, fetched, wake_at: time(&times, at), knock_at: time(&knocks, at) })
     };
     let results = commits.iter().enumerate().map(result).collect::<Result<_>>()?;
     Ok(Answer::Committed { now: columns::time(get(first, AFTER_MESSAGE)?), results })
@@ -79,22 +84,30 @@ async fn send(caller: &Caller<'_>, commits: &[Commit]) -> Result<Vec<Row>> {
     let (targets, dues) = (ids(each().map(|it| &it.to)), Vec::from_iter(each().map(|it| it.due.map(ordered))));
     let ((alarms, names, bodies), specs) = (contents(each().map(|it| &it.content)), specs(each().map(|it| &it.spec))?);
 
-    let arguments: [&[&dyn Parameter]; 4] = [
+    let cursors = Vec::from_iter(commits.iter().map(|it| ordered(it.cursor())));
+    let (returned_of, returned) = numbered(commits, |it| message_ids(&it.exchange.returns));
+
+    let arguments: [&[&dyn Parameter]; 5] = [
         &[&own, &tokens, &numbers, &confirmed, &keeps, &states, &kinds],
         &[&touches, &fetches, &own_specs, &held, &(FETCH_MAX as i64), &(FETCH_BYTES_TARGET as i64)],
         &[&done_of, &done, &cancel_of, &cancel_targets, &cancel_names, &failed_of, &failed, &errors],
         &[&sent_of, &sent, &targets, &alarms, &names, &bodies, &dues, &specs],
+        &[&cursors, &returned_of, &returned],
     ];
-    call(caller, "commit_messages", &arguments.concat()).await
+    let all = arguments.concat();
+    call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await
 }
 
-/// Reads the messages of fetches that are repeated or large, up to a count for each.
-async fn read_fetched(caller: &Caller<'_>, fetches: Vec<(&Commit, i64)>) -> Result<Vec<Row>> {
+/// Reads the messages of fetches that are repeated or large, up to a count and from a cursor for each.
+async fn read_fetched(caller: &Caller<'_>, fetches: Vec<(&Commit, i64, u64)>) -> Result<Vec<Row>> {
     if fetches.is_empty() {
         return Ok(Vec::new());
     }
-    let (tokens, numbers, counts): (Vec<_>, Vec<_>, Vec<_>) =
-        fetches.iter().map(|(it, count)| (ordered(it.save.token), ordered(it.save.number), *count)).collect();
-    let targets = ids(fetches.iter().map(|(it, _)| &it.save.key));
-    call(caller, "read_fetched", &[&targets, &tokens, &numbers, &counts]).await
+    let columns = |(it, count, cursor): &(&Commit, _, _)| {
+        (ordered(it.save.token), ordered(it.save.number), *count, ordered(*cursor))
+    };
+    let (tokens, numbers, counts, cursors): (Vec<_>, Vec<_>, Vec<i64>, Vec<_>) = fetches.iter().map(columns).collect();
+    let targets = ids(fetches.iter().map(|(it, ..)| &it.save.key));
+    call_newest(caller, ("read_fetched_from", &[&targets, &tokens, &numbers, &counts, &cursors]), ("read_fetched", 4))
+        .await
 }

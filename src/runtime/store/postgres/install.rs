@@ -22,6 +22,7 @@ pub(super) struct Schema {
     /// The number of the last addition that exists, and that this user may use.
     usable: AtomicU32,
     has_warned: AtomicBool,
+    has_warned_of_messages: AtomicBool,
 }
 
 /// An addition to the schema, by its number. Each needs those before it.
@@ -29,6 +30,7 @@ pub(super) struct Schema {
 pub(super) enum Addition {
     Kinds = 1,
     Messages = 2,
+    Cursors = 3,
 }
 
 impl Schema {
@@ -39,6 +41,21 @@ impl Schema {
     /// Notes that a function of an addition has worked. An administrator may have added it while this process was running.
     pub(super) fn note_usable(&self, addition: Addition) {
         self.usable.fetch_max(addition as u32, Ordering::Relaxed);
+    }
+
+    /// Logs once that durable messages work without the third addition.
+    pub(super) fn report_older_messages(&self) {
+        if !self.has_warned_of_messages.swap(true, Ordering::Relaxed) {
+            line!(
+                NODE,
+                [schema = self.name.clone()],
+                warn!(
+                    %schema,
+                    "the store's newer functions for durable messages can't be used, so one kind's backlog delays others and a deploy may \
+                     reorder messages; run the SQL of Store::schema_sql, GRANT the rights on all functions again, and restart"
+                )
+            );
+        }
     }
 
     /// Goes on without an addition. That is logged once for the kinds, which every scope uses.
@@ -89,7 +106,9 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
     }
     let (id, version) = found.ok_or(StoreError::Replaced)?;
     columns::check_version(version)?;
-    let installed = Schema { name: name.to_owned(), id, usable: schema::ADDITIONS.into(), has_warned: false.into() };
+    let (has_warned, has_warned_of_messages) = Default::default();
+    let installed =
+        Schema { name: name.to_owned(), id, usable: schema::ADDITIONS.into(), has_warned, has_warned_of_messages };
     match add(client, name).await {
         Ok(()) => {}
         Err(error) if is_transient(&error) => return Err(error),

@@ -1,4 +1,4 @@
-//! Claims, and what operators do to messages. Their SQL is in `sql/addition-2-tables.sql` and `sql/addition-2-operators.sql`.
+//! Claims, and what operators do to messages. Their SQL is in `sql/addition-3-claims.sql` and `sql/addition-2-*.sql`.
 
 use std::sync::Arc;
 
@@ -9,13 +9,14 @@ use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    Claimed, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Wake, micros,
+    Claimed, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, SCANNED_MAX,
+    Scan, Scanned, Wake, WakeGroup, micros,
 };
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 use crate::runtime::store::pending_messages::TABLES_MISSING;
-use crate::spec::Spec;
+use crate::spec::{ChildId, Spec};
 
 /// The first column after those of a message.
 pub(super) const AFTER_MESSAGE: usize = 12;
@@ -29,6 +30,23 @@ pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn 
         }
         result => result.inspect(|_| caller.schema.note_usable(Addition::Messages)),
     }
+}
+
+/// Calls a function of the third addition, or else the older one, which takes the first of the arguments.
+pub(super) async fn call_newest(
+    caller: &Caller<'_>,
+    (newer, arguments): (&str, &[&dyn Parameter]),
+    (older, count): (&str, usize),
+) -> Result<Vec<Row>> {
+    // Without the tables, both may have failed before an administrator added all at once.
+    if !caller.schema.has(Addition::Messages)
+        && let Ok(rows) = caller.call(newer, arguments).await
+    {
+        caller.schema.note_usable(Addition::Cursors);
+        return Ok(rows);
+    }
+    let (with, without) = (caller.call(newer, arguments), call(caller, older, &arguments[..count]));
+    caller.by_addition(Addition::Cursors, with, without).await
 }
 
 /// Reads the message with which a row begins.
@@ -51,10 +69,33 @@ pub(super) fn message_ids<'a>(all: impl IntoIterator<Item = &'a MessageId>) -> V
     all.into_iter().map(|id| &id.0[..]).collect()
 }
 
-pub(super) async fn claim(caller: &Caller<'_>, count_max: usize, counts_overdue: bool) -> Result<Answer> {
+/// Returns a group as `claim_wakes_from` compares it with a row.
+fn group_column(WakeGroup { kind, is_repeat }: &WakeGroup) -> Option<Vec<u8>> {
+    let first = vec![u8::from(*is_repeat)];
+    match kind {
+        Some(kind) => postcard::to_extend(kind, first).ok(),
+        None => Some(first),
+    }
+}
+
+fn scanned(caller: &Caller<'_>, row: &Row) -> Result<Scanned> {
+    if row.len() <= 8 {
+        caller.schema.report_older_messages();
+        return Ok(Scanned::Unsupported);
+    }
+    let Some(at) = get::<Option<i64>>(row, 8)? else { return Ok(Scanned::All) };
+    Ok(Scanned::UpTo((columns::time(at), ChildId::new(get::<&[u8]>(row, 9)?).ok())))
+}
+
+pub(super) async fn claim(caller: &Caller<'_>, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Answer> {
     let [after, overdue_max] = [micros(OVERDUE_AFTER), if counts_overdue { OVERDUE_MAX } else { 0 }].map(ordered);
-    let arguments: [&dyn Parameter; 4] = [&(count_max as i64), &(FETCH_BYTES_TARGET as i64), &after, &overdue_max];
-    let row = &call(caller, "claim_wakes", &arguments).await?.pop().ok_or_else(malformed)?;
+    let [count_max, bytes_target, scanned_max] = [count_max, FETCH_BYTES_TARGET, SCANNED_MAX].map(|it| it as i64);
+    let (at, id) = (ordered(scan.from.0), scan.from.1.as_ref().map_or(&[][..], ChildId::as_bytes));
+    let groups = Vec::from_iter(scan.groups.iter().map(group_column));
+    let arguments: [&dyn Parameter; 9] =
+        [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max];
+    let rows = call_newest(caller, ("claim_wakes_from", &arguments), ("claim_wakes", 4)).await?;
+    let row = rows.first().ok_or_else(malformed)?;
     let (targets, mut decoder) = (get::<Vec<&[u8]>>(row, 4)?, RowDecoder::default());
     let (times, claims) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
     let wake = |(n, spec): (usize, Option<&[u8]>)| {
@@ -64,6 +105,7 @@ pub(super) async fn claim(caller: &Caller<'_>, count_max: usize, counts_overdue:
     Ok(Answer::Claimed(Claimed {
         now: columns::time(get(row, 0)?),
         wakes: array(row, 7, targets.len())?.into_iter().enumerate().map(wake).collect::<Result<_>>()?,
+        scanned: scanned(caller, row)?,
         next: get::<Option<i64>>(row, 1)?.map(columns::time),
         overdue: counts_overdue.then_some((columns::counter(get(row, 2)?, "a count")?, columns::time(get(row, 3)?))),
     }))
@@ -88,7 +130,11 @@ pub(super) async fn list(
 
 pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {
     let rows = match edit {
-        Edit::Retry(ids) => call(caller, "retry_messages", &[&message_ids(ids)]).await?,
+        Edit::Retry(ids) => {
+            // Each conflict means that one of them has been acknowledged.
+            let caller = Caller { repeats_max: caller.repeats_max + ids.len(), ..*caller };
+            call(&caller, "retry_messages", &[&message_ids(ids)]).await?
+        }
         Edit::Delete(ids) => call(caller, "delete_messages", &[&message_ids(ids)]).await?,
         Edit::Put(all) => put(caller, all).await?,
     };

@@ -23,7 +23,9 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
-        Operation::Claim { count_max, counts_overdue } => messages::claim(caller, *count_max, *counts_overdue).await,
+        Operation::Claim { count_max, counts_overdue, scan } => {
+            messages::claim(caller, *count_max, *counts_overdue, scan).await
+        }
         Operation::ListMessages { to, after } => messages::list(caller, to.as_ref(), *after).await,
         Operation::EditMessages(edit) => messages::edit(caller, edit).await,
         Operation::Scopes => children::scopes(caller).await,

@@ -30,7 +30,7 @@ use super::connect::{Connection, Connector};
 use super::errors::classify;
 use super::install::Schema;
 use super::operations::execute;
-use super::statement::Caller;
+use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
@@ -321,7 +321,13 @@ impl Pool {
 /// Carries out one job, or several renewals.
 async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
     let (client, first) = (&connection.client, &requests[0]);
-    let caller = Caller { client, schema: &schema, scope: &first.scope };
+    let caller = Caller {
+        client,
+        schema: &schema,
+        scope: &first.scope,
+        sets_isolation: connection.has_other_isolation,
+        repeats_max: REPEATS_MAX,
+    };
     let result = match requests.len() {
         1 => execute(&caller, &first.operation).await.map(|answer| vec![answer]),
         _ => renewals::renew_all(&caller, &requests).await,

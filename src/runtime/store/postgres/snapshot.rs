@@ -9,7 +9,7 @@ use super::connect::{Connection, Connector, ON_PRIMARY};
 use super::errors::classify;
 use super::install::{Schema, install, select};
 use super::operations::execute;
-use super::statement::{Caller, Parameter};
+use super::statement::{Caller, Parameter, REPEATS_MAX};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
@@ -61,7 +61,13 @@ impl Transaction {
     }
 
     async fn read(&self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
-        let caller = Caller { client: &self.connection.client, schema: &self.schema, scope };
+        let caller = Caller {
+            client: &self.connection.client,
+            schema: &self.schema,
+            scope,
+            sets_isolation: false,
+            repeats_max: REPEATS_MAX,
+        };
         let result = match operation {
             Operation::ListMessages { .. } if !self.has_messages => Err(StoreError::Permission(TABLES_MISSING.into())),
             // Repairing the checksum would lock a row that nodes need.

@@ -23,6 +23,12 @@ pub(super) const SUPERSEDED: i64 = -3;
 pub(super) const LOCKED: i64 = -4;
 pub(super) const OTHER_KIND: i64 = -5;
 
+/// The usual [`Caller::repeats_max`].
+pub(super) const REPEATS_MAX: usize = 2;
+
+/// The timeout frees the locks of a statement whose COMMIT was lost with the connection.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '2s'";
+
 /// A value with a fixed SQL type. Naming the types saves the round trip in which the server would infer them.
 pub(super) trait Parameter: ToSql + Sync {
     fn typed(&self) -> (&(dyn ToSql + Sync), Type);
@@ -56,6 +62,10 @@ pub(super) struct Caller<'a> {
     pub(super) client: &'a Client,
     pub(super) schema: &'a Schema,
     pub(super) scope: &'a ScopeName,
+    /// Whether each statement has to ask for READ COMMITTED, because the connection has another default.
+    pub(super) sets_isolation: bool,
+    /// How often a statement is sent again at once after a conflict. After that it has failed, and its node backs off.
+    pub(super) repeats_max: usize,
 }
 
 impl Caller<'_> {
@@ -66,7 +76,7 @@ impl Caller<'_> {
         let mut sql = format!("{ON_PRIMARY} SELECT * FROM \"{}\".{function}($1", self.schema.name);
         (2..=arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
         sql.push(')');
-        until_serialized(|| self.client.query_typed(&sql, &arguments)).await
+        self.read_committed(|| self.client.query_typed(&sql, &arguments)).await
     }
 
     /// Calls a function that returns one row.
@@ -109,25 +119,40 @@ impl Caller<'_> {
             schema::VERSION,
             block.replace("{schema}", &format!("\"{}\"", self.schema.name)),
         );
-        let messages = until_serialized(|| self.client.simple_query(&sql)).await?;
+        let messages = self.read_committed(|| self.client.simple_query(&sql)).await?;
         let verdicts = messages.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => row.try_get(0).ok()?,
             _ => None,
         });
         verdicts.ok_or_else(malformed)?.split_whitespace().map(|it| it.parse().map_err(|_| malformed())).collect()
     }
-}
 
-/// Sends a statement again after a conflict with another transaction, which is frequent if the database's default isolation is above READ
-/// COMMITTED. Nothing was done then, and each conflict means that the other transaction could commit.
-pub(super) async fn until_serialized<T, F>(send: impl Fn() -> F) -> Result<T>
-where
-    F: Future<Output = std::result::Result<T, tokio_postgres::Error>>,
-{
-    loop {
-        match send().await {
-            Err(error) if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) => {}
-            result => return result.map_err(classify),
+    /// Sends a statement so that it runs at READ COMMITTED. Above that, a large commit can lose every conflict with small ones.
+    ///
+    /// A conflict means that the default has changed since the login, or that a function has noticed a rare race. Nothing was done then,
+    /// and the statement is sent again.
+    pub(super) async fn read_committed<T, F>(&self, send: impl Fn() -> F) -> Result<T>
+    where
+        F: Future<Output = std::result::Result<T, tokio_postgres::Error>>,
+    {
+        let mut repeats = 0;
+        loop {
+            let result = if self.sets_isolation || repeats > 0 {
+                // Each is queued when it is first polled, so they are sent together and in this order. After an error, COMMIT rolls back.
+                let (begin, commit) = (self.client.batch_execute(BEGIN), self.client.batch_execute("COMMIT"));
+                let (begun, result, committed) = tokio::join!(begin, send(), commit);
+                begun.and(result).and_then(|value| committed.map(|()| value))
+            } else {
+                send().await
+            };
+            match result {
+                Err(error)
+                    if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) && repeats < self.repeats_max =>
+                {
+                    repeats += 1
+                }
+                result => return result.map_err(classify),
+            }
         }
     }
 }

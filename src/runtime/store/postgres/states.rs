@@ -21,16 +21,18 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
     let states: Option<Vec<Option<&[u8]>>> = statement::get(&result, 2)?;
     let (mut loaded, mut unread, mut total) = (Vec::with_capacity(loads.len()), Vec::new(), 0);
     for (at, (verdict, size)) in verdicts.into_iter().zip(sizes).enumerate() {
+        let bytes = size.unwrap_or(0).unsigned_abs() as usize;
         loaded.push(match verdict {
             OVER => Loaded::Over,
             SUPERSEDED => Loaded::Superseded,
             LOCKED => Loaded::Locked,
             OTHER_KIND => Loaded::OtherKind,
             _ if verdict == BUSY || total > ANSWER_BYTES_TARGET => Loaded::Busy,
+            _ if loads[at].leaves_out(bytes, total) => Loaded::Large(bytes),
             token => {
                 let state = states.as_ref().and_then(|states| *states.get(at)?);
                 unread.extend((size.is_some() && state.is_none()).then_some(at));
-                total += size.unwrap_or(0).unsigned_abs() as usize;
+                total += bytes;
                 Loaded::State(columns::token(token)?, state_of(&loads[at].key, state)?)
             }
         });
@@ -148,7 +150,8 @@ pub(super) async fn erase(caller: &Caller<'_>, floor: u64, slots: &[(ChildKey, u
         caller.run_block(schema::ERASE_BLOCK, &variables).await
     };
     let without_alarms = caller.by_addition(Addition::Kinds, function("erase_states"), block);
-    let verdicts = caller.by_addition(Addition::Messages, function("erase_states_with_alarms"), without_alarms).await?;
+    let waiting = caller.by_addition(Addition::Messages, function("erase_states_with_alarms"), without_alarms);
+    let verdicts = caller.by_addition(Addition::Cursors, function("erase_unless_busy"), waiting).await?;
     if verdicts.len() != slots.len() {
         return Err(malformed());
     }

@@ -41,7 +41,7 @@ pub(crate) async fn admin() -> Client {
     client(&required(PRIMARY)).await
 }
 
-async fn client(url: &str) -> Client {
+pub(crate) async fn client(url: &str) -> Client {
     let settings = Settings::read(url, |_| None).unwrap();
     let socket = tokio::net::TcpStream::connect((&*settings.hosts[0].name, settings.hosts[0].port)).await.unwrap();
     socket.set_nodelay(true).unwrap();

@@ -17,8 +17,9 @@ use crate::runtime::store::{ScopeName, columns, invalid, schema};
 /// The migration at index `n` leads from version `n` to the next.
 const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("1.sql")];
 
-/// The addition at index `n` has the number `n + 1`.
-const ADDITIONS: [&str; schema::ADDITIONS as usize] = [include_str!("addition-1.sql"), include_str!("addition-2.sql")];
+/// The addition at index `n` has the number `n + 1`. The third has only functions, which SQLite does not need.
+const ADDITIONS: [&str; schema::ADDITIONS as usize] =
+    [include_str!("addition-1.sql"), include_str!("addition-2.sql"), ""];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";

@@ -269,6 +269,11 @@ impl Tables for ScopeTables<'_> {
         }
     }
 
+    fn state_len(&mut self, key: &ChildKey) -> Result<usize> {
+        let sql = "SELECT length(state) FROM haulout_states WHERE scope = ? AND id = ?";
+        self.one(sql, self.of(key), |row| get::<u32>(row, 0)).map(|len| len.unwrap_or(0) as usize)
+    }
+
     fn has_state(&mut self, key: &ChildKey) -> Result<bool> {
         let sql = "SELECT 1 FROM haulout_states WHERE scope = ? AND id = ?";
         self.one(sql, self.of(key), |_| Ok(())).map(|row| row.is_some())

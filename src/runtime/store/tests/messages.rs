@@ -8,12 +8,17 @@ mod random;
 use super::support::*;
 use crate::proto::store::messages::{
     COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Commit, Committed, Content, Exchange, MessageRow, Outgoing,
+    SCANNED_MAX, Scan, Scanned, WakeGroup,
 };
 use crate::proto::store::{Answer, Operation, Save, Saved};
 
-super::for_each_back_end!(the_largest_commit_is_stored_whole);
+super::for_each_back_end!(the_largest_commit_is_stored_whole, a_claim_passes_over_a_backlog_in_bounded_steps);
 
-pub(super) const CLAIM: Operation = Operation::Claim { count_max: 10, counts_overdue: true };
+pub(super) const CLAIM: Operation = Operation::Claim {
+    count_max: 10,
+    counts_overdue: true,
+    scan: Scan { from: (0, None), groups: Vec::new(), is_inverted: false },
+};
 
 pub(super) fn message(to: &str) -> Outgoing {
     let content = Content { alarm: None, name: "credit".into(), body: "\0\x07".into() };
@@ -56,4 +61,26 @@ async fn the_largest_commit_is_stored_whole(place: Place) {
     let stored =
         place.number("SELECT sum(length(body)) FROM @durable_messages JOIN @wakes USING (scope, target)").await;
     assert_eq!(stored as usize, COMMIT_MESSAGES_MAX * send.content.body.len());
+}
+
+async fn a_claim_passes_over_a_backlog_in_bounded_steps(place: Place) {
+    let (scope, mut send) = (place.connect().await, message("other"));
+    (send.spec, send.due) = (None, Some(SCANNED_MAX as u64 + 10));
+    scope.commit("a", scope.load("a", 1).await.0, 1, Changes { sends: vec![send], ..Changes::default() }).await;
+    let id = if place.is_sqlite() { "CAST(CAST(n AS text) AS blob)" } else { "n::text::bytea" };
+    let fill = format!(
+        "WITH RECURSIVE ids (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM ids WHERE n < {SCANNED_MAX}) \
+         INSERT INTO @wakes SELECT (SELECT scope FROM @wakes), {id}, n, 1, NULL FROM ids"
+    );
+    place.sql(&fill).await;
+    let claim = async |from| {
+        let scan = Scan { from, groups: vec![WakeGroup { kind: None, is_repeat: true }], is_inverted: false };
+        match scope.run(Operation::Claim { count_max: 10, counts_overdue: false, scan }).await {
+            Ok(Answer::Claimed(claimed)) => (Vec::from_iter(claimed.wakes.into_iter().map(|it| it.0)), claimed.scanned),
+            other => panic!("{other:?}"),
+        }
+    };
+    let last = (SCANNED_MAX as u64 - 1, Some(key((SCANNED_MAX - 1).to_string()).id().clone()));
+    assert_eq!(claim((0, None)).await, (vec![], Scanned::UpTo(last.clone())));
+    assert_eq!(claim(last).await, (vec![key("other")], Scanned::All));
 }

@@ -10,7 +10,8 @@ use super::support::*;
 use crate::error::StoreError;
 use crate::proto::store::{Answer, Erased, Grant, Operation, Save, Saved};
 use crate::runtime::store::Store;
-use crate::runtime::store::postgres::tests::{PRIMARY, admin};
+use crate::runtime::store::postgres::tests::{PRIMARY, admin, client, required};
+use crate::{ChildSpec, Config, Node};
 
 const GRANTS: &str = "GRANT USAGE ON SCHEMA NAME TO NAME; \
                       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA NAME TO NAME; \
@@ -260,4 +261,114 @@ async fn a_renewal_that_waits_for_its_session_does_not_hold_the_counter() {
         let answer = run_blocked(&scope, Operation::Renew(acquiring(session, number)), &old, meanwhile).await;
         assert!(format!("{answer:?}").contains(expected), "{answer:?}");
     }
+}
+
+/// Goal: a delete never waits for a wake row while it holds the counter, which every first load needs.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_delete_passes_over_a_child_whose_wake_row_is_locked() {
+    let place = Place::postgres(PRIMARY);
+    let (scope, mut slots) = (place.connect().await, Vec::new());
+    for id in ["a", "b"] {
+        let (token, _) = scope.load(id, 1).await;
+        scope.commit(id, token, 1, setting_alarm(id)).await;
+        slots.push((key(id), token));
+    }
+    let other = holding(&place, "SELECT FROM @wakes WHERE target = 'a' FOR UPDATE").await;
+    let answer = scope.run(Operation::Erase { floor: 0, slots: slots.clone() }).await;
+    assert!(matches!(&answer, Ok(Answer::Erased(all)) if *all == [Erased::Busy, Erased::Done]), "{answer:?}");
+    other.batch_execute("COMMIT").await.unwrap();
+    assert_eq!((scope.erase("a", slots[0].1).await, scope.messages().await), (Erased::Done, vec![]));
+}
+
+/// Method: a trigger fails the transaction at any other level, as a conflict would. It also counts the attempts.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn statements_run_at_read_committed_and_conflicts_are_repeated_a_few_times() {
+    let trigger = "CREATE SEQUENCE @attempts; GRANT ALL ON @attempts TO PUBLIC;
+        CREATE FUNCTION @conflict() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+          PERFORM nextval('@attempts');
+          IF current_setting('transaction_isolation') <> 'read committed' OR NEW.state = 'conflict' THEN
+            RAISE 'a conflict' USING ERRCODE = 'serialization_failure';
+          END IF;
+          RETURN NEW;
+        END $$;
+        CREATE TRIGGER conflict BEFORE UPDATE ON @slots FOR EACH ROW EXECUTE FUNCTION @conflict()";
+    for server in [PRIMARY, "HAULOUT_TEST_PGBOUNCER"] {
+        // PgBouncer knows one user, but any database.
+        let (name, url) = (unique_name(), required(server));
+        let setting = format!("ALTER DATABASE {name} SET default_transaction_isolation = 'repeatable read'");
+        for sql in [format!("CREATE DATABASE {name}"), setting] {
+            admin().await.batch_execute(&sql).await.unwrap();
+        }
+        let url = format!("{}/{name}", url.strip_suffix("/haulout").unwrap());
+        let scope = Scope::connect(url.clone()).await;
+        let (token, _) = scope.load("a", 1).await;
+        let sql = client(&url).await;
+        sql.batch_execute(&trigger.replace('@', "haulout.")).await.unwrap();
+        let attempts = async || -> i64 {
+            sql.query_typed("SELECT last_value FROM haulout.attempts", &[]).await.unwrap()[0].get(0)
+        };
+        assert_eq!((scope.save("a", token, 1, b"state").await, attempts().await), (Saved::Done, 1), "{server}");
+        let error = scope.run(save("a", token, 2, b"conflict")).await.unwrap_err();
+        assert!(error.to_string().contains("40001") && attempts().await == 4, "{server}: {error}");
+        assert_eq!(scope.save("a", token, 3, b"state").await, Saved::Done);
+    }
+}
+
+/// Goal: a rollout stops at a node whose actors lack their tables or rights, and plain children save meanwhile.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_node_is_not_ready_without_the_rights_for_messages_and_still_saves() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1").await;
+    let (store, (sender, mut results)) =
+        (Store::connect(&service(&place).await).await.unwrap(), tokio::sync::mpsc::unbounded_channel());
+    let node = Node::builder(Config { bind: ([127, 0, 0, 1], 0).into(), ..Config::default() }).start().await.unwrap();
+    let scope = node.scope("s").store(store).durable_messages().kind_fn("plain", move |ctx, _| {
+        let sender = sender.clone();
+        async move {
+            ctx.load::<u8>().await?;
+            // The first fetch of a run comes along with its first save.
+            _ = sender.send((ctx.save(&1_u8).await, ctx.save(&2_u8).await));
+            ctx.stopping().await;
+            Ok(())
+        }
+    });
+    let supervisor = scope.join().await.unwrap();
+    let mut ready = std::pin::pin!(supervisor.ready());
+    for (id, remedy) in [("a", &*Store::schema_sql(&place.schema()).unwrap()), ("b", GRANTS)] {
+        let saves = async {
+            supervisor.start_child(ChildSpec::raw(id, "plain", "").unwrap()).await.unwrap();
+            results.recv().await
+        };
+        tokio::select! {
+            biased;
+            result = &mut ready => panic!("ready without the rights: {result:?}"),
+            saved = saves => assert_eq!(saved, Some((Ok(()), Ok(())))),
+        }
+        administer(&place, remedy).await;
+    }
+    tokio::time::timeout(PATIENCE, ready).await.unwrap().unwrap();
+    node.leave().await.unwrap();
+}
+
+/// Goal: frequent alarms leave few dead wake rows for a long snapshot to keep. Method: the clock stands still.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn an_alarm_that_is_due_soon_leaves_its_wake_row_alone() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    place
+        .sql("CREATE OR REPLACE FUNCTION @clock_micros() RETURNS bigint LANGUAGE sql AS 'SELECT 5000000::bigint'")
+        .await;
+    let ((token, _), mut changes) = (scope.load("a", 1).await, setting_alarm("a"));
+    let mut versions = Vec::new();
+    for number in 1..=3 {
+        changes.sends[0].due = Some(5_100_000 + number);
+        let committed = scope.commit("a", token, number, changes.clone()).await;
+        assert_eq!((committed.knock_at, committed.wake_at), (changes.sends[0].due, Some(6_000_000)));
+        versions.push(place.number("SELECT xmin::text::bigint FROM @wakes").await);
+    }
+    assert_eq!(versions, [versions[0]; 3]);
 }

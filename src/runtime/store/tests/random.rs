@@ -189,7 +189,12 @@ impl Generator {
             0 | 1 => Basis::Token { token: self.token(scope, &key), number: self.below(5) },
             kind => Basis::First { run: RunId(self.below(3)), version: (kind > 2).then(|| self.version(scope, &key)) },
         };
-        Load { key, basis, other_kinds: (0..self.below(3)).map(|_| self.kind()).collect() }
+        Load {
+            key,
+            basis,
+            other_kinds: (0..self.below(3)).map(|_| self.kind()).collect(),
+            takes_large: self.below(2) == 0,
+        }
     }
 
     fn save(&mut self, scope: &MemoryScope, key: ChildKey) -> Save {

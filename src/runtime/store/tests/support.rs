@@ -282,7 +282,12 @@ pub(crate) fn acquiring(session: u64, number: u64) -> Renewal {
 }
 
 pub(crate) fn first_load(id: &str, run: u64) -> Load {
-    Load { key: key(id), basis: Basis::First { run: RunId(run), version: None }, other_kinds: [].into() }
+    Load {
+        key: key(id),
+        basis: Basis::First { run: RunId(run), version: None },
+        other_kinds: [].into(),
+        takes_large: true,
+    }
 }
 
 pub(crate) fn save(id: &str, token: u64, number: u64, state: &[u8]) -> Operation {

@@ -143,7 +143,7 @@ impl Database {
         let (journal, lost) = (&process.world.journal, || StoreError::Unreachable("the connection was lost".into()));
         let saves = saves_of(operation);
         if let Some(id) =
-            saves.iter().flatten().map(|it| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
+            saves.iter().flatten().map(|(it, _)| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
         {
             process.set_state(State::Ended, &format!("crashes before its save of {id} is committed"));
             return Err(lost());
@@ -158,10 +158,12 @@ impl Database {
             _ => return Ok(answer),
         };
         let mut saved = Vec::new();
-        for (save, result) in saves.iter().zip(&results).filter_map(|(save, result)| Some(((*save)?, result))) {
+        for (commit, result) in saves.iter().zip(&results).filter_map(|(save, result)| Some(((*save)?, result))) {
+            let (save, keeps_state) = commit;
             let id = save.key.id();
             let what = match (result, &save.state) {
                 (Saved::Done, Some(_)) => "saved",
+                (Saved::Done, None) if keeps_state => "committed, and kept its saved state",
                 (Saved::Done, None) => "deleted its saved state",
                 _ => "could not save, because the run or the save is outdated",
             };
@@ -197,11 +199,14 @@ impl Database {
     }
 }
 
-/// Returns the saves in an operation, and `None` for each commit that only fetches.
-fn saves_of(operation: &Operation) -> Vec<Option<&Save>> {
+/// Returns the saves in an operation and whether each keeps the state, and `None` for each commit that only fetches or reports on messages.
+fn saves_of(operation: &Operation) -> Vec<Option<(&Save, bool)>> {
     match operation {
-        Operation::Save(saves) => saves.iter().map(Some).collect(),
-        Operation::Commit(all) => all.iter().map(|it| (!it.exchange.keeps_state).then_some(&it.save)).collect(),
+        Operation::Save(saves) => saves.iter().map(|save| Some((save, false))).collect(),
+        Operation::Commit(all) => all
+            .iter()
+            .map(|it| (!it.exchange.is_bookkeeping()).then_some((&it.save, it.exchange.keeps_state)))
+            .collect(),
         _ => Vec::new(),
     }
 }

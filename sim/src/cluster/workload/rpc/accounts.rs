@@ -6,8 +6,9 @@ mod handlers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use haulout::StopReason;
 use haulout::proto::rpc::Target;
-use haulout::proto::store::mailbox::Mailbox;
+use haulout::proto::store::mailbox::{Mailbox, Stop};
 use haulout::proto::store::messages::Fetched;
 use haulout::proto::{ChildEvent, InstanceId, Output, RunId, Time};
 
@@ -74,7 +75,7 @@ impl Cluster {
         } else if self.lease_of(instance).is_some() {
             let scope = self.scope();
             self.accounts.users.insert(instance);
-            self.with_node(at, |node, _| node.use_messages(scope));
+            self.with_node(at, |node, _| node.use_messages(scope, Vec::new()));
         }
     }
 
@@ -91,11 +92,14 @@ impl Cluster {
         }
     }
 
-    /// Lets an account commit once more after its stop signal, or forgets one that has ended.
+    /// Lets an account commit once more and give its messages back after its stop signal, or forgets one that has ended.
     pub(super) fn close_account(&mut self, entry: usize, has_ended: bool) {
         if has_ended {
             self.accounts.runs.remove(&entry);
         } else if self.accounts.runs.contains_key(&entry) {
+            if !matches!(self.stop_reason(entry), Some(StopReason::Superseded { .. } | StopReason::LeaseEnding)) {
+                self.accounts.runs.entry(entry).and_modify(|account| account.mailbox.stop(Stop::Planned));
+            }
             self.continue_account(entry, self.now);
         }
     }
@@ -131,6 +135,9 @@ impl Cluster {
         let (reader, run) = (state.runs.get(to)?, account.run);
         let mut send = |event: Option<ChildEvent>| event.map(|event| process.node.handle_child(local, run, event));
         send(account.poll_request(now, reader.stops));
+        if account.mailbox.has_last_report() {
+            send(account.poll_fetch());
+        }
         if reader.stops || reader.busy.is_some() || !account.is_reading(now) {
             return None;
         } else if local >= allowed_until {

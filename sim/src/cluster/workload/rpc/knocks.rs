@@ -10,6 +10,7 @@ use haulout::{CallError, Spec};
 
 use super::Due;
 use crate::NodeIdx;
+use crate::checker::message_log::Knock;
 use crate::cluster::{Cluster, Scheduled};
 
 /// The number of the first knock. The calls of users count from 0.
@@ -22,8 +23,11 @@ impl Cluster {
         let Some(state) = &mut process.rpc_state else { return };
         let number = FIRST_KNOCK + self.messages.knocks.len();
         self.trace.show(self.now, at, "knock", to.id());
+        let (kind, id) = (start.as_ref().map(|spec| spec.kind.clone()), to.id().clone());
+        let others = state.knocks.keys().filter(|other| self.messages.knocks[**other - FIRST_KNOCK].kind == kind);
+        let open = others.count() + 1;
         state.knocks.insert(number, to);
-        self.messages.knocks.push((self.now, at, state.knocks.len()));
+        self.messages.knocks.push(Knock { at: self.now, node: at, to: id, kind, open, has_failed: false });
         self.queue.push(self.now, Scheduled::Call(at, process.boot, Due::Knock(number, start, within)));
     }
 
@@ -44,6 +48,7 @@ impl Cluster {
             to = state.knocks.remove(&number).inspect(|to| state.calls.release(to));
         });
         let to = to.expect("a knock ends once");
+        self.messages.knocks[number - FIRST_KNOCK].has_failed = result.is_err();
         self.trace.show(self.now, at, "knocked", &(to.id(), &result));
         self.with_node(at, |node, local| node.handle_knocked(local, to.scope(), to.id().clone(), result));
     }

@@ -3,14 +3,19 @@
 //! Other members learn of it through [`Declined`](ClaimState::Declined) claims, from which every node computes the same owner.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
+use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::runner::Runner;
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Epoch, Rule};
+use crate::proto::{Dot, Epoch, Loss, Rule};
 use crate::status::Event;
+
+/// For how long an on-demand child stays listed whose saved state no member can read. Its calls fail at once meanwhile.
+const UNREADABLE_FOR: Duration = Duration::from_secs(15);
 
 impl Runner<'_> {
     /// Declines a child until its kind works here.
@@ -36,6 +41,32 @@ impl Runner<'_> {
         }
         self.decline_idle(cx, key, &error);
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
+    }
+
+    /// Declines a version whose saved state can't be read here.
+    pub(in super::super) fn decline_for_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        if self.table.run(key).is_some_and(|run| run.spec().is_on_demand()) {
+            self.state.fitness.unreadable.insert(key.clone(), cx.now());
+        }
+        self.decline_unreadable(cx, key, error);
+    }
+
+    /// Removes the on-demand children that every member has declined for their state. They would never become idle.
+    pub(crate) fn remove_unreadable(&mut self, cx: &mut Context) {
+        let mut unreadable = std::mem::take(&mut self.state.fitness.unreadable);
+        unreadable.retain(|key, since| {
+            let is_declined = self.table.live(key).is_some_and(|record| {
+                self.table.declines(key, record.dot).any(|(instance, _)| instance == self.table.me())
+            });
+            let is_unplaced = self.table.owner(key).is_none() && !self.table.is_claimed_elsewhere(key);
+            let is_due = cx.now().since(*since) >= UNREADABLE_FOR && self.is_up_to_date(cx);
+            if is_declined && is_unplaced && is_due {
+                cx.note_loss(self.table.scope(), key.id(), Loss::Child("no member can read its saved state".into()));
+                self.writer().remove(cx, key, Some(Notice::Idle));
+            }
+            is_declined
+        });
+        self.state.fitness.unreadable = unreadable;
     }
 
     /// Declines a child that is active here.

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Action, BATCH_MAX, Findings, Pending, Saves};
+use super::{Action, Findings, Pending, Saves};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::scope::store::health::Class;
 use crate::proto::scope::store::unexpected;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{Committed, Fetched};
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Loaded, SAVED_BYTES_MAX, Saved, TOKEN_MAX};
+use crate::proto::store::{Answer, Loaded, SAVED_BYTES_MAX, Saved, TOKEN_MAX};
 use crate::proto::{Output, Time};
 
 /// The delay before a load or save is repeated that met a locked row.
@@ -27,7 +27,8 @@ impl Saves {
         result: Result<Answer, StoreError>,
     ) -> Findings {
         let mut findings = Findings::default();
-        let Some(lane) = self.lanes.iter_mut().find(|lane| lane.channel.awaits(ticket)) else { return findings };
+        let mut lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
+        let Some(lane) = lanes.find(|lane| lane.channel.awaits(ticket)) else { return findings };
         let (batch, forgetting) = (std::mem::take(&mut lane.batch), std::mem::take(&mut lane.forgetting));
         // The time of a transfer does not count as a failure, even if the request then fails.
         let (class, sent) =
@@ -48,7 +49,12 @@ impl Saves {
         };
         class.into_iter().for_each(|class| self.health.note_answer(cx.now(), class, self.tried()));
         match answer {
-            Answer::Loaded(all) => self.handle_loaded(cx, table, (batch, sent), all, &mut findings),
+            Answer::Loaded(all) => {
+                batch
+                    .into_iter()
+                    .zip(all)
+                    .for_each(|(it, loaded)| self.loaded(cx, table, (it, sent), loaded, &mut findings));
+            }
             Answer::Saved(all) => {
                 batch
                     .into_iter()
@@ -92,7 +98,8 @@ impl Saves {
 
     fn fail_where(&mut self, cx: &mut Context, failure: impl Fn(&Saves, &Pending) -> Option<StoreError>) -> Findings {
         let mut findings = Findings::default();
-        for pending in std::mem::take(&mut self.loads).into_iter().chain(std::mem::take(&mut self.saves)) {
+        let queued = self.tiers.iter_mut().flat_map(|tier| tier.loads.take_all().chain(tier.saves.take_all()));
+        for pending in Vec::from_iter(queued) {
             match failure(self, &pending) {
                 Some(error) => self.fail(cx, &pending, error, &mut findings),
                 None => self.queue_of(&pending).push_back(pending),
@@ -123,7 +130,7 @@ impl Saves {
     ) {
         if let Some(user) = self.users.get_mut(&it.run) {
             user.is_saving = false;
-            findings.saves_ended.push((it.run, (!it.action.keeps_state()).then_some(result.is_ok())));
+            findings.saves_ended.push((it.run, (!it.action.is_bookkeeping()).then_some(result.is_ok())));
         }
         cx.output(it.action.answer(it.run, result));
     }
@@ -135,28 +142,6 @@ impl Saves {
             true => self.fail(cx, &pending, StoreError::Timeout, findings),
             false => self.delayed.push_back((cx.now() + BUSY_RETRY, pending)),
         }
-    }
-
-    fn handle_loaded(
-        &mut self,
-        cx: &mut Context,
-        table: &Table,
-        (batch, sent): (Vec<Pending>, Time),
-        all: Vec<Loaded>,
-        findings: &mut Findings,
-    ) {
-        let (mut bytes, mut left_over, asked) = (0, Vec::new(), batch.len());
-        for (pending, loaded) in batch.into_iter().zip(all) {
-            if bytes > ANSWER_BYTES_TARGET && loaded == Loaded::Busy {
-                left_over.push(Pending { stuck_since: None, ..pending });
-                continue;
-            }
-            bytes += if let Loaded::State(_, Some(state)) = &loaded { state.len() } else { 0 };
-            self.loaded(cx, table, (pending, sent), loaded, findings);
-        }
-        let fitted = if left_over.is_empty() { self.loads_max } else { asked - left_over.len() };
-        self.loads_max = (2 * fitted).min(BATCH_MAX);
-        left_over.into_iter().rev().for_each(|pending| self.loads.push_front(pending));
     }
 
     fn loaded(
@@ -183,6 +168,10 @@ impl Saves {
                 cx.count().states_loaded += 1;
                 return cx.output(Output::Loaded { run, result: Ok((token, state)) });
             }
+            Loaded::Large(bytes) => {
+                let pending = Pending { bytes: bytes.clamp(1, SAVED_BYTES_MAX), stuck_since: None, ..pending };
+                return self.queue_of(&pending).push_back(pending);
+            }
             Loaded::Superseded => findings.superseded.push(key),
             Loaded::OtherKind => findings.other_kind.push(key),
             Loaded::Over if table.is_stopping(&key, run) => {}
@@ -203,9 +192,10 @@ impl Saves {
         result: Committed,
         findings: &mut Findings,
     ) {
-        let Committed { saved, fetched, wake_at } = result;
+        let Committed { saved, fetched, .. } = result;
         if saved == Saved::Done {
-            findings.commits.extend(pending.action.exchange().map(|it| (pending.key.clone(), it.clone(), wake_at)));
+            let result = Committed { fetched: Fetched { messages: Vec::new(), ..fetched }, ..result };
+            findings.commits.extend(pending.action.exchange().map(|it| (pending.key.clone(), it.clone(), result)));
             self.health.note_saved(cx.now());
         }
         let Some(user) = self.users.get_mut(&pending.run) else {

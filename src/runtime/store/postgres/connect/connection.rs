@@ -36,6 +36,8 @@ pub(crate) struct Connection {
     pub(super) handshake_error: Option<StoreError>,
     /// Whether the server sends no warnings, and haulout can't change that.
     pub(super) hides_warnings: bool,
+    /// Whether its transactions are not READ COMMITTED by default, and haulout can't change that.
+    pub(crate) has_other_isolation: bool,
     is_unreplicated: Arc<AtomicBool>,
     /// The task that reads and writes the socket. Dropping the set aborts it, or it would wait for the answer to a statement that was
     /// given up.
@@ -78,6 +80,7 @@ impl Connection {
             backend: None,
             handshake_error: None,
             hides_warnings: false,
+            has_other_isolation: false,
             is_unreplicated,
             task,
         };
@@ -96,7 +99,9 @@ impl Connection {
         let sql = format!(
             "{ON_PRIMARY} SELECT current_setting('server_version_num')::integer, current_setting('transaction_read_only') = 'off', \
              pg_backend_pid() = {pid}, {}, {}, CASE WHEN pg_backend_pid() = {pid} \
-             THEN set_config('client_min_messages', 'warning', false) ELSE current_setting('client_min_messages') END = 'error'",
+             THEN set_config('client_min_messages', 'warning', false) ELSE current_setting('client_min_messages') END = 'error', \
+             CASE WHEN pg_backend_pid() = {pid} THEN set_config('default_transaction_isolation', 'read committed', false) \
+             ELSE current_setting('default_transaction_isolation') END <> 'read committed'",
             micros("pg_postmaster_start_time()"),
             micros("clock_timestamp()"),
         );
@@ -107,7 +112,7 @@ impl Connection {
         }
         let backend = Backend { pid, server_started_at: get(&row, 3)?, seen_at: get(&row, 4)? };
         self.backend = get::<bool>(&row, 2)?.then_some(backend);
-        self.hides_warnings = get(&row, 5)?;
+        (self.hides_warnings, self.has_other_isolation) = (get(&row, 5)?, get(&row, 6)?);
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use crate::runtime::store::columns::ordered;
 use crate::runtime::store::postgres::connect::ON_PRIMARY;
 use crate::runtime::store::postgres::install::Addition;
 use crate::runtime::store::postgres::sessions::{Arguments, renewal_arguments, renewed};
-use crate::runtime::store::postgres::statement::{Caller, malformed, until_serialized};
+use crate::runtime::store::postgres::statement::{Caller, malformed};
 use crate::runtime::store::{ScopeName, schema};
 
 /// The requests are renewals, ordered by their sessions. They all succeed, or none does. The caller's scope is not used.
@@ -60,5 +60,5 @@ async fn call(
         }
     }
     let arguments = Vec::from_iter(all.iter().map(|argument| argument.typed()));
-    until_serialized(|| caller.client.query_typed(&sql, &arguments)).await
+    caller.read_committed(|| caller.client.query_typed(&sql, &arguments)).await
 }

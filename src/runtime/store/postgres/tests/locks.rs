@@ -21,7 +21,8 @@ async fn a_checked_token_blocks_a_grant_but_not_a_save() {
     user.batch_execute(&place.expand(&format!("BEGIN; SELECT @check_token('job', {token})"))).await.unwrap();
     assert_eq!(value(&user, "SHOW idle_in_transaction_session_timeout").await, "10s");
 
-    let reload = Load { key: key("job"), basis: Basis::Token { token, number: 1 }, other_kinds: [].into() };
+    let reload =
+        Load { key: key("job"), basis: Basis::Token { token, number: 1 }, other_kinds: [].into(), takes_large: true };
     assert_eq!(scope.load_all(vec![reload]).await, [Loaded::State(token, None)]);
     assert_eq!(scope.save("job", token, 2, b"saved").await, Saved::Done);
     assert_eq!(scope.renew(Renewal { release: vec![key("job")], ..renewal(old, 2) }).await.released, [false]);

@@ -5,7 +5,7 @@ use rusqlite::{Params, Row, params};
 use super::{ScopeTables, bytes, classify, get, unless_missing};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::LISTED_MAX;
-use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX, Wake};
+use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX, Wake, WakePosition};
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 
@@ -17,8 +17,8 @@ fn message(row: &Row<'_>) -> Result<MessageRow> {
     columns::message(|at| optional(row, at), |at| get(row, at))
 }
 
-fn wake(row: &Row<'_>) -> Result<Wake> {
-    let spec = optional(row, 4)?.and_then(|spec| RowDecoder::default().spec(spec));
+fn wake(row: &Row<'_>, decoder: &mut RowDecoder) -> Result<Wake> {
+    let spec = optional(row, 4)?.and_then(|spec| decoder.spec(spec));
     Ok(Wake { at: columns::time(get(row, 2)?), claims: columns::tries(get(row, 3)?), spec })
 }
 
@@ -94,7 +94,9 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn wake(&mut self, key: &ChildKey) -> Result<Option<Wake>> {
-        self.one("SELECT * FROM haulout_wakes WHERE scope = ? AND target = ?", self.of(key), wake)
+        self.one("SELECT * FROM haulout_wakes WHERE scope = ? AND target = ?", self.of(key), |row| {
+            wake(row, &mut RowDecoder::default())
+        })
     }
 
     fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()> {
@@ -108,9 +110,12 @@ impl MessageTables for ScopeTables<'_> {
         )
     }
 
-    fn wakes(&mut self, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
-        let sql = "SELECT * FROM haulout_wakes WHERE scope = ? ORDER BY at, target";
-        self.all(sql, [self.scope], |row| Ok(visit((columns::key(bytes(row, 1)?)?, wake(row)?)).then_some(())))
-            .map(drop)
+    fn wakes(&mut self, (at, id): &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
+        let sql = "SELECT * FROM haulout_wakes WHERE scope = ? AND (at, target) > (?, ?) ORDER BY at, target";
+        let (id, mut decoder) = (id.as_ref().map_or(&[][..], |id| id.as_bytes()), RowDecoder::default());
+        self.all(sql, (self.scope, ordered(*at), id), |row| {
+            Ok(visit((columns::key(bytes(row, 1)?)?, wake(row, &mut decoder)?)).then_some(()))
+        })
+        .map(drop)
     }
 }

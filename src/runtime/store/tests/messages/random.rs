@@ -9,7 +9,7 @@ use rand_core::{Rng, SeedableRng};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::{
-    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, MessageId, MessageRow, Outgoing,
+    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, MessageId, MessageRow, Outgoing, Scan, Scanned, WakeGroup,
 };
 use crate::proto::store::{Answer, Load, Operation, Save, Saved, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};
@@ -63,7 +63,10 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
             seen.extend(cases(&expected));
         }
     }
-    assert_eq!(Vec::from_iter(seen), ["claimed", "edited", "full", "large", "repeated", "retried", "superseded"]);
+    assert_eq!(
+        Vec::from_iter(seen),
+        ["claimed", "cut", "edited", "full", "large", "repeated", "retried", "soon", "superseded"]
+    );
 }
 
 fn is_equal(one: &Answer, other: &Answer) -> bool {
@@ -82,6 +85,7 @@ fn is_equal(one: &Answer, other: &Answer) -> bool {
 fn cases(answer: &Answer) -> Vec<&'static str> {
     let results = match answer {
         Answer::Committed { results, .. } => results,
+        Answer::Claimed(claimed) if matches!(claimed.scanned, Scanned::UpTo((1.., _))) => return vec!["cut"],
         Answer::Claimed(claimed) if claimed.wakes.len() > 1 => return vec!["claimed"],
         Answer::Edited(2..) => return vec!["edited"],
         _ => return Vec::new(),
@@ -92,6 +96,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
             (rows.iter().any(|row| row.content.body.len() >= 32_768), "large"),
             (!rows.is_empty() && result.wake_at.is_none(), "repeated"),
             (rows.iter().any(|row| row.error.is_some() && row.attempts > 1), "retried"),
+            (result.knock_at.is_some(), "soon"),
             (result.saved == Saved::Superseded, "superseded"),
         ]
     });
@@ -132,11 +137,23 @@ impl Generator {
     }
 
     fn time(&mut self) -> u64 {
-        self.pick(&[0, self.now - 30 * SECOND, self.now, self.now + 1, self.now + SECOND, self.now + 40 * SECOND])
+        self.pick(&[
+            0,
+            self.now - 30 * SECOND,
+            self.now,
+            self.now + 1,
+            self.now + SECOND / 2,
+            self.now + SECOND,
+            self.now + 40 * SECOND,
+        ])
     }
 
     fn spec(&mut self) -> Option<Arc<Spec>> {
-        self.maybe(2, |it| record(dot(1, 1), it.pick(&IDS)).value.spec)
+        // The length of a long kind takes two bytes.
+        let kinds =
+            ["kind".into(), "kin".into(), "k".repeat(130), "k".repeat(129) + "x"].map(|name: String| kind(&name));
+        let spec = self.maybe(2, |it| record(dot(1, 1), it.pick(&IDS)).value.spec)?;
+        Some(Arc::new(Spec { kind: self.pick(&kinds), ..Spec::clone(&spec) }))
     }
 
     fn content(&mut self, alarm: Option<Arc<str>>) -> Content {
@@ -152,14 +169,18 @@ impl Generator {
     }
 
     fn operation(&mut self, scope: &MemoryScope, step: u64) -> Operation {
-        let steps = [1, 500_000, 1_000_000, 1_000_000, -700_000, 30_000_000, 3_600_000_000];
+        let steps = [1, 300_000, 500_000, 1_000_000, 1_000_000, -700_000, 30_000_000, 3_600_000_000];
         self.now = self.now.saturating_add_signed(self.maybe(4, |it| it.pick(&steps)).unwrap_or(0));
         match self.below(28) {
             0..3 => {
                 let loads = self.each(|_, key| Load { key, ..first_load("a", step) });
                 Operation::Load { instance: InstanceId::new(1), floor: FLOOR, loads }
             }
-            3..7 => Operation::Claim { count_max: self.pick(&[0, 2, 9]), counts_overdue: self.below(2) == 0 },
+            3..7 => Operation::Claim {
+                count_max: self.pick(&[0, 2, 9]),
+                counts_overdue: self.below(2) == 0,
+                scan: self.scan(scope),
+            },
             7 | 8 => {
                 let after = scope.messages.rows().values().nth(self.below(30) as usize).map(|row| (row.due, row.id));
                 Operation::ListMessages { to: self.maybe(3, Self::key), after }
@@ -177,6 +198,17 @@ impl Generator {
                 Operation::Commit(self.last.clone())
             }
         }
+    }
+
+    fn scan(&mut self, scope: &MemoryScope) -> Scan {
+        let wakes = Vec::from_iter(scope.messages.wakes());
+        if wakes.is_empty() || self.below(3) == 0 {
+            return Scan::default();
+        }
+        let (key, wake) = self.pick(&wakes);
+        let from = self.pick(&[(0, None), (wake.at, None), (wake.at, Some(key.id().clone()))]);
+        let groups: Vec<WakeGroup> = (0..self.below(3)).map(|_| self.pick(&wakes).1.group()).collect();
+        Scan { from, groups, is_inverted: self.below(2) == 0 }
     }
 
     fn edit(&mut self, scope: &MemoryScope) -> Edit {
@@ -207,11 +239,16 @@ impl Generator {
         let (mut save, mut exchange) = (self.save(scope, key.clone()), Exchange::default());
         exchange.fetch = (self.below(3) > 0).then(|| self.ids(scope, &key));
         exchange.failures = self.ids(scope, &key).into_iter().take(3).map(|id| (id, self.name())).collect();
+        let is_failed = |id: &MessageId| exchange.failures.iter().any(|(failed, _)| failed == id);
+        exchange.returns =
+            self.maybe(3, |it| it.ids(scope, &key)).into_iter().flatten().filter(|id| !is_failed(id)).collect();
+        exchange.cursor = self.maybe(2, Self::time).unwrap_or(0);
         if self.below(3) == 0 {
             (save.state, exchange.keeps_state) = (None, true);
-        } else {
+        }
+        if !exchange.keeps_state || self.below(3) == 0 {
             let changes = &mut exchange.changes;
-            let alarm = self.maybe(3, Self::name).filter(|_| save.state.is_some());
+            let alarm = self.maybe(3, Self::name).filter(|_| save.state.is_some() || exchange.keeps_state);
             changes.done = self.ids(scope, &key);
             changes.cancels = self.maybe(4, Self::name).into_iter().chain(alarm.clone()).collect();
             for alarm in (0..self.below(4)).map(|_| None).chain(alarm.map(Some)) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::store::mailbox::{Generation, Mailbox};
+use haulout::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use haulout::proto::store::messages::{Changes, Fetched, MessageId};
 use haulout::proto::{ChildEvent, RunId, Time};
 use haulout::{LoadError, SaveError};
@@ -53,7 +53,7 @@ enum Phase {
 /// A save that waits for its turn.
 struct Queued {
     state: Option<Vec<u8>>,
-    changes: Option<(Generation, Changes)>,
+    changes: Option<(Generation, Changes, StateChange)>,
 }
 
 /// See the module.
@@ -68,6 +68,8 @@ pub(super) struct Account {
     phase: Phase,
     is_fetching: bool,
     queued: Option<Queued>,
+    /// The state that it has saved last, since it has loaded.
+    saved: Option<Vec<u8>>,
     /// The messages that it keeps while it loads again.
     kept: Vec<Credit>,
 }
@@ -84,6 +86,7 @@ impl Account {
             phase: Phase::LoadsAt(Time::ZERO),
             is_fetching: false,
             queued: None,
+            saved: None,
             kept: Vec::new(),
         }
     }
@@ -127,8 +130,8 @@ impl Account {
         let Queued { state, changes } = self.queued.take()?;
         let (deletes, state) = (state.is_none(), state.map(Into::into));
         let exchange = match changes {
-            Some((generation, changes)) => {
-                Some(self.mailbox.send_commit(generation, changes, deletes, !is_stopping).expect("it has not loaded"))
+            Some((generation, changes, change)) => {
+                Some(self.mailbox.send_commit(generation, changes, change, !is_stopping).expect("it has not loaded"))
             }
             None => self.mailbox.send_save(deletes, !is_stopping),
         };
@@ -154,12 +157,18 @@ impl Account {
             changes.done.insert((credit.generation == generation).then_some(credit.id).ok_or(SaveError::NotLoaded)?);
         }
         changes.sends.retain(|send| !deletes || send.content.alarm.is_none());
-        let changes = (is_open && intent != Intent::Drop).then_some((generation, changes));
+        let state = (!deletes).then(|| self.books.encode());
+        let change = match std::mem::replace(&mut self.saved, state.clone()) {
+            _ if deletes => StateChange::Delete,
+            before if before == state && is_open && intent != Intent::Drop => StateChange::Keep,
+            _ => StateChange::Save,
+        };
+        let changes = (is_open && intent != Intent::Drop).then_some((generation, changes, change));
         match &changes {
-            Some((_, changes)) => self.mailbox.await_commit(generation, changes, deletes),
+            Some((_, changes, _)) => self.mailbox.await_commit(generation, changes, change),
             None => _ = self.mailbox.check_save()?,
         }
-        self.queued = Some(Queued { state: (!deletes).then(|| self.books.encode()), changes });
+        self.queued = Some(Queued { state: state.filter(|_| change == StateChange::Save), changes });
         if deletes {
             self.books = Books::default();
         }
@@ -171,6 +180,7 @@ impl Account {
         match result {
             Ok((token, books)) => {
                 self.mailbox.end_load(true);
+                self.saved = None;
                 (self.token, self.books, self.phase) = (Some(token), books, Phase::Ready);
                 self.draft.due = (!self.kept.is_empty()).then_some(now);
                 std::mem::take(&mut self.kept).into_iter().for_each(|credit| self.apply(credit));

@@ -114,7 +114,8 @@ impl Cluster {
         // The node adds the spec of a child that sends to itself.
         let outgoing =
             Outgoing { to: ChildKey::new(to.clone()), spec: spec.clone().filter(|_| to != from), due, content };
-        self.messages.sent.push(Sent { at: self.now, from, to, spec, cents, alarm, due, fate: Fate::default() });
+        let (delay, fate) = (plan.after.unwrap_or_default(), Fate::default());
+        self.messages.sent.push(Sent { at: self.now, from, to, spec, cents, alarm, due, delay, fate });
         self.accounts.plans.push(plan.clone());
         let account = self.account(entry);
         account.books.cents -= cents;

@@ -1,0 +1,91 @@
+//! H8: reads a large state back once for all handlers that share a commit, and finds the guilty one if that fails.
+
+use super::confirmation::{Confirmation, Confirmer};
+use super::effects::{Effects, fits};
+use super::state::{Snapshot, Write};
+use crate::messages::EncodedState;
+
+/// The most handlers that wait for a check, and the size of their states at which no more do.
+const HANDLERS_MAX: usize = 256;
+const STATE_BYTES_TARGET: usize = 8 << 20;
+
+/// The error of a handler that has run on top of the guilty one's changes.
+pub(super) const UNDONE_WITH_EARLIER: &str =
+    "haulout: the request was undone with an earlier one, whose state could not be loaded again: try again";
+
+/// Returns why a state can't be loaded.
+pub(super) type Check = fn(&EncodedState) -> Result<(), String>;
+
+/// The results of the handlers since the first whose state is not checked yet. They fit into one commit, so only the last state matters.
+pub(super) struct Unchecked {
+    results: Vec<(Write, Effects)>,
+    state_bytes: usize,
+    /// The sum of the [sizes](Effects::size) of their effects.
+    size: (usize, usize),
+    confirmer: Confirmer,
+}
+
+/// The results of those handlers as one.
+pub(super) struct Checked {
+    pub(super) write: Write,
+    pub(super) effects: Effects,
+    pub(super) handlers: usize,
+    /// The state to return to, if some were undone.
+    pub(super) rewind: Option<Snapshot>,
+}
+
+impl Unchecked {
+    pub(super) fn new() -> Self {
+        Unchecked { results: Vec::new(), state_bytes: 0, size: (0, 0), confirmer: Confirmer::new() }
+    }
+
+    /// Whether the effects of another handler fit in. One that deletes does not, so that nothing follows a delete.
+    pub(super) fn can_take(&self, effects: &Effects) -> bool {
+        let has_room = self.results.len() < HANDLERS_MAX && self.state_bytes < STATE_BYTES_TARGET;
+        has_room && !effects.deletes && fits(self.size.0 + effects.size().0, self.size.1 + effects.size().1)
+    }
+
+    pub(super) fn push(&mut self, write: Write, effects: Effects) {
+        if let Write::Unchecked(state, _) = &write {
+            self.state_bytes += state.size();
+        }
+        self.size = (self.size.0 + effects.size().0, self.size.1 + effects.size().1);
+        self.results.push((write, effects));
+    }
+
+    pub(super) fn confirmation(&self) -> Confirmation {
+        self.confirmer.confirmation()
+    }
+
+    pub(super) fn cancels(&self, alarm: &str) -> bool {
+        self.results.iter().any(|(_, effects)| effects.cancel(alarm))
+    }
+
+    pub(super) fn check(self, check: Check) -> Checked {
+        let Unchecked { results, mut confirmer, .. } = self;
+        let error_of = |write: &Write| if let Write::Unchecked(state, _) = write { check(state).err() } else { None };
+        let last = results.iter().map(|(write, _)| write).rfind(|write| !matches!(write, Write::Keep));
+        let has_guilty = last.and_then(error_of).is_some();
+        let mut all =
+            Checked { write: Write::Keep, effects: Effects::default(), handlers: results.len(), rewind: None };
+        for (write, effects) in results {
+            let error = (has_guilty && all.rewind.is_none()).then(|| error_of(&write)).flatten();
+            all.effects.append(match (write, error) {
+                _ if all.rewind.is_some() => effects.undo(UNDONE_WITH_EARLIER),
+                (Write::Unchecked(_, before), Some(error)) => {
+                    all.rewind = Some(before);
+                    effects.undo(&format!("haulout: {error}"))
+                }
+                (Write::Unchecked(state, _) | Write::Save(state), _) => {
+                    all.write = Write::Save(state);
+                    effects
+                }
+                (Write::Keep | Write::Delete, _) => effects,
+            });
+        }
+        if all.rewind.is_none() {
+            all.effects.after_commit.push(Box::new(move |_, _| confirmer.confirm()));
+        }
+        all
+    }
+}

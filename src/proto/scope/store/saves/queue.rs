@@ -1,0 +1,66 @@
+//! A queue of loads or saves that is fair by bytes, between kinds and between sizes. A backlog of one holds up no other.
+
+use std::collections::VecDeque;
+
+use super::Pending;
+use crate::spec::Kind;
+
+/// What a load or save costs beside its bytes.
+const REQUEST_BYTES: usize = 1_024;
+
+/// The requests of one kind whose sizes are within a factor of four, in order of arrival. It is never empty.
+#[derive(Debug)]
+struct Flow {
+    kind: Option<Kind>,
+    size_class: u32,
+    /// How many bytes it has had. The flow with the fewest goes next.
+    served: u64,
+    waiting: VecDeque<Pending>,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Queue(Vec<Flow>);
+
+impl Queue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Pending> {
+        self.0.iter().flat_map(|flow| &flow.waiting)
+    }
+
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Pending> + use<> {
+        std::mem::take(&mut self.0).into_iter().flat_map(|flow| flow.waiting)
+    }
+
+    pub(super) fn push_back(&mut self, pending: Pending) {
+        self.flow_of(&pending).push_back(pending);
+    }
+
+    pub(super) fn push_front(&mut self, pending: Pending) {
+        self.flow_of(&pending).push_front(pending);
+    }
+
+    fn flow_of(&mut self, pending: &Pending) -> &mut VecDeque<Pending> {
+        let size_class = (pending.bytes + REQUEST_BYTES).ilog2() / 2;
+        let at = self.0.iter().position(|flow| flow.size_class == size_class && flow.kind == pending.kind);
+        let at = at.unwrap_or_else(|| {
+            let served = self.0.iter().map(|flow| flow.served).min().unwrap_or(0);
+            self.0.push(Flow { kind: pending.kind.clone(), size_class, served, waiting: VecDeque::new() });
+            self.0.len() - 1
+        });
+        &mut self.0[at].waiting
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Pending> {
+        let (at, flow) = self.0.iter_mut().enumerate().min_by_key(|(_, flow)| flow.served)?;
+        let pending = flow.waiting.pop_front()?;
+        flow.served += (pending.bytes + REQUEST_BYTES) as u64;
+        if flow.waiting.is_empty() {
+            self.0.remove(at);
+        }
+        Some(pending)
+    }
+}

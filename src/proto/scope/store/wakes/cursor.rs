@@ -1,0 +1,94 @@
+//! Where the next claim begins (A16). A claim from the start would pass the backlog of other groups each time, and in PostgreSQL the rows
+//! that a long snapshot keeps.
+//!
+//! A row can appear behind a cursor: its due time was in the past, or its commit was slow. So a sweep from the start follows each second,
+//! or less often if it takes long.
+
+use std::time::Duration;
+
+use crate::proto::Time;
+use crate::proto::store::messages::{WakePosition, micros};
+
+/// How far a cursor stays behind the store's clock, for the rows that were locked or not yet committed when it came by.
+const MARGIN: Duration = Duration::from_millis(250);
+/// The next sweep begins after this many times the duration of the last one's claims, within these limits.
+const SWEEP_PAUSE_FACTOR: u32 = 10;
+const SWEEP_PAUSE_MIN: Duration = Duration::from_secs(1);
+const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Cursor {
+    position: WakePosition,
+    /// How far the sweep under way has come, and how long its claims have taken.
+    sweep: Option<(WakePosition, Duration)>,
+    sweep_at: Time,
+    /// Whether the last claim was part of the sweep. They alternate, so that a long sweep holds up nothing.
+    is_sweeping: bool,
+}
+
+impl Cursor {
+    /// Returns a second cursor at the same position.
+    pub(super) fn fork(&self, now: Time) -> Cursor {
+        Cursor { position: self.position.clone(), sweep_at: now + SWEEP_PAUSE_MIN, ..Cursor::default() }
+    }
+
+    /// Goes back to this time of the store's clock, if it is beyond it.
+    pub(super) fn rewind(&mut self, to: u64) {
+        if to <= self.position.0 {
+            self.position = (to, None);
+        }
+    }
+
+    /// Returns where a claim begins that is sent now.
+    pub(super) fn begin(&mut self, now: Time, may_sweep: bool) -> WakePosition {
+        let begins_sweep = may_sweep && self.sweep.is_none() && now >= self.sweep_at;
+        if begins_sweep {
+            self.sweep = Some(Default::default());
+        }
+        self.is_sweeping = begins_sweep || self.sweep.is_some() && !self.is_sweeping;
+        self.sweep.as_ref().filter(|_| self.is_sweeping).map_or(&self.position, |(position, _)| position).clone()
+    }
+
+    /// Notes that this claim has come up to a position, or to the end at the store's time `clock`. Returns whether rows may be left.
+    pub(super) fn end(&mut self, (sent, now): (Time, Time), up_to: Option<WakePosition>, clock: u64) -> bool {
+        let is_cut = up_to.is_some();
+        let reached = up_to.unwrap_or((clock.saturating_sub(micros(MARGIN)), None));
+        if let Some((_, took)) = self.sweep.take_if(|_| self.is_sweeping) {
+            let took = took + now.since(sent);
+            if is_cut && reached < self.position {
+                self.sweep = Some((reached, took));
+                return true;
+            }
+            self.sweep_at = sent + (took * SWEEP_PAUSE_FACTOR).clamp(SWEEP_PAUSE_MIN, SWEEP_PAUSE_MAX);
+        }
+        // The second case is a clock that was set back.
+        if reached > self.position || clock < self.position.0 {
+            self.position = reached;
+        }
+        is_cut || self.sweep.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(millis: u64) -> Time {
+        Time::ZERO + Duration::from_millis(millis)
+    }
+
+    /// Goal: claims continue where the last one ended, and a sweep that needs several claims takes every other one.
+    #[test]
+    fn a_long_sweep_alternates_with_claims_of_new_rows() {
+        let (mut cursor, clock) = (Cursor::default(), |millis: u64| 5_000_000 + millis * 1_000);
+        let mut claim = |millis, up_to: Option<u64>| {
+            let from = cursor.begin(at(millis), true).0;
+            (from, cursor.end((at(millis), at(millis + 100)), up_to.map(|it| (it, None)), clock(millis)))
+        };
+        assert_eq!([claim(0, Some(7)), claim(100, None)], [(0, true), (7, false)]);
+        assert_eq!([claim(1_000, Some(7)), claim(1_100, None)], [(0, true), (clock(100) - 250_000, true)]);
+        assert_eq!([claim(1_200, None), claim(3_100, None)], [(7, false), (clock(1_200) - 250_000, false)]);
+        assert_eq!(claim(3_200, None), (0, false), "ten times the 200 ms of the last sweep have passed");
+    }
+}

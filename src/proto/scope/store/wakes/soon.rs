@@ -1,0 +1,38 @@
+//! A17: the runs on this node whose next message is due within half a second. The node knocks for them without a claim.
+
+use crate::proto::Time;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::crdt::ChildKey;
+
+/// Times are rounded up to this many nanoseconds, so that the fetches for alarms which are close together share a request.
+const STEP_NANOS: u64 = 10_000_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Soon {
+    times: OrdMap<ChildKey, Time>,
+    order: OrdSet<(Time, ChildKey)>,
+}
+
+impl Soon {
+    /// Replaces or removes the time of a child.
+    pub(super) fn set(&mut self, key: &ChildKey, at: Option<Time>) {
+        if let Some(old) = self.times.remove(key) {
+            self.order.remove(&(old, key.clone()));
+        }
+        if let Some(at) = at.map(|at| Time::from_nanos(at.as_nanos().div_ceil(STEP_NANOS).saturating_mul(STEP_NANOS))) {
+            self.times.insert(key.clone(), at);
+            self.order.insert((at, key.clone()));
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        self.order.first().map(|(at, _)| *at)
+    }
+
+    pub(super) fn pop_due(&mut self, now: Time) -> Option<ChildKey> {
+        let (_, key) = self.deadline().filter(|at| *at <= now).and_then(|_| self.order.pop_first())?;
+        self.times.remove(&key);
+        Some(key)
+    }
+}

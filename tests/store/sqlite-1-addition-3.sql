@@ -1,0 +1,118 @@
+PRAGMA foreign_keys=OFF;
+BEGIN TRANSACTION;
+CREATE TABLE haulout_store (
+  id INTEGER NOT NULL,
+  version INTEGER NOT NULL,
+  last_token INTEGER NOT NULL CHECK (last_token < 9007199254740992)
+) STRICT;
+INSERT INTO haulout_store VALUES(-3415701622681062057,1,220596604669001);
+CREATE TABLE haulout_scopes (
+  id INTEGER PRIMARY KEY AUTOINCREMENT,
+  cluster BLOB NOT NULL,
+  name BLOB NOT NULL,
+  top INTEGER NOT NULL DEFAULT 0,
+  checksum INTEGER NOT NULL DEFAULT 0,
+  UNIQUE (cluster, name)
+) STRICT;
+INSERT INTO haulout_scopes VALUES(1,X'73686f70',X'62616e6b',5,-5507200886468348021);
+CREATE TABLE haulout_children (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  writer INTEGER NOT NULL,
+  serial INTEGER NOT NULL,
+  birth INTEGER NOT NULL,
+  over_writer INTEGER,
+  over_serial INTEGER,
+  run INTEGER NOT NULL,
+  runner INTEGER,
+  spec BLOB NOT NULL,
+  PRIMARY KEY (scope, id)
+) STRICT;
+INSERT INTO haulout_children VALUES(1,X'6163636f756e74',1,1,1,NULL,NULL,2,NULL,X'076163636f756e7404617267730100070003050001047a6f6e650161');
+INSERT INTO haulout_children VALUES(1,X'6a6f62',-1,1,1,1,2,2,1,X'076163636f756e740200ff0100070003050001047a6f6e650161');
+CREATE TABLE haulout_seen (
+  scope INTEGER NOT NULL,
+  writer INTEGER NOT NULL,
+  low INTEGER NOT NULL,
+  high INTEGER NOT NULL,
+  PRIMARY KEY (scope, writer, low)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_seen VALUES(1,-1,1,1);
+INSERT INTO haulout_seen VALUES(1,1,1,2);
+CREATE TABLE haulout_sessions (
+  scope INTEGER NOT NULL,
+  id INTEGER NOT NULL,
+  number INTEGER NOT NULL,
+  lease_ms INTEGER NOT NULL,
+  instance INTEGER NOT NULL,
+  name BLOB NOT NULL,
+  addr TEXT NOT NULL,
+  is_settled INTEGER NOT NULL,
+  PRIMARY KEY (scope, id)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_sessions VALUES(1,220596604666001,6,10000,1,X'6e6f6465202700c3a9','[::1]:7946',1);
+CREATE TABLE haulout_slots (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  token INTEGER NOT NULL,
+  number INTEGER NOT NULL,
+  session INTEGER,
+  loader INTEGER,
+  loader_run INTEGER,
+  PRIMARY KEY (scope, id)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_slots VALUES(1,X'6163636f756e74',220596604667001,3,NULL,1,4);
+INSERT INTO haulout_slots VALUES(1,X'6a6f62',220596604668001,0,220596604666001,NULL,NULL);
+INSERT INTO haulout_slots VALUES(1,X'73656e646572',220596604669001,1,NULL,1,1);
+CREATE TABLE haulout_states (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  state BLOB NOT NULL CHECK (length(state) <= 16777216),
+  PRIMARY KEY (scope, id)
+) STRICT;
+INSERT INTO haulout_states VALUES(1,X'6163636f756e74',X'07');
+INSERT INTO haulout_states VALUES(1,X'73656e646572',X'7374617465');
+CREATE TABLE haulout_schema_additions (last_addition INTEGER NOT NULL) STRICT;
+INSERT INTO haulout_schema_additions VALUES(3);
+CREATE TABLE haulout_state_kinds (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  token INTEGER NOT NULL,
+  kind BLOB NOT NULL,
+  PRIMARY KEY (scope, id)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_state_kinds VALUES(1,X'6163636f756e74',220596604667001,X'6163636f756e74');
+CREATE TABLE haulout_durable_messages (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL CHECK (length(id) = 20),
+  target BLOB NOT NULL CHECK (length(target) BETWEEN 1 AND 255),
+  alarm BLOB,
+  name BLOB NOT NULL,
+  body BLOB NOT NULL CHECK (length(body) <= 65536),
+  due INTEGER NOT NULL,
+  next_at INTEGER NOT NULL,
+  attempts INTEGER NOT NULL,
+  error BLOB,
+  fetch_token INTEGER,
+  fetch_number INTEGER,
+  PRIMARY KEY (scope, id)
+) STRICT;
+INSERT INTO haulout_durable_messages VALUES(1,X'0000c8a1a6428c49000000000000000100000000',X'73656e646572',X'696e746572657374',X'637265646974',X'0007',4000000000000000,4000000000000000,0,NULL,NULL,NULL);
+INSERT INTO haulout_durable_messages VALUES(1,X'0000c8a1a6428c49000000000000000100000001',X'6163636f756e74',NULL,X'637265646974',X'0007',1,1,0,NULL,NULL,NULL);
+CREATE TABLE haulout_wakes (
+  scope INTEGER NOT NULL,
+  target BLOB NOT NULL CHECK (length(target) BETWEEN 1 AND 255),
+  at INTEGER NOT NULL,
+  claims INTEGER NOT NULL,
+  spec BLOB,
+  PRIMARY KEY (scope, target)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_wakes VALUES(1,X'6163636f756e74',1,0,X'076163636f756e7404617267730100070003050001047a6f6e650161');
+INSERT INTO haulout_wakes VALUES(1,X'73656e646572',4000000000000000,0,NULL);
+DELETE FROM sqlite_sequence;
+INSERT INTO sqlite_sequence VALUES('haulout_scopes',1);
+CREATE INDEX haulout_durable_messages_queue ON haulout_durable_messages (scope, target, next_at, id);
+CREATE INDEX haulout_durable_messages_due ON haulout_durable_messages (scope, due, id);
+CREATE UNIQUE INDEX haulout_durable_messages_alarm ON haulout_durable_messages (scope, target, alarm) WHERE alarm IS NOT NULL;
+CREATE INDEX haulout_wakes_at ON haulout_wakes (scope, at, target);
+COMMIT;
