@@ -108,7 +108,7 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// is called twice, and saved at once if the two results differ.
     ///
     /// # Errors
-    /// The actor fails to start, and its state is kept.
+    /// The actor fails to start, and its state is kept. A panic has the same effect.
     ///
     /// # Example
     /// ```

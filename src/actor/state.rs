@@ -50,7 +50,7 @@ pub(super) fn read<A: Actor>(saved: &EncodedState) -> Result<A, LoadError> {
     match saved.version().cmp(&A::VERSION) {
         Ordering::Equal => saved.decode(),
         Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: A::VERSION }),
-        Ordering::Less => A::migrate(saved).map_err(|error| {
+        Ordering::Less => guarded(|| A::migrate(saved)).unwrap_or_else(|panic| Err(panic.into())).map_err(|error| {
             let why = match error.downcast_ref() {
                 Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
                 _ => error.to_string(),

@@ -259,6 +259,7 @@ user! {
     const VERSION: u32 = 1;
     fn migrate(old: &EncodedState) -> Result<Self, BoxError> {
         let Lenient { name } = old.decode()?;
+        assert!(!name.is_empty(), "no name");
         let (first, last) = name.split_once(' ').ok_or("the name has one word")?;
         Ok(Split { first: first.into(), last: last.into() })
     }
@@ -271,12 +272,15 @@ fn a_migration_writes_nothing_and_an_older_version_never_overwrites_its_result()
         for (key, name) in [("read", "Ann Lee"), ("changed", "Bo Li"), ("odd", "Cher")] {
             call(&client, key, set("name", name)).await?;
         }
+        call(&client, "empty", Op::ForceSave).await?;
         call(&client, "read", Op::Tick).await?;
         cluster.deploy(service::<Split>).await?;
         assert_eq!(call(&client, "read", Op::Read).await?, json!({"first": "Ann", "last": "Lee"}));
         let changed = call(&client, "changed", set("last", "Wu")).await?;
         let error = call(&client, "odd", Op::Read).await.unwrap_err().to_string();
         assert!(error.contains("the migration from version 0 has failed: the name has one word"), "{error}");
+        let error = call(&client, "empty", Op::Read).await.unwrap_err().to_string();
+        assert!(error.contains("the migration from version 0 has failed: the actor has panicked: no name"), "{error}");
         assert_eq!(saved(&cluster, "read"), Some(json!({"name": "Ann Lee"})));
 
         cluster.deploy(service::<Lenient>).await?;
