@@ -51,18 +51,6 @@ step_store() {
   timeout 600 cargo test --workspace --test chat -- --ignored --skip faults::
 }
 
-step_operator() {
-  need_operator_tools
-  .ci/postgres timeout 600 cargo test --workspace --test operator -- --ignored
-}
-
-need_operator_tools() {
-  need chromium chromium || fail "the console is tested in chromium (as root: apt-get install chromium)"
-  PATH=$PATH:/usr/sbin need nginx nginx || fail "the console is tested behind nginx (as root: apt-get install nginx)"
-  need jq jq || fail "an export is edited with jq (as root: apt-get install jq)"
-  need promtool prometheus || fail "the metrics are checked by promtool (as root: apt-get install prometheus)"
-}
-
 step_released() {
   tests/released/run.sh program
 }

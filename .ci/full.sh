@@ -1,6 +1,18 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
+step_operator() {
+  need_operator_tools
+  .ci/postgres timeout 600 cargo test --workspace --test operator -- --ignored
+}
+
+need_operator_tools() {
+  need chromium chromium || fail "the console is tested in chromium (as root: apt-get install chromium)"
+  PATH=$PATH:/usr/sbin need nginx nginx || fail "the console is tested behind nginx (as root: apt-get install nginx)"
+  need jq jq || fail "an export is edited with jq (as root: apt-get install jq)"
+  need promtool prometheus || fail "the metrics are checked by promtool (as root: apt-get install prometheus)"
+}
+
 step_slow_tests() {
   timeout 1200 cargo test --workspace --test accounts --test logging --test sockets -- --ignored
   timeout 1200 cargo test --workspace --test deployment -- --skip story::
