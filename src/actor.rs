@@ -108,7 +108,8 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// is called twice, and saved at once if the two results differ.
     ///
     /// # Errors
-    /// The actor fails to start, and its state is kept. A panic has the same effect.
+    /// The state is kept, and the actor moves to a node that can read it. Its calls fail at once if there is none. A panic has the same
+    /// effect.
     ///
     /// # Example
     /// ```

@@ -1,6 +1,5 @@
 //! The state of an actor: how it is loaded, and how the changes of a handler are kept or undone (H2, H6, H8, H9).
 
-use std::any::type_name;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -51,12 +50,11 @@ pub(super) fn read<A: Actor>(saved: &EncodedState) -> Result<A, LoadError> {
         Ordering::Equal => saved.decode(),
         Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: A::VERSION }),
         Ordering::Less => guarded(|| A::migrate(saved)).unwrap_or_else(|panic| Err(panic.into())).map_err(|error| {
-            let why = match error.downcast_ref() {
+            let reason = match error.downcast_ref() {
                 Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
                 _ => error.to_string(),
             };
-            let reason = format!("the migration from version {} has failed: {why}", saved.version());
-            LoadError::Deserialize { type_name: type_name::<A>(), reason }
+            LoadError::Migration { found: saved.version(), reason }
         }),
     }
 }

@@ -100,8 +100,8 @@ pub enum LoadError {
     /// Return from the run.
     #[error("this run is outdated and may not load the child's state: return from it")]
     Superseded,
-    /// The saved state does not deserialize as the requested type, or its migration has failed. Deploy a version that can read it. A
-    /// default for a field that was renamed or split would lose that field's data with the next save.
+    /// The saved state does not deserialize as the requested type. Deploy a version that can read it. A default for a field that was
+    /// renamed or split would lose that field's data with the next save.
     #[error(
         "cannot deserialize the saved state as {type_name}: {reason}; it is kept, so deploy the version that saved it, or one that \
          migrates it"
@@ -123,6 +123,17 @@ pub enum LoadError {
         found: u32,
         /// The highest version that this node reads.
         supported: u32,
+    },
+    /// The [migration](crate::actor::Actor::migrate) of a state with a lower version has failed. The state is kept. If the run returns this
+    /// error, the child moves to another node, which may still run the version that saved it.
+    #[error(
+        "the migration from version {found} has failed: {reason}; the state is kept, so correct the migration or roll back"
+    )]
+    Migration {
+        /// The version of the saved state.
+        found: u32,
+        /// What went wrong.
+        reason: String,
     },
     /// The store has failed for as long as the lease lasts. It is safe to load again.
     #[error("cannot load the saved state: {0}")]

@@ -460,7 +460,7 @@ impl Report {
             Ok(Err(Failure::Error(error))) => error.downcast_ref(),
             _ => None,
         };
-        if let Some(error @ LoadError::NewerVersion { .. }) = load_error {
+        if let Some(error @ (LoadError::NewerVersion { .. } | LoadError::Migration { .. })) = load_error {
             return ChildEvent::Declined(shortened(&error.to_string()));
         }
         // A run that could not load had nothing to lose, and the store's status has the error.

@@ -277,7 +277,9 @@ fn a_migration_writes_nothing_and_an_older_version_never_overwrites_its_result()
         cluster.deploy(service::<Split>).await?;
         assert_eq!(call(&client, "read", Op::Read).await?, json!({"first": "Ann", "last": "Lee"}));
         let changed = call(&client, "changed", set("last", "Wu")).await?;
+        let began = cluster.elapsed();
         let error = call(&client, "odd", Op::Read).await.unwrap_err().to_string();
+        assert!(cluster.elapsed() - began < millis(500));
         assert!(error.contains("the migration from version 0 has failed: the name has one word"), "{error}");
         let error = call(&client, "empty", Op::Read).await.unwrap_err().to_string();
         assert!(error.contains("the migration from version 0 has failed: the actor has panicked: no name"), "{error}");
@@ -311,13 +313,36 @@ fn an_actor_with_a_newer_state_moves_to_a_node_that_can_read_it() {
                 assert_eq!(call(&client, key, Op::Read).await?, json!({"first": "", "last": key}));
             }
         }
-        let mut declines = 0;
-        for node in cluster.nodes() {
-            declines += node.supervisor().node().stats().await?.declines;
-        }
-        assert!(declines > 0, "older nodes own some of them");
+        assert!(declines(&cluster).await? > 0, "older nodes own some of them");
         Ok(())
     });
+}
+
+#[test]
+fn an_actor_whose_migration_fails_stays_up_on_a_node_of_the_old_version() {
+    seeds(2, async |cluster| {
+        let (client, keys) = (start::<Lenient>(&cluster).await?, Vec::from_iter((0..12).map(|key| key.to_string())));
+        for key in &keys {
+            call(&client, key, set("name", key)).await?;
+        }
+        cluster.start(3, service::<Split>).await?;
+        for wait in [0, 4, 20] {
+            cluster.advance(secs(wait)).await;
+            for key in &keys {
+                assert_eq!(call(&client, key, Op::Read).await?, json!({"name": key}));
+            }
+        }
+        assert!(declines(&cluster).await? > 0, "newer nodes own some of them");
+        Ok(())
+    });
+}
+
+async fn declines(cluster: &Cluster) -> Result<u64, BoxError> {
+    let mut declines = 0;
+    for node in cluster.nodes() {
+        declines += node.supervisor().node().stats().await?.declines;
+    }
+    Ok(declines)
 }
 
 #[test]

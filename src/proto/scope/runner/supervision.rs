@@ -234,7 +234,7 @@ impl Runner<'_> {
         self.table.mark(key);
     }
 
-    /// Handles a run that could not decode its arguments, or whose saved state is of a later version.
+    /// Handles a run that could not decode its arguments, or whose saved state is of a version that it can't read.
     fn run_declined(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         match self.table.run(key).map(Run::phase) {
             None => {}
