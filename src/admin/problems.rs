@@ -1,6 +1,5 @@
 //! What needs attention in a status, causes before their effects. `docs/status.md` says when each item begins and ends.
 
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
@@ -189,15 +188,24 @@ impl ScopeStatus {
         Problem { text, child: Some(info.id.clone()), kind: ProblemKind::Child, since, is_effect }
     }
 
-    /// An actor that can't load is removed after a few failures, and is no failing child from then on.
+    /// An actor that can't load is removed after a few failures, and is no failing child from then on. It names one for each kind and error.
     fn state_problems(&self) -> Vec<Problem> {
-        let is_named =
-            |id: &ChildId| self.child_problems(Condition::Failing).iter().any(|it| it.child.as_ref() == Some(id));
-        let problem = |(id, since, error): &(ChildId, SystemTime, Arc<str>)| {
-            let text = format!("{id} can't load its saved state: {error}");
-            Problem { child: Some(id.clone()), since: Some(*since), ..Problem::new(ProblemKind::Child, text) }
-        };
-        self.unloadable.iter().filter(|(id, ..)| !is_named(id)).map(problem).collect()
+        let kind = |id: &ChildId| id.as_bytes().split(|byte| *byte == b'/').next().map(<[u8]>::to_vec);
+        let causes = Vec::from_iter(self.unloadable.iter().map(|(id, _, error)| (kind(id), error)));
+        let (failing, mut problems) = (self.child_problems(Condition::Failing), Vec::new());
+        for (at, (id, since, error)) in self.unloadable.iter().enumerate() {
+            if causes[..at].contains(&causes[at]) || failing.iter().any(|it| it.child.as_ref() == Some(id)) {
+                continue;
+            }
+            let others = if causes[at + 1..].contains(&causes[at]) { ", like other actors of its kind" } else { "" };
+            let text = format!("{id} can't load its saved state{others}: {error}");
+            problems.push(Problem {
+                child: Some(id.clone()),
+                since: Some(*since),
+                ..Problem::new(ProblemKind::Child, text)
+            });
+        }
+        problems
     }
 
     fn handler_problems(&self) -> Vec<Problem> {

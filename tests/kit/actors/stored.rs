@@ -96,6 +96,26 @@ fn a_state_that_cannot_be_loaded_stays_visible_until_it_is_repaired() {
 }
 
 #[test]
+fn actors_that_cannot_load_for_one_reason_are_one_problem() {
+    seeds(1, async |cluster| {
+        cluster.start(1, service::<u64>).await?;
+        let (client, states) =
+            (cluster.client("bank").await?, cluster.store().handle().saved_states(&cluster.config().cluster, "bank"));
+        for key in ["a", "b", "c"] {
+            states.put(&ChildId::new(format!("purse/{key}"))?, TEXT).await?;
+            assert!(client.actor::<Purse<u64>>(key).call(Pay(0)).await.is_err());
+        }
+        cluster.advance(secs(60)).await;
+        let [problem] = &child_problems(&client).await?[..] else { panic!("one problem") };
+        assert!(
+            problem.starts_with("purse/a can't load its saved state, like other actors of its kind: "),
+            "{problem}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
 fn a_state_that_another_version_can_load_is_no_problem() {
     seeds(1, async |cluster| {
         cluster.start(4, service::<u64>).await?;

@@ -216,6 +216,9 @@ pub(super) async fn import(
                 .map(|id| (scope.clone(), id, "the store has another spec for this child, or its termination")),
         );
     }
+    if overwrites && tally.written[0] > 0 {
+        out.note("A running child keeps its old state until its next save, which fails. Use haulout restart on those that run.");
+    }
     report(out, tally)
 }
 

@@ -184,7 +184,9 @@ pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_firs
     let value = message.decode().map_or("(JSON can't express it)".into(), |Lenient(value)| value.to_string());
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
     let attempts = match (message.attempts(), message.starts_kind()) {
-        (0, Some(kind)) if late.is_some() => format!("0: no node can start the kind {kind}, or the child is behind"),
+        (0, Some(kind)) if late.is_some() => format!(
+            "0: no node can start the kind {kind}, or the child can't load its state or is behind; see haulout describe"
+        ),
         (0, None) if late.is_some() => "0: its child is not running and is not on demand, or is behind".into(),
         (count, _) => count.to_string(),
     };
