@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use haulout::proto::{Epoch, InstanceId, ScopeId, Time};
+use haulout::proto::{Dot, Epoch, InstanceId, ScopeId, Time};
 use haulout::{ChildId, Kind, Outcome, Restart, Shutdown, Spec, StartReason, StateStatus};
 
 use crate::NodeIdx;
@@ -102,6 +102,8 @@ pub struct Journal {
     unprepared: BTreeSet<(InstanceId, Kind)>,
     /// When runs were stopped because their node was leaving, by index.
     given_away: BTreeMap<usize, Time>,
+    /// The version of its child that each run has belonged to last, by index.
+    versions: BTreeMap<usize, Dot>,
 }
 
 /// Two runs of one child at the same time, on two nodes or on one.
@@ -182,6 +184,16 @@ impl Journal {
     /// Records that a run received the state of an earlier one.
     pub(crate) fn inherit(&mut self, entry: usize, from: usize) {
         self.inherited.insert(entry, from);
+    }
+
+    /// Records the version that a run belongs to now. It adopts another if that has the same spec.
+    pub(crate) fn note_version(&mut self, entry: usize, version: Option<Dot>) {
+        self.versions.extend(version.map(|version| (entry, version)));
+    }
+
+    /// Returns the version that the run at this index has belonged to last.
+    pub(crate) fn version(&self, entry: usize) -> Option<Dot> {
+        self.versions.get(&entry).copied()
     }
 
     /// Records the state status that a run was given.

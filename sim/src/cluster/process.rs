@@ -168,6 +168,7 @@ impl Process {
         simulated: SimulatedRun,
         journal: &mut Journal,
     ) {
+        let version = self.node.own_run(start.scope, &start.id).map(|own| own.version);
         let entry = journal.begin(Run {
             node: at,
             instance: self.instance,
@@ -184,6 +185,7 @@ impl Process {
             ending: None,
         });
         journal.note_state_status(entry, start.state_status);
+        journal.note_version(entry, version);
         if let Some(inherited) = &start.inherited {
             let from = inherited.first_chunk().map_or(usize::MAX, |from| u64::from_le_bytes(*from) as usize);
             assert!(*inherited == children::state(from, inherited.len()), "{at} gave a run a damaged state");
@@ -240,6 +242,8 @@ impl Process {
         }
         let (entry, simulated) = self.runs.get_mut(&run)?;
         let (entry, event) = (*entry, simulated.step(now)?);
+        let Run { scope, id, .. } = &journal.runs()[entry];
+        journal.note_version(entry, self.node.own_run(*scope, id).map(|own| own.version));
         let ending = match &event {
             ChildEvent::Started => {
                 journal.started(entry, now);

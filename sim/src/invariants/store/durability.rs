@@ -230,14 +230,16 @@ pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) ->
         for (_, at, event) in events.take_while(|(_, at, _)| *at <= life.to.unwrap_or(NEVER)) {
             let Event::ChildCompleted { id, .. } = event else { continue };
             let reported = *reports.entry(id).and_modify(|count| *count += 1).or_insert(1);
-            let is_done = |run: &&Run| run.instance == life.instance && run.is_done() && run.ended <= Some(at);
-            let done: Vec<&Run> = view.journal.of(id).filter(is_done).collect();
-            let first_end = done.first().and_then(|run| run.ended).unwrap_or(at);
-            let times = rows_of(view, id).iter().map(|change| change.at).filter(|later| *later > at).chain([at]);
-            let is_stored =
-                |run: &Run| times.clone().any(|at| stored_at(view, id, at) == Some((run.epoch.birth, &run.spec)));
+            let is_done = |run: &Run| run.instance == life.instance && run.is_done() && run.ended <= Some(at);
+            let (journal, rows) = (view.cluster.journal(), rows_of(view, id));
+            let runs = journal.runs().iter().enumerate().filter(|(_, run)| run.scope == view.scope && run.id == *id);
+            let done = Vec::from_iter(runs.filter(|(_, run)| is_done(run)));
+            let first_end = done.first().and_then(|(_, run)| run.ended).unwrap_or(at);
+            let since = &rows[rows.iter().rposition(|change| change.at <= at).unwrap_or(0)..];
+            let stored = || since.iter().filter_map(|change| change.record.as_ref()).filter(|it| !it.is_ended());
+            let has_ended = |version| stored().all(|record| record.dot != version);
             // A report does not name its run, so there must be as many ended versions as reports.
-            let ended = done.iter().filter(|run| versions_like(view, run) > 1 || !is_stored(run)).count();
+            let ended = done.iter().filter(|(entry, _)| journal.version(*entry).is_some_and(has_ended)).count();
             if cases.judges(view.cluster.store_log().may_be_lost(first_end, at)) && ended < reported {
                 let detail = format!("its completion was reported at {}, but the store has it then or later", At(at));
                 return Err(Violation::safety("completions-are-durable", at, detail).of(id).on(life.node));
