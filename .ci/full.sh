@@ -153,7 +153,7 @@ step_faults() {
 
 step_store_faults() {
   cargo test --workspace --test store_processes --no-run
-  cargo build --workspace --example bank
+  cargo build --workspace --example assistant --example bank
   .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored
 }
 

@@ -1,7 +1,8 @@
 //! Actors: you write a struct and a handler for each request, and haulout loads, saves, replies, and delivers messages and alarms.
 //!
 //! An actor is a child on demand with the id `KIND/key`. One handler runs at a time. Its changes to the state, its messages and its alarms
-//! are committed together or not at all, and its caller gets the reply after that. See `docs/actors.md`.
+//! are committed together or not at all, and its caller gets the reply after that. Slow work goes into a [`Task`]. See
+//! `docs/actors.md`.
 //!
 //! # Example
 //! ```no_run
@@ -38,8 +39,8 @@
 //! # Ok(()) }
 //! ```
 
-// This module uses only the public interface of the crate, which a test checks, and the comparisons of `EncodedState`. H1 to H9 are the
-// rules in `docs/internals/messages.md`.
+// This module uses only the public interface of the crate, `for_actors`, and a few hidden methods of public types. H1 to H9 are the rules
+// in `docs/internals/messages.md`, and K1 to K9 those in `docs/internals/tasks.md`.
 
 mod actor_ref;
 mod checks;
@@ -58,6 +59,8 @@ mod requests;
 mod run;
 mod state;
 mod streams;
+mod tasks;
+mod trace;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -68,8 +71,9 @@ pub use actor_ref::ActorRef;
 pub use context::ActorContext;
 pub use options::ActorOptions;
 pub use recipient::Recipient;
-pub use requests::{Lists, Requests, Streamed};
+pub use requests::{Background, Lists, Requests, Streamed};
 pub use streams::Subscriber;
+pub use tasks::{Finish, Task, TaskContext, TaskError, TaskOptions};
 
 /// The saved state of an actor, and the list of its requests. The [module](self) has an example.
 ///
@@ -92,7 +96,7 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     const EXCLUSIVE: bool = false;
 
     /// A tuple of the 1 to 24 requests that it handles, such as `(Deposit, Close)` or `(Deposit,)`. Each needs a [`Handle`], or a
-    /// [`HandleStream`] if it is listed as [`Streamed<R>`].
+    /// [`HandleStream`] if it is listed as [`Streamed<R>`]. Its [tasks](Task) are listed here too, as [`Background<T>`].
     type Requests: Requests<Self>;
 
     /// The version of the state's type. Default: 0. Raise it for a change that older code must not read, and write a

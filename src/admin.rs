@@ -16,6 +16,7 @@ mod history;
 mod plan;
 mod problems;
 mod status;
+mod tasks;
 
 pub use activity::{Activity, BusyChildren, ChildLoad, Minute};
 pub use children::{ChildFilter, ChildOrder, ChildSummary, Condition, Failures, FoundChildren};
@@ -29,6 +30,7 @@ pub use problems::{Problem, ProblemKind};
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus};
 #[cfg(feature = "runtime")]
 pub(crate) use status::{Observations, RefusedHost};
+pub use tasks::{TaskInfo, TaskState};
 
 #[cfg(feature = "runtime")]
 pub use crate::runtime::admin::{ChildDescription, History};

@@ -77,6 +77,9 @@ pub struct Config {
     #[serde(serialize_with = "durations::text")]
     pub start_timeout: Duration,
     /// How long `Node::leave` waits for other nodes to take over children before it stops the remaining ones. Default: 10 s.
+    ///
+    /// If it is 10 s and the node has actors with tasks, the longest grace period of those is added. Any other value also limits the wait
+    /// for tasks.
     #[serde(serialize_with = "durations::text")]
     pub leave_timeout: Duration,
     /// The initial restart delay of a child that fails too often. It doubles with each further failure. Default: 500 ms.
@@ -97,6 +100,8 @@ pub struct Config {
     pub limits: Limits,
 }
 
+pub(crate) const LEAVE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+
 impl Default for Config {
     fn default() -> Self {
         Config {
@@ -110,7 +115,7 @@ impl Default for Config {
             settle_timeout: Some(Duration::from_secs(2)),
             confirm_timeout: Some(Duration::from_secs(1)),
             start_timeout: Duration::from_secs(30),
-            leave_timeout: Duration::from_secs(10),
+            leave_timeout: LEAVE_TIMEOUT_DEFAULT,
             backoff_min: Duration::from_millis(500),
             backoff_max: Duration::from_secs(60),
             check_source: false,

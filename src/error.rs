@@ -550,6 +550,16 @@ pub enum JoinScopeError {
     /// `on_demand_max` names a kind that this node has not registered.
     #[error("on_demand_max names the kind {0:?}, which this node has not registered: register it, or correct the name")]
     UnknownKind(Arc<str>),
+    /// `ActorOptions::task` names a type that is not among the tasks of its actor.
+    #[error(
+        "the options of the actor {kind:?} name {task_type}, which is not one of its tasks: list it as Background<_> in its Requests"
+    )]
+    UnknownTask {
+        /// The kind of the actor.
+        kind: Arc<str>,
+        /// The name of the Rust type.
+        task_type: Arc<str>,
+    },
 }
 
 /// The error returned when `Node::leave` does not complete cleanly.

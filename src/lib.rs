@@ -72,6 +72,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! [with-store]: Store
 //! [durable-messages]: messages
 //! [atomic-actors]: actor
+//! [tasks]: actor::Task
 //! [failing-store]: StoreStatus
 //! [standing]: Standing
 //! [lost-state]: StateStatus
@@ -231,6 +232,10 @@ mod actor_state_page {}
 #[doc = include_str!("../docs/messages.md")]
 mod messages_page {}
 
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/tasks.md")]
+mod tasks_page {}
+
 #[cfg(feature = "runtime")]
 pub mod actor;
 pub mod admin;
@@ -246,6 +251,9 @@ pub mod operations {}
 pub mod proto;
 #[cfg(feature = "runtime")]
 mod runtime;
+
+#[cfg(feature = "runtime")]
+use runtime::for_actors;
 
 // What every service needs. Any other name belongs in the module of its subject.
 pub use config::Config;

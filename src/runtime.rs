@@ -37,3 +37,14 @@ pub use client::Client;
 pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Replies, Request, SendToChild, Subscribe, Subscription};
 pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoreBuilder, StoredChild};
 pub use store::{PendingMessage, PendingMessages};
+
+/// What actors use beyond the public interface.
+pub(crate) mod for_actors {
+    pub(crate) use super::api::actors::{StartActor, TaskKind};
+    pub(crate) use super::child::handler_monitor::{abridged, with_sources};
+    pub(crate) use super::child::task_monitor::TaskMonitor;
+    pub(crate) use super::child::work::{Awake, Working};
+    pub(crate) use super::store::task_rows;
+    pub(crate) use crate::proto::rpc::Metadata;
+    pub(crate) use crate::proto::store::messages::{from_system_time, to_system_time};
+}

@@ -98,6 +98,18 @@ impl Database {
         Ok(Store::connect(self.settings(&self.server)).await?)
     }
 
+    /// Returns the id of a new transaction.
+    pub(crate) async fn transaction_id(&self) -> Result<i64, BoxError> {
+        Ok(self.client.query_one("SELECT txid_current() % 4294967296", &[]).await?.get(0))
+    }
+
+    /// Counts the rows of states, messages and wake times that later transactions have written.
+    pub(crate) async fn rows_written_since(&self, transaction: i64) -> Result<u64, BoxError> {
+        let count = |table| format!("(SELECT count(*) FROM {}.{table} WHERE xmin::text::bigint > $1)", self.schema);
+        let sql = format!("SELECT {}", ["slots", "durable_messages", "wakes"].map(count).join(" + "));
+        Ok(self.client.query_one(&sql, &[&transaction]).await?.get::<_, i64>(0).try_into()?)
+    }
+
     /// Counts the connections of the stores.
     pub(crate) async fn connections(&self) -> Result<i64, BoxError> {
         let sql = "SELECT count(*) FROM pg_stat_activity WHERE application_name = $1";

@@ -13,6 +13,7 @@ mod nodes;
 mod saves;
 mod starts;
 mod table;
+mod tasks;
 
 use clap::{Parser, ValueEnum};
 use haulout::BoxError;
@@ -41,6 +42,9 @@ struct Options {
     /// Runs the node that `failover` kills, in this scope and with this seed.
     #[arg(long, hide = true, num_args = 2)]
     victim: Vec<String>,
+    /// The same for `recovery`.
+    #[arg(long, hide = true, num_args = 2)]
+    task_victim: Vec<String>,
     /// Cargo passes it.
     #[arg(long, hide = true)]
     bench: bool,
@@ -64,6 +68,11 @@ enum Part {
     Transfers,
     Alarm,
     Backlog,
+    Sleeping,
+    Task,
+    Tasks,
+    Beside,
+    Recovery,
 }
 
 async fn measure(part: Part, database: &Database, options: &Options) -> Result<Vec<Row>, BoxError> {
@@ -85,6 +94,11 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Transfers => actors::transfers(database, passes).await,
         Part::Alarm => actors::alarms::lateness(database, passes).await,
         Part::Backlog => actors::alarms::beside_backlog(database).await,
+        Part::Sleeping => tasks::sleeping(database).await,
+        Part::Task => tasks::first_line(database, passes).await,
+        Part::Tasks => tasks::empty(database, passes).await,
+        Part::Beside => tasks::call_beside(database, passes).await,
+        Part::Recovery => tasks::recovery(database, passes).await,
     }
 }
 
@@ -93,6 +107,8 @@ async fn main() -> Result<(), BoxError> {
     let options = Options::parse();
     if let [scope, seed] = &options.victim[..] {
         return moves::victim(scope, seed).await;
+    } else if let [scope, seed] = &options.task_victim[..] {
+        return tasks::victim(scope, seed).await;
     }
     let from_environment = || std::env::var_os("HAULOUT_TEST_POSTGRES")?.into_string().ok();
     let url = options.url.clone().or_else(from_environment).ok_or("pass --url, or run this under .ci/postgres")?;

@@ -104,6 +104,8 @@ pub(crate) enum Command {
     /// Lists, retries or deletes durable messages and alarms
     #[command(subcommand)]
     Messages(Messages),
+    /// Lists the tasks of actors that are in the store, the oldest first
+    Tasks(Tasks),
     /// Prints the store's schema, or exports or imports its contents
     #[command(subcommand)]
     Store(Store),
@@ -290,12 +292,27 @@ pub(crate) enum State {
         #[command(flatten)]
         database: Database,
     },
-    /// Deletes it with its alarms. A run that has loaded it restarts when it next saves
+    /// Deletes it with its alarms and tasks. A run that has loaded it restarts when it next saves
     Delete {
         id: String,
         #[command(flatten)]
         database: Database,
     },
+}
+
+#[derive(Args)]
+pub(crate) struct Tasks {
+    /// Those of this actor
+    #[arg(long, value_name = "ID")]
+    pub(crate) child: Option<String>,
+    /// Those that have had a failed attempt
+    #[arg(long)]
+    pub(crate) failing: bool,
+    /// At most this many
+    #[arg(long, default_value = "100")]
+    pub(crate) limit: std::num::NonZeroUsize,
+    #[command(flatten)]
+    pub(crate) database: Database,
 }
 
 #[derive(Args)]

@@ -38,6 +38,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Metrics { node } => members::metrics(context, &node).await,
         Command::State(command) => store::state(context, command).await,
         Command::Messages(command) => store::messages::run(context, command).await,
+        Command::Tasks(options) => store::tasks::run(context, options).await,
         Command::Store(command) => store::store(context, command).await,
         Command::Console(console) => console::serve(context, console).await,
         Command::Completions { shell } => {

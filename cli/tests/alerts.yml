@@ -78,3 +78,13 @@ tests:
         exp_samples:
           - { labels: '{alertname="HauloutHandlersHung"}', value: 1 }
           - { labels: '{alertname="HauloutHandlersPanicking"}', value: 1 }
+  # A task that is retried once raises no alert. Tasks that keep failing do.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_tasks_failing{job="j",scope="s",node="a"}', values: 0 1 0x3 1x9 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="HauloutTasksFailing"}', value: 1 }

@@ -16,8 +16,8 @@ use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};
 
-pub use self::handlers::handlers;
 use self::handlers::{handler_error, running_handler};
+pub use self::handlers::{handlers, task};
 pub use self::ids::{id_json, id_text, is_unsafe, parse_id, with_id};
 
 /// The last second that RFC 3339 can express.
@@ -224,6 +224,7 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
         "messages_pending": description.messages_pending,
         "handlers": description.handlers.iter().map(running_handler).collect::<Value>(),
         "handler_error": description.handler_error.as_ref().map(handler_error),
+        "tasks": description.tasks.iter().map(task).collect::<Value>(),
         "history": description.history.iter().map(entry).collect::<Value>(),
         "missing": description.missing,
     })

@@ -34,7 +34,8 @@ impl Database {
             })
         });
         let pending = part(async {
-            let page = store.messages(cluster, scope).page(Some(id), None).await?;
+            let mut page = store.messages(cluster, scope).page(Some(id), None).await?;
+            page.retain(|message| message.task().is_none());
             let first: Value = page.iter().take(MESSAGES_MAX).map(message).collect();
             Ok(json!({"first": first, "more": page.len() > MESSAGES_MAX}))
         });

@@ -77,6 +77,13 @@ groups:
         annotations:
           summary: "The handler of {{ $labels.request }} in {{ $labels.kind }} panics. See `haulout handlers`."
 
+      - alert: HauloutTasksFailing
+        expr: sum by (job, scope) (haulout_scope_tasks_failing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} tasks of {{ $labels.scope }} have failed and are being retried. See `haulout status`."
+
       - alert: HauloutMessagesOverdue
         expr: max by (job, scope) (haulout_scope_messages_overdue) > 0
         for: 5m

@@ -385,6 +385,8 @@ impl SingleNode {
             Output::ReadArguments { run, .. } => self.node.handle_child(self.now, run, ChildEvent::Readable),
             Output::RevokeChild { .. }
             | Output::SetShutdownTimeout { .. }
+            | Output::BeginGrace { .. }
+            | Output::CancelGrace { .. }
             | Output::Lease { .. }
             | Output::Store(_)
             | Output::Loaded { .. }

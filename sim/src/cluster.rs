@@ -124,6 +124,7 @@ pub struct Cluster {
     asks_heard: usize,
     on_demand: workload::rpc::OnDemand,
     accounts: workload::rpc::Accounts,
+    pub(crate) jobs: workload::rpc::JobLog,
     pub(crate) messages: MessageLog,
     subscriptions: BTreeMap<usize, Subscription>,
     watches: Vec<Watch>,
@@ -259,6 +260,7 @@ impl Cluster {
             asks_heard: 0,
             on_demand: workload::rpc::OnDemand::default(),
             accounts: workload::rpc::Accounts::default(),
+            jobs: workload::rpc::JobLog::new(),
             messages: MessageLog::default(),
             subscriptions: BTreeMap::new(),
             watches: Vec::new(),
@@ -652,6 +654,7 @@ impl Cluster {
                 self.queue.push(now, Scheduled::Report(at, boot, run, self.children.read(at, &spec)));
             }
             Output::StopChild { run, shutdown, reason } => self.stop_run(at, boot, run, shutdown, &reason),
+            Output::BeginGrace { .. } | Output::CancelGrace { .. } => self.follow_grace(at, boot, &output),
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
             Output::Reply { request, reply } if self.answered_init(request, &reply) => {}
             Output::Reply { request, reply } if self.answered_watch(request, &reply) => {}

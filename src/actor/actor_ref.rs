@@ -4,6 +4,7 @@ use std::fmt::{self, Display};
 use std::marker::PhantomData;
 
 use super::{Actor, Lists, Streamed};
+use crate::for_actors::Metadata;
 use crate::{CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, SpecError, Subscribe, Supervisor};
 
 /// A handle to an actor, wherever it runs. Its requests start the actor. Cheap to clone.
@@ -25,6 +26,8 @@ use crate::{CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, SpecE
 /// ```
 pub struct ActorRef<A> {
     child: ChildRef,
+    /// What a handler or a task attaches to its calls.
+    metadata: Metadata,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -41,7 +44,12 @@ impl<A: Actor> ActorRef<A> {
         plain: impl FnOnce(&str) -> ChildRef,
     ) -> Self {
         let id = format!("{}/{key}", A::KIND);
-        ActorRef { child: spec::<A>(id.as_bytes()).map_or_else(|_| plain(&id), on_demand), actor: PhantomData }
+        let child = spec::<A>(id.as_bytes()).map_or_else(|_| plain(&id), on_demand);
+        ActorRef { child, metadata: Metadata::default(), actor: PhantomData }
+    }
+
+    pub(super) fn with_metadata(self, metadata: Metadata) -> Self {
+        ActorRef { metadata, ..self }
     }
 
     /// Calls the actor, like [`ChildRef::call`]. The reply comes when the handler's changes are committed.
@@ -53,7 +61,7 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        self.child.call(request)
+        self.metadata.iter().fold(self.child.call(request), |call, (name, value)| call.metadata(name, value))
     }
 
     /// Sends the actor a request that it answers with a stream, like [`ChildRef::subscribe`].
@@ -64,7 +72,7 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, Streamed<R>, I>,
     {
-        self.child.subscribe(request)
+        self.metadata.iter().fold(self.child.subscribe(request), |call, (name, value)| call.metadata(name, value))
     }
 
     /// Returns the handle without its type, for example for its [id](ChildRef::id) or for a [commit](crate::messages::Commit::send).
@@ -98,7 +106,7 @@ impl ChildContext {
 
 impl<A> Clone for ActorRef<A> {
     fn clone(&self) -> Self {
-        ActorRef { child: self.child.clone(), actor: PhantomData }
+        ActorRef { child: self.child.clone(), metadata: self.metadata.clone(), actor: PhantomData }
     }
 }
 

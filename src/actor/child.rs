@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::actor_ref::spec;
+use super::commits::Next;
 use super::kind::KindState;
-use super::requests::{are_names_unique, route};
+use super::requests::{are_names_unique, route, route_outcome, tasks};
 use super::run::Run;
 use super::state::read;
+use super::tasks::TaskType;
 use super::{Actor, ActorOptions};
-use crate::{BoxError, ChildContext, Request, ScopeBuilder, StopReason};
+use crate::for_actors::{StartActor, TaskKind};
+use crate::{BoxError, ChildContext, JoinScopeError, Kind, ScopeBuilder, Spec, SpecError, StopReason};
 
 impl ScopeBuilder {
     /// Registers a kind of [actor](crate::actor), so that this node can run it, and turns [durable messages](Self::durable_messages) on.
@@ -22,11 +23,24 @@ impl ScopeBuilder {
         self.actor_with::<A>(ActorOptions::default())
     }
 
-    /// Like [`actor`](Self::actor), with local resources or another idle timeout. [`ActorOptions`] has an example.
+    /// Like [`actor`](Self::actor), with local resources, timeouts, placement or the options of its tasks. [`ActorOptions`] has an example.
+    ///
+    /// # Errors
+    /// As for `actor`. `join` also fails if an option is invalid.
     pub fn actor_with<A: Actor>(self, options: ActorOptions) -> Self {
         const { assert!(are_names_unique::<A>(), "two requests of this actor have the same NAME") };
-        let (options, kind) = (Arc::new(options), Arc::<KindState>::default());
-        let scope = self.kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone(), kind.clone()));
+        let mut scope = self;
+        let task_types = task_types::<A>(&options).map_err(|error| scope.fail(error)).unwrap_or_default();
+        if let Some(kind) = Kind::new(A::KIND).ok().filter(|_| !task_types.is_empty()) {
+            let types = task_types.iter().map(|it| (it.name, it.options.grace_period)).collect();
+            scope = scope.task_kind(TaskKind { kind, types, spec: spec::<A> });
+        }
+        let specs = Specs::new::<A>(&options).map_err(|error| scope.fail(error.into())).ok().flatten();
+        if let Some(specs) = &specs {
+            scope = scope.actor_spec(specs.with_options.clone());
+        }
+        let (options, kind) = (Arc::new(options), Arc::new(KindState::new(task_types)));
+        let scope = scope.kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone(), kind.clone(), specs.clone()));
         let scope = scope.check_states(A::KIND, |saved| read::<A>(saved).map(drop).map_err(|error| error.to_string()));
         // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.
         match spec::<A>(format!("{}/", A::KIND).as_bytes()) {
@@ -36,29 +50,64 @@ impl ScopeBuilder {
     }
 }
 
-/// Starts an actor, and does nothing else.
-#[derive(Serialize, Deserialize)]
-struct Start {}
+fn task_types<A: Actor>(options: &ActorOptions) -> Result<Vec<Arc<TaskType>>, JoinScopeError> {
+    if let Some((_, name, _)) = options.tasks.iter().find(|(id, ..)| tasks::<A>().all(|(_, listed, _)| listed != *id)) {
+        return Err(JoinScopeError::UnknownTask { kind: A::KIND.into(), task_type: (*name).into() });
+    }
+    let options_of = |id| options.tasks.iter().rfind(|it| it.0 == id).map(|it| it.2).unwrap_or_default();
+    Ok(tasks::<A>().map(|(name, id, begin)| Arc::new(TaskType::new((A::KIND, name), options_of(id), begin))).collect())
+}
 
-impl Request for Start {
-    const NAME: &'static str = "haulout:start";
-    type Reply = ();
+/// The spec with which callers start an actor, and the one that this node gives it.
+#[derive(Clone)]
+struct Specs {
+    plain: Arc<Spec>,
+    with_options: Arc<Spec>,
+}
+
+impl Specs {
+    /// Returns `None` if the two are the same.
+    fn new<A: Actor>(options: &ActorOptions) -> Result<Option<Specs>, SpecError> {
+        let plain = spec::<A>(A::KIND.as_bytes())?;
+        let with_options = options.spec_changes.iter().try_fold(plain.clone(), |spec, change| change(spec))?;
+        let (plain, with_options) = (Arc::new(plain.into_on_demand()?), Arc::new(with_options.into_on_demand()?));
+        Ok((plain != with_options).then_some(Specs { plain, with_options }))
+    }
 }
 
 /// H5: after a failed commit it returns, and everything that waits ends in doubt.
-async fn run<A: Actor>(ctx: ChildContext, options: Arc<ActorOptions>, kind: Arc<KindState>) -> Result<(), BoxError> {
+async fn run<A: Actor>(
+    ctx: ChildContext,
+    options: Arc<ActorOptions>,
+    kind: Arc<KindState>,
+    specs: Option<Specs>,
+) -> Result<(), BoxError> {
     if A::EXCLUSIVE && ctx.token().is_none() {
         return Box::pin(restart_as_exclusive::<A>(ctx)).await;
     }
+    if let Some(specs) = specs
+        && Box::pin(ctx.adopt_options(&specs.plain, &specs.with_options)).await?
+    {
+        // The waiting requests go to the next run.
+        ctx.stopping().await;
+        return Ok(());
+    }
     let mut run = Run::<A>::load(&ctx, options.clone(), kind).await?;
     let mut inbox = ctx.inbox().idle_timeout(options.idle_timeout);
-    while let Some(mut received) = run.commits.during(inbox.next()).await? {
-        if received.read::<Start>().is_none() {
-            route(&mut run, received).await?;
+    loop {
+        match run.commits.next(&mut inbox).await? {
+            Next::Request(None) => break,
+            Next::Request(Some(mut received)) => {
+                if received.read::<StartActor>().is_none() {
+                    route(&mut run, received).await?;
+                }
+            }
+            Next::Finished(finished) => route_outcome(&mut run, finished).await?,
         }
         // H7: one batch is being committed, and one is filled.
         run.commits.reduce_to(2).await?;
     }
+    run.commits.stop_tasks();
     Ok(run.commits.reduce_to(0).await?)
 }
 
@@ -69,7 +118,7 @@ async fn restart_as_exclusive<A: Actor>(ctx: ChildContext) -> Result<(), BoxErro
         received.refuse("this actor is exclusive, but its spec was not: it restarts now, so try again");
     }
     if ctx.stop_reason() == Some(StopReason::Idle) {
-        ctx.on_demand(spec::<A>(ctx.id().as_bytes())?).send(Start {}).detach()?;
+        ctx.on_demand(spec::<A>(ctx.id().as_bytes())?).send(StartActor {}).detach()?;
     }
     Ok(())
 }

@@ -10,11 +10,14 @@ use super::confirmation::{Confirmation, Confirmer};
 use super::effects::Effects;
 use super::state::{Snapshot, Write};
 use super::streams::Subscribers;
+use super::tasks::{Finished, TaskTable};
 use crate::messages::Commit;
-use crate::{ChildContext, SaveError};
+use crate::{ChildContext, Inbox, Received, SaveError};
 
 /// H7: the most handlers in one batch. Their replies wait in memory.
 const HANDLERS_MAX: usize = 1_024;
+/// The most notes of tasks in one poll. More could use up tokio's budget, and leave none for requests.
+const NOTES_MAX: usize = 32;
 
 /// The results of the handlers that share a commit.
 struct Batch {
@@ -36,12 +39,21 @@ pub(super) struct Commits {
     /// The state to which the actor has to return, because a check has failed.
     rewind: Option<Snapshot>,
     subscribers: Subscribers,
+    /// `None` if the actor has no types of task. It is here because its rows are committed while a handler awaits (K9).
+    pub(super) tasks: Option<Box<TaskTable>>,
+}
+
+/// What an actor handles next.
+pub(super) enum Next {
+    /// `None` if the actor has to stop.
+    Request(Option<Received>),
+    Finished(Finished),
 }
 
 impl Commits {
-    pub(super) fn new(ctx: ChildContext, check: Check) -> Self {
+    pub(super) fn new(ctx: ChildContext, check: Check, tasks: Option<Box<TaskTable>>) -> Self {
         let subscribers = Subscribers::new(ctx.clone());
-        Commits { ctx, batches: VecDeque::new(), unchecked: None, check, rewind: None, subscribers }
+        Commits { ctx, batches: VecDeque::new(), unchecked: None, check, rewind: None, subscribers, tasks }
     }
 
     /// Adds the result of a handler.
@@ -106,13 +118,34 @@ impl Commits {
             || self.unchecked.as_ref().is_some_and(|unchecked| unchecked.cancels(alarm))
     }
 
-    /// Awaits `work`, and commits meanwhile. A commit begins only when `work` has to wait, so that queued requests share it.
-    pub(super) async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, SaveError> {
-        let mut work = pin!(work);
-        poll_fn(|cx| self.poll_during(cx, work.as_mut())).await
+    /// Whether handlers were undone, so that the state has to go back.
+    pub(super) fn must_rewind(&self) -> bool {
+        self.rewind.is_some()
     }
 
-    /// Like [`during`](Self::during), for a handler. It is dropped if the state that it has begun with is undone.
+    /// Awaits a request or the outcome of a task, and commits meanwhile. A commit begins only when there is neither, so that queued
+    /// requests share it.
+    pub(super) async fn next(&mut self, inbox: &mut Inbox) -> Result<Next, SaveError> {
+        let mut request = pin!(inbox.next());
+        let finished = |it: &mut Commits| it.tasks.as_mut()?.next_finished().map(Next::Finished);
+        if let Some(finished) = finished(self) {
+            return Ok(finished);
+        }
+        poll_fn(|cx| match self.poll_during(cx, request.as_mut()) {
+            Poll::Pending => finished(self).map_or(Poll::Pending, |it| Poll::Ready(Ok(it))),
+            ready => ready.map_ok(Next::Request),
+        })
+        .await
+    }
+
+    /// Drops the work of all tasks, and adds what the next run has to know of them.
+    pub(super) fn stop_tasks(&mut self) {
+        for effects in self.tasks.take().into_iter().flat_map(|tasks| tasks.stop()) {
+            self.push_checked(Write::Keep, effects, 1);
+        }
+    }
+
+    /// Awaits a handler, and commits meanwhile. It is dropped if the state that it has begun with is undone.
     pub(super) async fn during_handler<T>(
         &mut self,
         handler: impl Future<Output = Result<T, String>>,
@@ -127,11 +160,24 @@ impl Commits {
         .await
     }
 
+    /// No handler that changes tasks is unchecked, so their rows may go ahead of those that are.
+    fn take_notes(&mut self, cx: &mut Context<'_>) {
+        for _ in 0..NOTES_MAX {
+            let Some(Poll::Ready(effects)) = self.tasks.as_mut().map(|it| it.poll_note(cx, &mut self.subscribers))
+            else {
+                return;
+            };
+            effects.into_iter().for_each(|effects| self.push_checked(Write::Keep, effects, 1));
+        }
+        cx.waker().wake_by_ref();
+    }
+
     fn poll_during<F: Future>(
         &mut self,
         cx: &mut Context<'_>,
         work: Pin<&mut F>,
     ) -> Poll<Result<F::Output, SaveError>> {
+        self.take_notes(cx);
         if self.batches.front().is_some_and(|first| first.commit.is_some()) {
             self.advance(cx)?;
         }

@@ -1,21 +1,25 @@
 //! What a handler can do beside changing the state.
 
-use std::any::type_name;
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
+use bytes::Bytes;
+use tracing::Span;
+
 use super::confirmation::Confirmation;
 use super::effects::Effects;
-use super::{Actor, ActorOptions, HandleStream, Lists, Recipient};
-use crate::messages::{Delivery, Message};
+use super::tasks::{Job, NewTask};
+use super::{Actor, ActorOptions, Background, HandleStream, Lists, Recipient, Task, trace};
+use crate::for_actors::{Metadata, task_rows};
+use crate::messages::{Delivery, Message, MessageError};
 use crate::{BoxError, ChildContext, ChildSpec, Received, Request};
 
 /// The context of a handler.
 ///
-/// Its messages, alarms, published items and its delete take effect when its state is committed, and not at all if it fails. It also
-/// fails if a message is invalid or exceeds 64 KiB, or if it has more than 10,000 messages, alarms and cancellations or 16 MiB of them.
+/// Its messages, alarms, tasks, published items and its delete take effect when its state is committed, and not at all if it fails. It
+/// also fails if a message is invalid or exceeds 64 KiB, or if it has more than 10,000 messages, alarms and cancellations or 16 MiB of them.
 ///
 /// # Example
 /// ```
@@ -40,9 +44,13 @@ pub struct ActorContext<A> {
     options: Arc<ActorOptions>,
     /// Behind a lock, so that the arguments of one method can borrow the context too.
     effects: Mutex<Effects>,
+    /// The metadata for what the handler sends.
+    attached: Mutex<Metadata>,
     pub(super) earlier: Confirmation,
     pub(super) received: Option<Received>,
     pub(super) delivery: Option<Delivery>,
+    /// The task whose outcome is being handled.
+    pub(super) finished: Option<Arc<Job>>,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -50,8 +58,51 @@ impl<A: Actor> ActorContext<A> {
     pub(super) fn new(child: ChildContext, options: Arc<ActorOptions>) -> Self {
         let id = String::from_utf8_lossy(child.id().as_bytes()).into_owned();
         let key = id.strip_prefix(A::KIND).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).into();
-        let (effects, earlier) = Default::default();
-        ActorContext { child, key, options, effects, earlier, received: None, delivery: None, actor: PhantomData }
+        let (effects, attached, earlier, received, delivery, finished) = Default::default();
+        ActorContext {
+            child,
+            key,
+            options,
+            effects,
+            attached,
+            earlier,
+            received,
+            delivery,
+            finished,
+            actor: PhantomData,
+        }
+    }
+
+    /// Returns the span of the handler that is about to run, and sets the trace context that it passes on.
+    pub(super) fn begin_span(&mut self, request: &str) -> Span {
+        let span = trace::handler_span(A::KIND, &self.key, request);
+        self.attached = Mutex::new(trace::inherit(&self.options, &span, self.metadata()));
+        span
+    }
+
+    pub(super) fn attached(&self) -> MutexGuard<'_, Metadata> {
+        self.attached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A message that has no room for the trace context goes without it.
+    fn attach(&self, message: Result<Message, MessageError>) -> Result<Message, MessageError> {
+        let (message, attached) = (message?, self.attached());
+        if attached.iter().next().is_none() {
+            return Ok(message);
+        }
+        message
+            .with_metadata(&attached)
+            .or_else(|error| trace::has_only_trace(&attached).then_some(message).ok_or(error))
+    }
+
+    pub(super) fn send(&self, message: Result<Message, MessageError>) {
+        let message = self.attach(message);
+        self.effects().send(message);
+    }
+
+    /// Makes the handler fail, whatever it returns.
+    fn fail(&self, why: String) {
+        self.effects().error.get_or_insert(why);
     }
 
     pub(super) fn effects(&self) -> MutexGuard<'_, Effects> {
@@ -75,12 +126,12 @@ impl<A: Actor> ActorContext<A> {
 
     /// Sends a durable message to the child with this id, which need not be an actor. It starts no child, so it waits until that one runs.
     pub fn send_to_child<R: Request>(&self, id: impl AsRef<[u8]>, request: R) {
-        self.effects().send(Message::to(&self.child.child(id.as_ref()), request));
+        self.send(Message::to(&self.child.child(id.as_ref()), request));
     }
 
     /// Like [`send_to_child`](Self::send_to_child), but the message starts the child on demand.
     pub fn send_on_demand<R: Request>(&self, spec: ChildSpec, request: R) {
-        self.effects().send(Message::to(&self.child.on_demand(spec), request));
+        self.send(Message::to(&self.child.on_demand(spec), request));
     }
 
     /// Delivers a request to this actor at `due`, or at once if that has passed, and starts the actor for it. It replaces an alarm with
@@ -90,7 +141,8 @@ impl<A: Actor> ActorContext<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        self.effects().set_alarm(name, Message::alarm(name, due, request).map(Some));
+        let alarm = self.attach(Message::alarm(name, due, request));
+        self.effects().set_alarm(name, alarm.map(Some));
     }
 
     /// Cancels the alarm with this name, if there is one. No later handler gets it, even if it is already due.
@@ -98,8 +150,51 @@ impl<A: Actor> ActorContext<A> {
         self.effects().set_alarm(name, Ok(None));
     }
 
-    /// Deletes the saved state and all alarms when this handler has succeeded, including what it changes or sets after this call. Its
-    /// messages are sent, and open streams stay. A later request finds the actor's `Default`.
+    /// Starts a [`Task`] once this handler is committed. It replaces a task with the same name, of 1 to 200 bytes, as if that was
+    /// [cancelled](Self::cancel_task). An actor can have any number of tasks. The handler fails if the input exceeds 64 KiB.
+    #[doc(alias = "spawn")]
+    pub fn start_task<T: Task<A>, I>(&self, name: &str, task: T)
+    where
+        A::Requests: Lists<A, Background<T>, I>,
+    {
+        self.add_task(name, T::NAME, task_rows::encode(&task));
+    }
+
+    fn add_task(&self, name: &str, task_type: &'static str, input: Result<Bytes, String>) {
+        match input {
+            _ if !(1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) => self.fail(format!(
+                "the name of a task has {} bytes, and must have 1 to {}",
+                name.len(),
+                task_rows::NAME_BYTES_MAX
+            )),
+            Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
+            Ok(input) => {
+                let new = NewTask { task_type, input, metadata: self.attached().clone() };
+                self.effects().tasks.insert(name.into(), Some(new));
+            }
+        }
+    }
+
+    /// Cancels the task with this name, if there is one. Its work is dropped where it waits as soon as this handler is committed, and no
+    /// handler gets its result, even if it has one already. What it has done in other systems stays.
+    pub fn cancel_task(&self, name: &str) {
+        if (1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) {
+            self.effects().tasks.insert(name.into(), None);
+        }
+    }
+
+    /// Returns the name of the task whose result is being [handled](super::Finish), or `None` in any other handler.
+    pub fn task_name(&self) -> Option<&str> {
+        self.finished.as_ref().map(|job| &*job.name)
+    }
+
+    /// Returns the [id](super::TaskContext::id) of that task, for example to ask another system what has become of a charge that timed out.
+    pub fn task_id(&self) -> Option<&str> {
+        self.finished.as_ref().map(|job| &*job.id)
+    }
+
+    /// Deletes the saved state, all alarms and all tasks when this handler has succeeded, including what it changes or starts after this
+    /// call. Its messages are sent, and open streams stay. A later request finds the actor's `Default`.
     pub fn delete(&self) {
         self.effects().deletes = true;
     }
@@ -132,9 +227,7 @@ impl<A: Actor> ActorContext<A> {
     /// # Errors
     /// If there is none.
     pub fn resource<T: Clone + 'static>(&self) -> Result<T, BoxError> {
-        let missing =
-            || format!("there is no resource of type {}: add it with ActorOptions::resource", type_name::<T>());
-        self.options.find().cloned().ok_or_else(|| missing().into())
+        self.options.get()
     }
 
     /// Returns the id, the due time and the attempt of the message or alarm that is being handled, or `None` in a call.
@@ -142,9 +235,26 @@ impl<A: Actor> ActorContext<A> {
         self.delivery.as_ref()
     }
 
-    /// Returns the names and values that the caller has [attached](crate::CallChild::metadata).
+    /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), or that were stored with the message, the
+    /// alarm or the task.
     pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.received.iter().flat_map(Received::metadata)
+        self.received
+            .iter()
+            .flat_map(Received::metadata)
+            .chain(self.finished.iter().flat_map(|job| job.metadata.iter()))
+    }
+
+    /// Sets a name and a value for the messages, alarms, tasks and calls that this handler makes from now on. An empty value removes the
+    /// name. They begin with only the `traceparent` and `tracestate` of the request, because other metadata may hold credentials.
+    ///
+    /// Metadata is stored as plain text, and counts towards the 64 KiB of a message. The handler fails if it exceeds 1,024 bytes or contains
+    /// a NUL.
+    pub fn set_metadata(&self, name: &str, value: &str) {
+        let changed = trace::with(&self.attached(), name, value);
+        match changed {
+            Ok(changed) => *self.attached() = changed,
+            Err(why) => self.fail(format!("cannot set {name:?} for what the handler sends: {why}")),
+        }
     }
 
     /// Waits until the state that this handler began with is committed. Await it before you tell another system about that state. If the

@@ -1,8 +1,10 @@
 //! What handlers have asked for beside a change of the state, until it is committed or undone.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::streams::Subscribers;
+use super::tasks::NewTask;
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
 /// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails. It gets a reason if its
@@ -18,7 +20,9 @@ pub(super) struct Effects {
     count: usize,
     bytes: usize,
     /// H2: why the handler fails, whatever it returns.
-    pub(super) error: Option<MessageError>,
+    pub(super) error: Option<String>,
+    /// The tasks that it starts, or ends with `None`. They become rows before the effects are committed.
+    pub(super) tasks: BTreeMap<Arc<str>, Option<NewTask>>,
     pub(super) deletes: bool,
     pub(super) forces_save: bool,
     pub(super) done: Vec<Delivery>,
@@ -41,7 +45,7 @@ impl Effects {
         self.count += 1;
         self.bytes += message.iter().flatten().map(Message::size).sum::<usize>();
         let checked = if fits(self.count, self.bytes) { message } else { Err(MessageError::TooMany) };
-        checked.map_err(|error| self.error.get_or_insert(error)).ok()
+        checked.map_err(|error| self.error.get_or_insert_with(|| error.to_string())).ok()
     }
 
     /// Whether the store has to hear of them.

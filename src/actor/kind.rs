@@ -2,22 +2,38 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use tokio::sync::Semaphore;
 use tracing::warn;
+
+use super::tasks::TaskType;
+use crate::ChildId;
 
 /// The most fields that are reported for a kind, and the most characters of each. They may be the keys of a map.
 const FIELDS_MAX: usize = 64;
 const NAME_CHARS_MAX: usize = 64;
+/// It leaves the other connections to loads and commits.
+const LISTINGS_MAX: usize = 2;
 
 /// See the module.
-#[derive(Default)]
 pub(super) struct KindState {
+    pub(super) task_types: Vec<Arc<TaskType>>,
+    /// Limits the runs that read their stored tasks, each with a statement of its own.
+    pub(super) listings: Semaphore,
     dropped_fields: Mutex<BTreeSet<String>>,
     has_had_unreadable: AtomicBool,
+    has_had_unknown_task: AtomicBool,
 }
 
 impl KindState {
+    pub(super) fn new(task_types: Vec<Arc<TaskType>>) -> Self {
+        let (listings, (dropped_fields, has_had_unreadable, has_had_unknown_task)) =
+            (Semaphore::new(LISTINGS_MAX), Default::default());
+        KindState { task_types, listings, dropped_fields, has_had_unreadable, has_had_unknown_task }
+    }
+
     /// Logs that a save drops a field of the loaded state, the first time that this happens to the field.
     pub(super) fn report_dropped(&self, kind: &str, field: &str) {
         let field: String = field.chars().take(NAME_CHARS_MAX).collect();
@@ -27,6 +43,21 @@ impl KindState {
             warn!(
                 target: "haulout::scope", kind, ?field,
                 "an actor is saved without a field that its loaded state had; if a newer version needs that field, stop this rollback"
+            );
+        }
+    }
+
+    /// Returns how long a stop may have to wait for tasks, or `None` if the actor has no types of task.
+    pub(super) fn grace_period(&self) -> Option<Duration> {
+        self.task_types.iter().map(|task_type| task_type.options.grace_period).max()
+    }
+
+    /// K8: logs the first stored task whose type this node does not know.
+    pub(super) fn report_unknown_task(&self, child: &ChildId, task_type: &str) {
+        if !self.has_had_unknown_task.swap(true, Ordering::Relaxed) {
+            warn!(
+                target: "haulout::scope", child = ?child.to_string(), ?task_type,
+                "an actor has a task of a type that this node does not know, so it waits; deploy a version that has it"
             );
         }
     }

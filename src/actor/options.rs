@@ -1,8 +1,15 @@
 //! The settings with which a node runs one kind of actor.
 
-use std::any::Any;
+use std::any::{Any, TypeId, type_name};
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+
+use tracing::Span;
+
+use super::TaskOptions;
+use super::trace::Link;
+use crate::{BoxError, ChildSpec, Shutdown, SpecError};
 
 /// The settings of a kind of actor on one node, for [`ScopeBuilder::actor_with`](crate::ScopeBuilder::actor_with).
 ///
@@ -25,22 +32,36 @@ use std::time::Duration;
 /// let scope = scope.actor_with::<Account>(options);
 /// # }
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[must_use]
 pub struct ActorOptions {
     pub(super) idle_timeout: Duration,
     pub(super) handler_timeout: Option<Duration>,
     resources: Vec<Arc<dyn Any + Send + Sync>>,
+    /// Each with its Rust type and the name of that.
+    pub(super) tasks: Vec<(TypeId, &'static str, TaskOptions)>,
+    pub(super) spec_changes: Vec<SpecChange>,
+    pub(super) link: Option<Link>,
 }
+
+type SpecChange = Arc<dyn Fn(ChildSpec) -> Result<ChildSpec, SpecError> + Send + Sync>;
 
 impl Default for ActorOptions {
     fn default() -> Self {
-        ActorOptions { idle_timeout: Duration::from_secs(120), handler_timeout: None, resources: Vec::new() }
+        let (resources, tasks, spec_changes, link) = Default::default();
+        ActorOptions {
+            idle_timeout: Duration::from_secs(120),
+            handler_timeout: None,
+            resources,
+            tasks,
+            spec_changes,
+            link,
+        }
     }
 }
 
 impl ActorOptions {
-    /// Sets after how long without a request or a subscriber an actor stops. Default: 2 minutes. Its state and alarms stay in the store.
+    /// Sets after how long without a request, a subscriber or a task an actor stops. Default: 2 minutes. Its state and alarms stay in the store.
     pub fn idle_timeout(self, idle_timeout: Duration) -> Self {
         ActorOptions { idle_timeout, ..self }
     }
@@ -65,7 +86,86 @@ impl ActorOptions {
         self
     }
 
-    pub(super) fn find<T: 'static>(&self) -> Option<&T> {
-        self.resources.iter().find_map(|value| value.downcast_ref())
+    /// Sets the retries, the timeout, the grace period and the limit of the [task](super::Task) `T`. [`TaskOptions`] has the defaults and an
+    /// example. [`join`](crate::ScopeBuilder::join) fails if `T` is not one of the actor's tasks.
+    pub fn task<T: 'static>(mut self, options: TaskOptions) -> Self {
+        self.tasks.push((TypeId::of::<T>(), type_name::<T>(), options));
+        self
+    }
+
+    /// Sets a function that joins the span of each handler and task to its trace. Default: none, and the trace context of a request is
+    /// passed on unchanged.
+    ///
+    /// It is called before the span is entered, unless that is disabled. It gets the `traceparent` and `tracestate` of the request, and
+    /// should replace them by those of the span. What it leaves is stored with the handler's messages, alarms and tasks, and sent with its
+    /// calls. `docs/monitoring.md` has the function for OpenTelemetry.
+    #[doc(alias = "opentelemetry", alias = "propagator")]
+    #[allow(clippy::disallowed_types, reason = "OpenTelemetry's propagators take a HashMap")]
+    pub fn link_spans(
+        self,
+        link: impl Fn(&Span, &mut std::collections::HashMap<String, String>) + Send + Sync + 'static,
+    ) -> Self {
+        ActorOptions { link: Some(Arc::new(link)), ..self }
+    }
+
+    pub(super) fn get<T: Clone + 'static>(&self) -> Result<T, BoxError> {
+        let missing =
+            || format!("there is no resource of type {}: add it with ActorOptions::resource", type_name::<T>());
+        self.resources.iter().find_map(|value| value.downcast_ref()).cloned().ok_or_else(|| missing().into())
+    }
+}
+
+/// The options of a plain child. An actor gets them when it is started, and keeps them until it has been idle, so give all nodes the same.
+/// One that a node without its kind has started is restarted once, before its first request. [`join`](crate::ScopeBuilder::join) fails
+/// where the method of [`ChildSpec`] would.
+impl ActorOptions {
+    fn change_spec(
+        mut self,
+        change: impl Fn(ChildSpec) -> Result<ChildSpec, SpecError> + Send + Sync + 'static,
+    ) -> Self {
+        self.spec_changes.push(Arc::new(change));
+        self
+    }
+
+    /// Sets how long a handler may go on when its actor has to stop, like [`ChildSpec::shutdown`]. Default: 5 s. The actor takes no other
+    /// request meanwhile, so put slow work into a [task](super::Task).
+    pub fn shutdown(self, shutdown: Shutdown) -> Self {
+        self.change_spec(move |spec| Ok(spec.shutdown(shutdown)))
+    }
+
+    /// Runs the actors only on nodes with these labels, like [`ChildSpec::node_selector`]. Default: any node that has the kind.
+    pub fn node_selector<K: Into<Box<str>>, V: Into<Box<str>>>(self, labels: impl IntoIterator<Item = (K, V)>) -> Self {
+        let labels: Vec<(Box<str>, Box<str>)> =
+            labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        self.change_spec(move |spec| spec.node_selector(labels.clone()))
+    }
+
+    /// Keeps each actor on its node when others join, like [`ChildSpec::staying`]. Default: it moves to its new owner.
+    pub fn staying(self) -> Self {
+        self.change_spec(ChildSpec::staying)
+    }
+
+    /// Spreads the actors evenly, like [`ChildSpec::in_group`]. Default: no group. At most 256 of them can then run at once.
+    pub fn in_group(self, name: impl Into<String>) -> Self {
+        let name = name.into();
+        self.change_spec(move |spec| spec.in_group(&name))
+    }
+
+    /// Lets each actor wait this long for its node to return, like [`ChildSpec::wait_for_node`]. Default: it moves at once.
+    pub fn wait_for_node(self, wait_max: Duration) -> Self {
+        self.change_spec(move |spec| spec.wait_for_node(wait_max))
+    }
+
+    /// Sets the stage in which a leaving node moves the actors, like [`ChildSpec::leave_stage`]. Default: 0.
+    pub fn leave_stage(self, stage: i8) -> Self {
+        self.change_spec(move |spec| spec.leave_stage(stage))
+    }
+}
+
+impl fmt::Debug for ActorOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("ActorOptions");
+        fields.field("idle_timeout", &self.idle_timeout).field("handler_timeout", &self.handler_timeout);
+        fields.field("tasks", &self.tasks).finish_non_exhaustive()
     }
 }

@@ -5,21 +5,28 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
+use tracing::Span;
+
 use crate::BoxError;
 
-/// Runs user code, and returns a panic as an error.
-pub(super) fn guarded<T>(code: impl FnOnce() -> T) -> Result<T, String> {
+/// Runs user code, and returns the message of its panic.
+pub(super) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(code)).map_err(|panic| {
         let text = panic.downcast_ref::<&str>().copied().or(panic.downcast_ref::<String>().map(String::as_str));
-        format!("the actor has panicked: {}", text.unwrap_or("no message"))
+        text.unwrap_or("no message").to_owned()
     })
 }
 
-/// Awaits a handler, and returns the text of its error or panic.
-pub(super) async fn caught<T>(handler: impl Future<Output = Result<T, BoxError>>) -> Result<T, String> {
+/// Runs code of an actor, and returns a panic as an error.
+pub(super) fn guarded<T>(code: impl FnOnce() -> T) -> Result<T, String> {
+    catch(code).map_err(|text| format!("the actor has panicked: {text}"))
+}
+
+/// Awaits a handler within its span, and returns the text of its error or panic.
+pub(super) async fn caught<T>(handler: impl Future<Output = Result<T, BoxError>>, span: Span) -> Result<T, String> {
     let mut handler = pin!(handler);
     poll_fn(|cx| {
-        let poll = guarded(|| handler.as_mut().poll(cx).map_err(|error| error.to_string()));
+        let poll = guarded(|| span.in_scope(|| handler.as_mut().poll(cx)).map_err(|error| error.to_string()));
         poll.unwrap_or_else(|panic| Poll::Ready(Err(panic)))
     })
     .await

@@ -1,15 +1,21 @@
 //! The list of an actor's requests: what the compiler checks against it, and how a request finds its handler.
 
+use std::any::TypeId;
 use std::marker::PhantomData;
 use std::pin::Pin;
 
 use super::run::Run;
-use super::{Actor, Handle, HandleStream};
+use super::tasks::{Begin, Finished, begin};
+use super::{Actor, Finish, Handle, HandleStream, Task};
 use crate::{BoxError, Received, Request};
 
 /// Lists a request in [`Actor::Requests`] as one that is answered with a stream, by a [`HandleStream`].
 #[derive(Debug)]
 pub struct Streamed<R>(PhantomData<R>);
+
+/// Lists a [`Task`] in [`Actor::Requests`]. The actor needs a [`Finish`] for it.
+#[derive(Debug)]
+pub struct Background<T>(PhantomData<T>);
 
 /// A tuple of 1 to 24 requests for which the actor `A` has handlers. haulout implements it.
 #[diagnostic::on_unimplemented(
@@ -32,13 +38,17 @@ pub trait Lists<A, R, I> {}
 
 /// What public traits mention, and users need not name.
 mod private {
-    use super::{BoxError, Pin, Received, Run};
+    use super::{Begin, BoxError, Finished, Pin, Received, Run, TypeId};
 
-    pub(super) type Serve<A> =
-        for<'a> fn(&'a mut Run<A>, Received) -> Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send + 'a>>;
+    type Serve<A, T> = for<'a> fn(&'a mut Run<A>, T) -> Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send + 'a>>;
 
-    /// The name of a request, and the function that serves it.
-    pub struct Route<A>(pub(super) &'static str, pub(super) Serve<A>);
+    /// The name of a request or a task, and what serves it.
+    pub struct Route<A>(pub(super) &'static str, pub(super) Handler<A>);
+
+    pub(super) enum Handler<A> {
+        Request(Serve<A, Received>),
+        Task(fn() -> TypeId, Begin, Serve<A, Finished>),
+    }
 
     /// A position in a tuple.
     pub struct At<const N: usize>;
@@ -49,14 +59,21 @@ mod private {
         const ROUTE: Route<A>;
     }
 }
-use private::{At, Listed, Route};
+use private::{At, Handler, Listed, Route};
 
 impl<A: Handle<R>, R: Request> Listed<A> for R {
-    const ROUTE: Route<A> = Route(R::NAME, |run, received| Box::pin(run.serve::<R>(received)));
+    const ROUTE: Route<A> = Route(R::NAME, Handler::Request(|run, received| Box::pin(run.serve::<R>(received))));
 }
 
 impl<A: HandleStream<R>, R: Request<Reply: Sync>> Listed<A> for Streamed<R> {
-    const ROUTE: Route<A> = Route(R::NAME, |run, received| Box::pin(run.serve_stream::<R>(received)));
+    const ROUTE: Route<A> = Route(R::NAME, Handler::Request(|run, received| Box::pin(run.serve_stream::<R>(received))));
+}
+
+impl<A: Finish<T>, T: Task<A>> Listed<A> for Background<T> {
+    const ROUTE: Route<A> = {
+        assert!(matches!(T::NAME.len(), 1..=255), "the NAME of a task must have 1 to 255 bytes");
+        Route(T::NAME, Handler::Task(TypeId::of::<T>, begin::<A, T>, |run, it| Box::pin(run.finish::<T>(it))))
+    };
 }
 
 macro_rules! tuples {
@@ -84,10 +101,30 @@ tuples!(
 
 /// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns.
 pub(super) async fn route<A: Actor>(run: &mut Run<A>, received: Received) -> Result<(), BoxError> {
-    match A::Requests::ROUTES.iter().find(|Route(name, _)| *name == received.name()) {
-        Some(Route(_, serve)) => serve(run, received).await,
-        None => Ok(()),
+    match handler::<A>(received.name()) {
+        Some(Handler::Request(serve)) => serve(run, received).await,
+        Some(Handler::Task(..)) | None => Ok(()),
     }
+}
+
+/// Passes the outcome of a task to its handler.
+pub(super) async fn route_outcome<A: Actor>(run: &mut Run<A>, finished: Finished) -> Result<(), BoxError> {
+    match handler::<A>(finished.job.task_type.name) {
+        Some(Handler::Task(_, _, finish)) => finish(run, finished).await,
+        Some(Handler::Request(_)) | None => Ok(()),
+    }
+}
+
+fn handler<A: Actor>(name: &str) -> Option<&'static Handler<A>> {
+    A::Requests::ROUTES.iter().find(|route| route.0 == name).map(|route| &route.1)
+}
+
+/// Returns the name, the Rust type and the first step of each of an actor's tasks.
+pub(super) fn tasks<A: Actor>() -> impl Iterator<Item = (&'static str, TypeId, Begin)> {
+    A::Requests::ROUTES.iter().filter_map(|Route(name, handler)| match handler {
+        Handler::Task(type_id, begin, _) => Some((*name, type_id(), *begin)),
+        Handler::Request(_) => None,
+    })
 }
 
 /// Whether no two requests of an actor have the same name. The second would reach the handler of the first.

@@ -3,12 +3,17 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use tracing::Span;
+
+use super::checks::UNDONE_WITH_EARLIER;
 use super::commits::Commits;
 use super::effects::Effects;
 use super::kind::KindState;
 use super::panics::{caught, guarded};
 use super::state::{State, check};
-use super::{Actor, ActorContext, ActorOptions, Handle, HandleStream, Subscriber};
+use super::tasks::{Finished, TaskTable, remove_rows};
+use super::{Actor, ActorContext, ActorOptions, Finish, Handle, HandleStream, Subscriber, Task};
+use crate::for_actors::task_rows;
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received, Request};
 
@@ -25,14 +30,13 @@ impl<A: Actor> Run<A> {
         options: Arc<ActorOptions>,
         kind: Arc<KindState>,
     ) -> Result<Self, BoxError> {
-        let state = State::load(child, kind).await?;
+        let grace = kind.grace_period().inspect(|period| child.announce_grace(*period));
+        let state = State::load(child, kind.clone()).await?;
         let monitor = HandlerMonitor::new(child, A::KIND).timeout(options.handler_timeout);
-        Ok(Run {
-            state,
-            ctx: ActorContext::new(child.clone(), options),
-            monitor,
-            commits: Commits::new(child.clone(), check::<A>),
-        })
+        let ctx = ActorContext::new(child.clone(), options.clone());
+        let tasks =
+            grace.map(|_| Box::new(TaskTable::new((child, ctx.key().into()), options, kind, state.is_stored())));
+        Ok(Run { state, ctx, monitor, commits: Commits::new(child.clone(), check::<A>, tasks) })
     }
 
     /// Serves a call, a durable message or an alarm. An error ends the run.
@@ -59,10 +63,11 @@ impl<A: Actor> Run<A> {
             return Ok(());
         }
         let attempt = delivery.as_ref().map(Delivery::attempt);
-        self.begin(received, delivery)?;
+        (self.ctx.received, self.ctx.delivery) = (Some(received), delivery);
+        let span = self.begin(R::NAME)?;
         let result = {
             let handler = pin!(async { self.state.value.handle(request, &mut self.ctx).await });
-            self.commits.during_handler(caught(self.monitor.run(R::NAME, attempt, handler))).await?
+            self.commits.during_handler(caught(self.monitor.run(R::NAME, attempt, handler), span)).await?
         };
         let (result, mut effects) = self.conclude(R::NAME, result)?;
         match (reply, self.ctx.delivery.take(), result) {
@@ -85,11 +90,12 @@ impl<A: Actor> Run<A> {
         A: HandleStream<R>,
     {
         let Ok(Some((request, reply))) = guarded(|| received.read::<R>()) else { return Ok(()) };
-        self.begin(received, None)?;
+        self.ctx.received = Some(received);
+        let span = self.begin(R::NAME)?;
         let mut to = Subscriber::new(reply, self.ctx.earlier.clone());
         let result = {
             let handler = pin!(async { self.state.value.handle(request, &mut to, &mut self.ctx).await });
-            self.commits.during_handler(caught(self.monitor.run(R::NAME, None, handler))).await?
+            self.commits.during_handler(caught(self.monitor.run(R::NAME, None, handler), span)).await?
         };
         let (result, mut effects) = self.conclude(R::NAME, result)?;
         // First, so that it gets what its own handler has published.
@@ -100,17 +106,45 @@ impl<A: Actor> Run<A> {
         Ok(())
     }
 
-    /// Prepares the state and the context for a handler.
-    fn begin(&mut self, received: Received, delivery: Option<Delivery>) -> Result<(), BoxError> {
+    /// Passes the outcome of a task to its handler, whose commit ends the task (K1).
+    pub(super) async fn finish<T: Task<A>>(
+        &mut self,
+        Finished { job, outcome, failed }: Finished,
+    ) -> Result<(), BoxError>
+    where
+        A: Finish<T>,
+    {
+        // The handler may start another task with that name.
+        self.ctx.effects().tasks.insert(job.name.clone(), None);
+        self.ctx.finished = Some(job);
+        let span = self.begin(T::NAME)?;
+        let result = {
+            let handler = pin!(async {
+                let unreadable = |why| format!("cannot deserialize the task's output: {why}");
+                let result = match outcome {
+                    Ok(output) => Ok(task_rows::decode(&output).map_err(unreadable)?),
+                    Err(error) => Err(error),
+                };
+                self.state.value.finish(result, &mut self.ctx).await
+            });
+            self.commits.during_handler(caught(self.monitor.run(T::NAME, None, handler), span)).await?
+        };
+        let (result, effects) = self.conclude(T::NAME, result)?;
+        result.err().map(|error| failed.send(error));
+        self.push(effects);
+        Ok(())
+    }
+
+    /// Prepares the state and the context for a handler, and returns its span.
+    fn begin(&mut self, request: &str) -> Result<Span, BoxError> {
         if let Some(write) = self.state.take_drawn() {
             self.commits.push(write, Effects::default());
         }
         if let Some(snapshot) = self.commits.take_rewind() {
             self.state.undo(Some(snapshot))?;
         }
-        (self.ctx.earlier, self.ctx.received, self.ctx.delivery) =
-            (self.commits.confirmation(), Some(received), delivery);
-        Ok(())
+        self.ctx.earlier = self.commits.confirmation();
+        Ok(self.ctx.begin_span(request))
     }
 
     /// Keeps what a handler has done, or undoes it. Returns its final result, and the effects to commit.
@@ -120,9 +154,7 @@ impl<A: Actor> Run<A> {
         result: Result<T, String>,
     ) -> Result<(Result<T, String>, Effects), BoxError> {
         let mut effects = std::mem::take(&mut *self.ctx.effects());
-        let result = result.and_then(|value| {
-            self.state.keep(&mut effects).map(|()| value).map_err(|why| self.monitor.reject(request, why))
-        });
+        let result = result.and_then(|value| self.keep(request, &mut effects).map(|()| value));
         if result.is_err() {
             self.commits.check_states();
             self.state.undo(self.commits.take_rewind())?;
@@ -131,8 +163,27 @@ impl<A: Actor> Run<A> {
         Ok((result, effects))
     }
 
+    /// A handler that changes tasks is checked at once with all before it, because the table can't be undone (H8).
+    fn keep(&mut self, request: &'static str, effects: &mut Effects) -> Result<(), String> {
+        let changes_tasks = !effects.tasks.is_empty() || effects.deletes && self.commits.tasks.is_some();
+        if changes_tasks {
+            self.commits.check_states();
+            if self.commits.must_rewind() {
+                return Err(UNDONE_WITH_EARLIER.into());
+            }
+        }
+        let changes = self.commits.tasks.as_mut().filter(|_| changes_tasks).map(|tasks| tasks.prepare(effects));
+        // Only an actor without a table has any left. Another version of it may have started them.
+        std::mem::take(&mut effects.tasks).keys().for_each(|name| remove_rows(effects, name));
+        self.state.keep(effects, changes_tasks).map_err(|why| self.monitor.reject(request, why))?;
+        if let Some((tasks, changes)) = self.commits.tasks.as_mut().zip(changes) {
+            tasks.apply(changes, effects);
+        }
+        Ok(())
+    }
+
     fn push(&mut self, effects: Effects) {
-        self.ctx.received = None;
+        (self.ctx.received, self.ctx.finished) = (None, None);
         self.commits.push(self.state.take_write(), effects);
     }
 }

@@ -121,15 +121,19 @@ impl<A: Actor> State<A> {
         self.unknown_fields.drain(..).for_each(|field| self.kind.report_dropped(A::KIND, &field));
     }
 
+    pub(super) fn is_stored(&self) -> bool {
+        self.last.is_stored
+    }
+
     /// Returns what has to be committed before the next handler shows the state to anyone.
     pub(super) fn take_drawn(&mut self) -> Option<Write> {
         self.drawn.take().map(Write::Save).inspect(|_| self.last.is_stored = true)
     }
 
-    /// Keeps the changes of a handler that has returned `Ok`, or returns why it fails after all.
-    pub(super) fn keep(&mut self, effects: &mut Effects) -> Result<(), String> {
+    /// Keeps the changes of a handler that has returned `Ok`, or returns why it fails after all. If `is_final`, it is not undone later.
+    pub(super) fn keep(&mut self, effects: &mut Effects, is_final: bool) -> Result<(), String> {
         if let Some(error) = effects.error.take() {
-            return Err(error.to_string());
+            return Err(error);
         } else if effects.deletes {
             return self.delete();
         }
@@ -139,7 +143,7 @@ impl<A: Actor> State<A> {
             return Ok(());
         }
         let versioned = encoded.with_version(A::VERSION).map_err(|error| error.to_string())?;
-        let is_checked = encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
+        let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
         if is_checked {
             check::<A>(&encoded).inspect_err(|_| self.kind.note_unreadable())?;
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::status::RefusedHost;
-use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, Verdict};
+use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict};
 use crate::proto::base::sort::sort_by;
 use crate::spec::ChildId;
 use crate::status::ChildState;
@@ -56,6 +56,8 @@ pub enum ProblemKind {
     /// A handler has run for 30 s or longer.
     // serde wants `Unknown` last, and its number is released.
     Handler = 8,
+    /// A task of an actor has failed and is not done yet. A task that is only slow is no problem.
+    Task = 9,
     /// A problem that another version of haulout has serialized.
     #[default]
     #[serde(other)]
@@ -82,15 +84,17 @@ fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&s
 }
 
 impl ScopeStatus {
-    /// Returns what needs attention, causes first: the store and its effects, members, refused hosts, children, handlers, inboxes and
-    /// messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
+    /// Returns what needs attention, causes first: the store and its effects, members, refused hosts, children, handlers, tasks, inboxes
+    /// and messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
         let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
         let mut problems = Vec::from_iter(self.store_problem());
         let is_outage = problems.iter().any(|store| store.since.is_some());
         problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
         problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
-        problems.extend([self.state_problems(), self.handler_problems(), self.inbox_problems()].concat());
+        problems.extend(
+            [self.state_problems(), self.handler_problems(), self.task_problems(), self.inbox_problems()].concat(),
+        );
         let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
         problems
             .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
@@ -223,6 +227,19 @@ impl ScopeStatus {
         };
         let count = self.observations().map(|it| it.hung_count).fold(0, usize::saturating_add);
         summarised(named.into_iter().map(problem), count, ["handler", "handlers"], "hung: see haulout handlers")
+    }
+
+    /// It names one task of each type.
+    fn task_problems(&self) -> Vec<Problem> {
+        let mut named = Vec::from_iter(self.observations().flat_map(|it| &it.failing_tasks));
+        sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then(b.age.cmp(&a.age)));
+        named.dedup_by_key(|task| &task.task_type);
+        let problem = |task: &TaskInfo| {
+            let text = format!("{} has a failing task: {task}", task.child);
+            Problem { child: Some(task.child.clone()), ..Problem::new(ProblemKind::Task, text) }
+        };
+        let count = self.observations().map(|it| it.failing_task_count).fold(0, usize::saturating_add);
+        summarised(named.into_iter().map(problem), count, ["task", "tasks"], "failing: see haulout tasks --failing")
     }
 
     fn inbox_problems(&self) -> Vec<Problem> {

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ChildLoad, ChildSummary, Condition, RunningHandler};
+use super::{ChildLoad, ChildSummary, Condition, RunningHandler, TaskInfo};
 use crate::proto::store::messages::OVERDUE_MAX;
 use crate::spec::{ChildId, Kind};
 use crate::status::MemberInfo;
@@ -105,6 +105,11 @@ pub(crate) struct Observations {
     /// A few actors whose states may be unreadable, each with its first failure. 0.1.3 sends none.
     #[serde(default)]
     pub(crate) suspects: Vec<(ChildId, SystemTime)>,
+    /// A failing task of each of a few types, and the number of all. 0.1.3 sends neither.
+    #[serde(default)]
+    pub(crate) failing_tasks: Vec<TaskInfo>,
+    #[serde(default)]
+    pub(crate) failing_task_count: usize,
 }
 
 /// A host from which a node or a client keeps trying to connect in vain.

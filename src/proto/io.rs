@@ -112,6 +112,10 @@ pub enum ChildEvent {
     Idle(Duration),
     /// The run has ended, during or after `init`. None of its code is running any more.
     Exited(Outcome),
+    /// The run may have work for which a move or a leave should wait, up to this long. It comes before any such work.
+    HasGrace(Duration),
+    /// The run has no work left. It is reported after [`Output::BeginGrace`], and not after [`Output::CancelGrace`].
+    WorkEnded,
 }
 
 /// A command from a user.
@@ -395,6 +399,16 @@ pub enum Output {
         run: RunId,
         /// Counted from now. `None` while the run saves.
         timeout: Option<Duration>,
+    },
+    /// Tells a run that it is about to be stopped. It must begin no new work, and report [`ChildEvent::WorkEnded`].
+    BeginGrace {
+        /// The run.
+        run: RunId,
+    },
+    /// Tells such a run that it stays, and may begin work again.
+    CancelGrace {
+        /// The run.
+        run: RunId,
     },
     /// Call [`Calls::close_if_idle`](super::rpc::Calls::close_if_idle).
     CloseIfIdle {

@@ -251,6 +251,12 @@ metrics_table! {
     durable_messages_failed,
     /// Calls that were to wake a child for its durable messages, and did not reach it. They are repeated.
     knocks_failed,
+    /// Attempts at the tasks of actors that have begun on this node.
+    task_attempts,
+    /// Those that have returned an error, panicked or timed out.
+    task_attempts_failed,
+    /// Those that were dropped because their actor had to stop, for example at the end of their grace period. They run again.
+    task_attempts_aborted,
     /// Times that this node did not renew its lease in a scope in time, and so stopped its exclusive children.
     leases_lost,
     /// Children that this node left to another node, because they or all children of their kind failed to start here.
@@ -531,6 +537,16 @@ metrics_table! {
     handlers_hung,
     /// How long the oldest of those handlers has run, in nanoseconds. 0 if there is none.
     hung_nanos_max,
+    /// Tasks of actors on this node that are running, or whose result waits for `finish`.
+    tasks_running,
+    /// Tasks of actors on this node that wait for a retry, for the limit of their type, or for the next node.
+    tasks_waiting,
+    /// Running and waiting tasks that have had a failed attempt, whose `finish` fails, or that can't be read.
+    tasks_failing,
+    /// How long ago the oldest of the running and waiting tasks was started, in nanoseconds. 0 if there is none.
+    task_age_nanos_max,
+    /// The highest attempt among them.
+    task_attempt_max,
     /// Children that this node would start, but that run nowhere because they are waiting for their node to return.
     children_waiting_for_node,
     /// Kinds of children that fail to start on this node although other members run them. This node leaves them to those members.

@@ -12,6 +12,7 @@ mod handlers;
 mod history;
 mod requests;
 mod stored;
+mod tasks;
 
 pub(super) use answers::answer;
 pub use description::ChildDescription;

@@ -1,5 +1,6 @@
 //! The public handles and builders for nodes, scopes and supervisors.
 
+pub(crate) mod actors;
 pub(crate) mod apply;
 pub(crate) mod node;
 pub(crate) mod or_update;

@@ -14,5 +14,7 @@ pub(crate) mod state_use;
 pub(crate) mod stop_signal;
 pub(crate) mod store_use;
 pub(crate) mod stream_sender;
+pub(crate) mod task_monitor;
 pub(crate) mod tasks;
 mod wake_batches;
+pub(crate) mod work;

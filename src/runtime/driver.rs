@@ -201,7 +201,7 @@ impl Driver {
             Wakeup::Request(Some(request)) => self.on_request(now, request),
             Wakeup::Request(None) => {
                 self.exit.handles_gone = true;
-                self.leave(now, self.config.leave_timeout);
+                self.leave(now, self.dispatcher.tasks.leave_timeout(self.config.leave_timeout));
             }
             Wakeup::Report(run, event) => self.on_report(now, run, event),
             Wakeup::Inbound(inbound) => self.on_inbound(now, inbound),
@@ -235,7 +235,7 @@ impl Driver {
             let _ = pending.reply.send(reply.unwrap_or(Reply::Running(Err(WaitError::Timeout))));
         }
         if self.exit.leave_at.is_some_and(|at| at <= now) {
-            self.leave(now, self.config.leave_timeout);
+            self.leave(now, self.dispatcher.tasks.leave_timeout(self.config.leave_timeout));
         }
         if self.node.read().poll_timeout().is_some_and(|(deadline, _why)| deadline <= now) {
             self.node.write().handle_timeout(now);

@@ -12,4 +12,5 @@ pub(crate) mod log_writer;
 #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
 pub(crate) mod metrics;
 pub(crate) mod snapshot;
+pub(crate) mod tasks;
 pub(crate) mod workers;

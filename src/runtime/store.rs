@@ -16,6 +16,7 @@ mod schema;
 mod snapshot;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+pub(crate) mod task_rows;
 #[cfg(test)]
 mod tests;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

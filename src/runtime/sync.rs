@@ -59,6 +59,11 @@ impl<T> Watched<T> {
         result
     }
 
+    /// Changes a part of the value that nobody waits for.
+    pub(super) fn update_quietly<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+        change(&mut lock(&self.value))
+    }
+
     pub(super) async fn wait_for(&self, holds: impl Fn(&T) -> bool) {
         loop {
             // Created first, so that it gets a change which follows the check.

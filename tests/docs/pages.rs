@@ -9,12 +9,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 6] = [
+const CHECKED: [&str; 7] = [
     "ARCHITECTURE.md",
     PROTOCOL,
     PROTOCOL_OF_CALLS,
     PROTOCOL_OF_STORE,
     PROTOCOL_OF_MESSAGES,
+    PROTOCOL_OF_TASKS,
     "docs/internals/changing.md",
 ];
 /// The pages that together explain every rule.
@@ -22,6 +23,7 @@ const PROTOCOL: &str = "docs/internals/protocol.md";
 const PROTOCOL_OF_CALLS: &str = "docs/internals/protocol-of-calls.md";
 const PROTOCOL_OF_STORE: &str = "docs/internals/store.md";
 const PROTOCOL_OF_MESSAGES: &str = "docs/internals/messages.md";
+const PROTOCOL_OF_TASKS: &str = "docs/internals/tasks.md";
 /// Where the rules are declared.
 const RULES: &str = "src/proto/simulation/rules.rs";
 /// The prefixes by which a path in a page is recognised.
@@ -191,7 +193,9 @@ fn every_rule_is_on_the_page_with_its_test() {
     let (mut wrong, mut explained) = (Vec::new(), BTreeSet::new());
     let lines_of = |name| prose(&read(name)).into_iter().map(move |line| (name, line));
     for (name, (number, line)) in
-        [PROTOCOL, PROTOCOL_OF_CALLS, PROTOCOL_OF_STORE, PROTOCOL_OF_MESSAGES].into_iter().flat_map(lines_of)
+        [PROTOCOL, PROTOCOL_OF_CALLS, PROTOCOL_OF_STORE, PROTOCOL_OF_MESSAGES, PROTOCOL_OF_TASKS]
+            .into_iter()
+            .flat_map(lines_of)
     {
         for (_, rule) in spans(&line).into_iter().filter(|(_, span)| span.starts_with("Rule::")) {
             explained.insert(rule.to_owned());

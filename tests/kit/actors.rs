@@ -4,7 +4,7 @@ mod alarms;
 mod backlogs;
 mod delivery;
 mod handlers;
-mod monitoring;
+pub(crate) mod monitoring;
 pub(crate) mod puppet;
 mod state;
 mod stored;

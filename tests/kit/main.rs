@@ -1,6 +1,7 @@
 //! Tests of `haulout::testing`, and tests of the runtime that use it.
 
 mod actors;
+mod assistant_example;
 mod bank;
 mod bank_example;
 mod faults;
@@ -12,6 +13,7 @@ mod status;
 mod store_faults;
 #[path = "../sockets/support/mod.rs"]
 mod support;
+mod tasks;
 mod time;
 
 const fn secs(seconds: u64) -> std::time::Duration {

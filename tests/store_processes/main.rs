@@ -10,6 +10,7 @@
 #![cfg(target_os = "linux")]
 
 mod account;
+mod assistant_example;
 mod bank;
 mod bank_example;
 mod billing;

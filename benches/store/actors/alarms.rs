@@ -64,7 +64,7 @@ fn copies(name: &str, count: usize, target: &str, due: &str) -> String {
     )
 }
 
-fn resident_kib() -> Option<i64> {
+pub(crate) fn resident_kib() -> Option<i64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.split_whitespace().next()?.parse().ok()
 }

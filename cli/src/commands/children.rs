@@ -200,5 +200,6 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     ];
     let details = details.into_iter().filter_map(|(name, value)| Some(row![name, value?]));
     let handlers = description.handlers.iter().map(|it| row![if it.is_hung() { "hangs in" } else { "handling" }, it]);
-    failure_times(failures).into_iter().chain(handlers).chain(details).collect()
+    let tasks = description.tasks.iter().map(|task| row!["task", format!("{}: {task}", task.id)]);
+    failure_times(failures).into_iter().chain(handlers).chain(tasks).chain(details).collect()
 }

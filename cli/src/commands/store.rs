@@ -1,9 +1,10 @@
-//! The commands that use the database and no node: `state`, `messages` and `store`.
+//! The commands that use the database and no node: `state`, `messages`, `tasks` and `store`.
 
 mod export;
 mod import;
 pub(super) mod messages;
 mod state_lines;
+pub(super) mod tasks;
 
 use base64ct::{Base64, Encoding};
 use haulout::{SavedStates, Store, StoreBuilder};
@@ -86,7 +87,7 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             out.either(
                 &json!({"id": in_json, "result": "deleted"}),
                 format_args!(
-                    "The saved state of {id} is deleted, with any alarms. A run that has loaded it is restarted when it next saves."
+                    "The saved state of {id} is deleted, with any alarms and tasks. A run that has loaded it goes on, and is restarted when it next saves."
                 ),
             )?;
         }

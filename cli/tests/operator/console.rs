@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, has, soon, until};
 use crate::{bank, guide};
 
 /// Starts the console, and returns the URLs that it prints.
-async fn start(cluster: &Cluster, flags: &str) -> (Child, Value) {
+pub(crate) async fn start(cluster: &Cluster, flags: &str) -> (Child, Value) {
     let (process, mut lines) = cluster.spawn(&format!("haulout console --json --listen 127.0.0.1:0 {flags}"));
     (process, serde_json::from_str(&soon("it starts", lines.next_line()).await.unwrap().unwrap()).unwrap())
 }

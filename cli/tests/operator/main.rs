@@ -12,4 +12,5 @@ mod handlers;
 mod messages;
 mod monitoring;
 mod service;
+mod tasks;
 mod troubles;

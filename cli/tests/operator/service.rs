@@ -6,8 +6,8 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Request, S
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The scopes that the node joins, separated by commas. `bank` has actors, and all others have jobs. Without any, it only tries to
-/// join the cluster.
+/// The scopes that the node joins, separated by commas. `bank` and `printing` have actors, and all others have jobs. Without any, it
+/// only tries to join the cluster.
 pub(crate) const SCOPES: &str = "TEST_SCOPES";
 /// How many jobs each scope has.
 pub(crate) const JOBS: usize = 30;
@@ -86,6 +86,9 @@ async fn node() -> Result<(), BoxError> {
         let scope = node.scope(name).store(store.clone()).version("1.4.0").label("host", node.name());
         if name == "bank" {
             scope.actor::<crate::bank::Account>().actor::<crate::edits::Ledger>().join().await?.ready().await?;
+            continue;
+        } else if name == "printing" {
+            scope.actor::<crate::tasks::Report>().join().await?.ready().await?;
             continue;
         }
         let supervisor = scope.kind::<Job>().kind_fn("echo", |ctx, args| echo(ctx, args.to_vec())).join().await?;

@@ -1,6 +1,6 @@
-//! The handlers of a scope or of a child.
+//! The handlers of a scope or of a child, and the tasks of an actor.
 
-use haulout::admin::{HandlerError, HandlerStats, Handlers, RunningHandler};
+use haulout::admin::{HandlerError, HandlerStats, Handlers, RunningHandler, TaskInfo};
 use serde_json::{Value, json};
 
 use super::{id_json, time};
@@ -19,6 +19,18 @@ pub(super) fn running_handler(handler: &RunningHandler) -> Value {
         "is_hung": handler.is_hung(),
         "attempt": handler.attempt,
         "calling": handler.calling.as_ref().map(id_json),
+    })
+}
+
+pub fn task(task: &TaskInfo) -> Value {
+    json!({
+        "name": task.name,
+        "type": task.task_type,
+        "id": task.id,
+        "state": task.state.as_str(),
+        "attempt": task.attempt,
+        "age_seconds": task.age.as_secs_f64(),
+        "error": task.error,
     })
 }
 

@@ -44,6 +44,12 @@ function handlerFacts({ handlers = [], handler_error: error }) {
   return [...handlers.map(running), ["Last handler error", error && [error.text, el("span.soft", ` (in ${error.request}, ${moment(error.at)})`)]]];
 }
 
+function taskTable(tasks = []) {
+  const task = (it) =>
+    el("tr", el("td", el("b", it.name), " ", el("span.soft", it.type)), el("td", it.state), el("td", number(it.attempt)), el("td", span(it.age_seconds)), el("td", it.error));
+  return tasks.length > 0 && section("Tasks", table(["Task", "State", "Attempt", "Age", "Last error"], tasks.map(task)));
+}
+
 function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored) {
   const child = explanation?.child;
   const buttons = spec && [
@@ -53,7 +59,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
   const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
-  const isWell = !hangs && !load_error && (!child || ["running", "moving", "starting", "stopping"].includes(child.condition));
+  const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "moving", "starting", "stopping"].includes(child.condition));
   const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
   const details = facts([
     ["Kind", child?.kind],
@@ -76,7 +82,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
     storedPart("Saved state", stored, "state", savedState),
     spec && section("Candidates, in order", table(["", "Member", "Verdict"], explanation?.candidates.map(candidate) ?? [])),
   ];
-  const right = [storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];
+  const right = [taskTable(rest.tasks), storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];
   return [
     el("div.row", el("h1", id), child && badge(child.condition), el("span.row.end", buttons)),
     el(isWell ? "section.calm" : "section.attention", el("p", { id: "summary" }, `${summary[0].toUpperCase()}${summary.slice(1)}.`, since)),

@@ -6,7 +6,7 @@ use super::children::{
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
-use super::on_demand::{calls, runs, streams};
+use super::on_demand::{calls, jobs, runs, streams};
 use super::store::{backfill, durability, exclusive, half_working, liveness, saved_state};
 use super::{Checked, Evidence, Invariant, messages, operators};
 use crate::checker::verdict::Class::{Liveness, Safety};
@@ -579,6 +579,8 @@ pub(super) const ROWS: &[Row] = &[
     row!(Safety, "on demand", "first-calls-agree", runs::first_calls_agree, "before the first fault, no on-demand run is stopped except as idle, for a move or by a command"),
     row!(Safety, "on demand", "idle-is-not-terminated", runs::idle_is_not_terminated, "no on-demand run is told that it was terminated, unless a user has deleted its child"),
     row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, and has no stream"),
+    row!(Safety, "on demand", "stops-await-work", jobs::stops_await_work, "a run that has work is not idle, and is stopped for a move or a leave only when its grace period or the leave has run out of time"),
+    row!(Safety, "on demand", "graces-end", jobs::graces_end, "before the first fault, work holds a stop up only for its grace period, and in the end every run may begin work"),
     row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down"),
     row!(Safety, "on demand", "nodes-keep-their-limit", runs::nodes_keep_their_limit, "a new child starts only if its node has room, of which a child that another one calls has an eighth more"),
     row!(Safety, "on demand", "streams-are-whole", streams::streams_are_whole, "items arrive in order and within the window, and only a complete stream ends without an error"),

@@ -91,6 +91,8 @@ pub(crate) enum ScopeTimer {
     Stops,
     /// Something is due in the store.
     Store,
+    /// Checks the runs that finish their work before a stop.
+    Grace,
 }
 
 impl Timer {

@@ -335,6 +335,8 @@ impl Nodes {
             Output::MemberDown { .. }
             | Output::CloseIfIdle { .. }
             | Output::SetShutdownTimeout { .. }
+            | Output::BeginGrace { .. }
+            | Output::CancelGrace { .. }
             | Output::Evict { .. }
             | Output::DrainCalls
             | Output::CheckCalls { .. }

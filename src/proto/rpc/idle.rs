@@ -1,7 +1,7 @@
 //! Decides which runs are idle, and closes their inboxes.
 //!
-//! A run is idle while it waits for a request, no caller waits for it, and it has no durable messages to handle. The check and the
-//! closing are one step, so a request is either seen by the check or returned to its caller.
+//! A run is idle while it waits for a request, no caller waits for it, and it has neither durable messages nor other work. The check and
+//! the closing are one step, so a request is either seen by the check or returned to its caller.
 
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ pub(super) struct Usage {
     has_assumed_knock: bool,
     /// Whether the run fetches or holds durable messages.
     has_messages: bool,
+    /// Whether it has work of its own, such as the tasks of an actor.
+    has_work: bool,
     /// Its entry in [`Candidates`].
     listed: Option<Box<(Kind, Time)>>,
 }
@@ -66,7 +68,9 @@ impl Usage {
     pub(super) fn idle_at(&self, timeout: Duration, rules: Rules) -> Option<Time> {
         let is_awaited = self.open > 0 && !rules.lacks(Rule::OpenRepliesPreventIdle);
         let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
-        (!is_awaited && !self.is_knocked && !self.has_messages).then(|| (self.last + timeout).max(expects_until))
+        let is_working = self.has_work && !rules.lacks(Rule::WorkPreventsIdle);
+        (!is_awaited && !is_working && !self.is_knocked && !self.has_messages)
+            .then(|| (self.last + timeout).max(expects_until))
     }
 }
 
@@ -120,6 +124,15 @@ impl<C, W> Calls<C, W> {
             usage.last = now;
         }
         true
+    }
+
+    /// Notes whether a run has work of its own, which keeps it from being idle (K5).
+    pub fn note_work(&mut self, now: Time, to: &Target, run: RunMark, has_work: bool) {
+        if let Some(usage) = self.inboxes.usage_of(to, run)
+            && std::mem::replace(&mut usage.has_work, has_work)
+        {
+            usage.last = now;
+        }
     }
 
     /// Returns when a run will have been idle for `timeout` if no request comes. Returns `None` while it is in use.

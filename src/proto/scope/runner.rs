@@ -22,6 +22,7 @@ mod ask_queue;
 mod asking;
 mod claims;
 mod fitness;
+mod grace;
 mod idle;
 mod leaving;
 mod limits;
@@ -41,6 +42,7 @@ mod tests;
 use ask_queue::AskQueue;
 use claims::DelayedClaims;
 use fitness::Fitness;
+use grace::Graces;
 use limits::Limits;
 use operator::UnplacedSince;
 use paced_stops::PacedStops;
@@ -62,6 +64,7 @@ pub(crate) struct RunnerState {
     preparations: Preparations,
     delayed_claims: DelayedClaims,
     fitness: Fitness,
+    graces: Graces,
     paced_stops: PacedStops,
     limits: Limits,
     unplaced_since: UnplacedSince,

@@ -53,6 +53,7 @@ impl Scope {
             ScopeTimer::Apply => self.api().continue_applies(cx),
             ScopeTimer::Limit(kind) => self.runner().check_limit(cx, &kind),
             ScopeTimer::Stops => self.runner().check_stops(cx),
+            ScopeTimer::Grace => self.runner().check_graces(cx),
             ScopeTimer::Store => self.durability().into_iter().for_each(|mut it| it.handle_timer(cx)),
         }
     }

@@ -459,6 +459,14 @@ pub enum Rule {
     CallersGoFirst,
     /// A run that stops gives back the messages that it has not taken, and their attempt does not count.
     StopsGiveBack,
+    /// A move or a leave waits for the work of a run that has a grace period.
+    StopsAwaitWork,
+    /// That wait ends with the grace period.
+    GracesAreLimited,
+    /// A run whose move is called off may begin work again.
+    UnwantedGracesEnd,
+    /// A run that has work is neither idle nor evicted.
+    WorkPreventsIdle,
 }
 }
 

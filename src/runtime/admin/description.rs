@@ -9,7 +9,7 @@ use super::handle::{Admin, BRIEF_TIMEOUT};
 use super::history::{folded, missing};
 use super::requests::{ChildHandlers, GetSavedBytes, GetSpec, GetStory, ShowArguments, StateCheck};
 use super::stored::checkers;
-use crate::admin::{Explanation, HandlerError, HistoryEntry, RunningHandler};
+use crate::admin::{Explanation, HandlerError, HistoryEntry, RunningHandler, TaskInfo};
 use crate::error::AdminError;
 use crate::runtime::child::kinds::is_actor_of;
 use crate::runtime::codec::dynamic;
@@ -41,6 +41,8 @@ pub struct ChildDescription {
     pub handlers: Vec<RunningHandler>,
     /// The latest error, panic or abort of its handlers. A node remembers those of the last 1,000 children that had one.
     pub handler_error: Option<HandlerError>,
+    /// Up to 100 of an actor's tasks: the failing ones first, and then the oldest.
+    pub tasks: Vec<TaskInfo>,
     /// What has happened to it, the oldest first. Entries that repeat are folded into one.
     pub history: Vec<HistoryEntry>,
     /// The members whose part of that history is missing, because they are too old or have not answered.
@@ -84,8 +86,10 @@ impl Admin {
             None => None,
         };
         let nodes = Vec::from_iter(stories.keys().copied());
-        let (messages, messages_pending) = self.messages(&nodes, &id).await.unzip();
         let may_be_actor = spec.as_ref().is_none_or(|spec| is_actor_of(&spec.kind, &id));
+        let tasks = self.tasks(if may_be_actor { &nodes } else { &[] }, &id, saved_bytes != Some(0));
+        let (messages, tasks) = tokio::join!(self.messages(&nodes, &id), tasks);
+        let (messages, messages_pending) = messages.unzip();
         let able = Vec::from_iter(answering.iter().filter(|it| it.can_answer).map(|it| &it.info));
         let StateCheck { version: saved_version, error: load_error } = match may_be_actor && saved_bytes != Some(0) {
             true => self.check_state(checkers(&able, &id), &id).await,
@@ -112,6 +116,7 @@ impl Admin {
             messages_pending,
             handlers,
             handler_error,
+            tasks,
             history,
             missing,
             arguments,

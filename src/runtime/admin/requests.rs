@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::answers::Answers;
 use crate::admin::{
     BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
-    HistoryEntry, Minute, NodeReport, Plan, PlannedMove, RunningHandler, ScopeStatus,
+    HistoryEntry, Minute, NodeReport, Plan, PlannedMove, RunningHandler, ScopeStatus, TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
 use crate::proto::{InstanceId, ScopeId};
@@ -64,6 +64,7 @@ requests! {
     "activity" GetActivity {} -> Vec<Minute>, by activity;
     "handlers" GetHandlers { scope: ScopeId } -> Handlers, by handlers;
     "child-handlers" GetChildHandlers { scope: ScopeId, id: ChildId } -> ChildHandlers, by child_handlers;
+    "tasks" GetTasks { scope: ScopeId, id: ChildId, reads_store: bool } -> Vec<TaskInfo>, by tasks;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
     "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>, by saved_bytes;
     /// `None` if the store has failed.

@@ -30,7 +30,8 @@ const ERROR_CHARS_MAX: usize = 1_000;
 impl Answers<'_> {
     pub(super) async fn messages(&self, GetMessages { scope, id }: GetMessages) -> Answer<Option<FirstMessages>> {
         let messages = self.in_loop(move |access| access.messages(scope)).await?.ok_or("the node has no store")?;
-        let Ok(page) = messages.page(Some(&id), None).await else { return Ok(None) };
+        let Ok(mut page) = messages.page(Some(&id), None).await else { return Ok(None) };
+        page.retain(|message| message.task().is_none());
         let first = page.iter().take(MESSAGES_MAX).map(|it| (it.to_bytes().into(), it.listed_at())).collect();
         Ok(Some(FirstMessages { first, count: page.len() }))
     }

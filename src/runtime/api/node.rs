@@ -273,10 +273,16 @@ impl Node {
     #[doc(alias = "drain", alias = "shutdown")]
     pub async fn leave(&self) -> Result<(), LeaveError> {
         admin::pass_on(&self.inner.dispatcher).await;
-        match self.dispatcher().command(Command::Leave { timeout: self.inner.leave_timeout }, None).await? {
+        let timeout = self.dispatcher().tasks.leave_timeout(self.inner.leave_timeout);
+        match self.dispatcher().command(Command::Leave { timeout }, None).await? {
             Reply::Left(result) => result,
             other => Err(unexpected(other).into()),
         }
+    }
+
+    /// Returns the setting, without the time for tasks.
+    pub(super) fn leave_timeout(&self) -> Duration {
+        self.inner.leave_timeout
     }
 
     /// Returns the dispatcher of this node's calls to children.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
 
+use super::actors::TaskKind;
 use super::node::Node;
 use super::supervisor::Supervisor;
 use crate::error::{BoxError, JoinScopeError, StoreError};
@@ -32,6 +33,8 @@ pub struct ScopeBuilder {
     store: Option<Store>,
     has_messages: bool,
     message_starts: Vec<(ChildId, Arc<Spec>)>,
+    actor_specs: Vec<Arc<Spec>>,
+    task_kinds: Vec<TaskKind>,
     error: Option<JoinScopeError>,
 }
 
@@ -56,6 +59,8 @@ impl ScopeBuilder {
             store: None,
             has_messages: false,
             message_starts: Vec::new(),
+            actor_specs: Vec::new(),
+            task_kinds: Vec::new(),
             error: None,
         }
     }
@@ -146,6 +151,17 @@ impl ScopeBuilder {
         self
     }
 
+    /// Makes this node start the actors of the spec's kind with that spec.
+    pub(crate) fn actor_spec(mut self, spec: Arc<Spec>) -> Self {
+        self.actor_specs.push(spec);
+        self
+    }
+
+    pub(crate) fn task_kind(mut self, kind: TaskKind) -> Self {
+        self.task_kinds.push(kind);
+        self
+    }
+
     fn register_typed<C: Child>(self, runner: Runner) -> Self {
         let former = C::FORMER_KINDS.iter();
         former
@@ -168,7 +184,7 @@ impl ScopeBuilder {
     }
 
     /// Keeps the first error for [`join`](Self::join), so that the builder methods can be chained.
-    fn fail(&mut self, error: JoinScopeError) {
+    pub(crate) fn fail(&mut self, error: JoinScopeError) {
         self.error.get_or_insert(error);
     }
 
@@ -345,8 +361,8 @@ impl ScopeBuilder {
     /// # Errors
     /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
-        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, error } = self;
-        if let Some(error) = error {
+        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, .. } = self;
+        if let Some(error) = self.error {
             return Err(error);
         } else if has_messages && store.is_none() {
             return Err(StoreError::Config(
@@ -368,6 +384,7 @@ impl ScopeBuilder {
             store,
             has_messages,
             message_starts,
+            actor_specs: self.actor_specs,
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };
@@ -384,6 +401,7 @@ impl ScopeBuilder {
             }
             is_first
         });
+        self.task_kinds.into_iter().for_each(|kind| kind.begin(&node, scope, members_seen.clone()));
         Ok(Supervisor::new(node, scope, name, first_events, source, members_seen))
     }
 }

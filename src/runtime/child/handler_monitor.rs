@@ -199,7 +199,7 @@ impl Drop for Handling<'_> {
         if !self.has_ended {
             let (lasted, calling) = self.end();
             let what = format!("was aborted after {:.1}s{}", lasted.as_secs_f64(), while_calling(calling));
-            trace(Trace::Aborted(self.monitor.ctx.id(), format_args!("\"{}\" {what}", self.request)));
+            trace(Trace::Aborted(self.monitor.ctx.id(), format_args!("the handler of \"{}\" {what}", self.request)));
             self.monitor.note_failure(Cause::Abort, self.request, &format!("the handler {what}"));
         }
     }
@@ -210,7 +210,7 @@ fn while_calling(child: Option<ChildId>) -> String {
 }
 
 /// Returns the text of an error and of its sources. Many errors repeat their source, which is then left out.
-fn with_sources(error: &(dyn Error + 'static)) -> String {
+pub(crate) fn with_sources(error: &(dyn Error + 'static)) -> String {
     let (mut all, mut last) = (String::new(), String::new());
     for error in std::iter::successors(Some(error), |&error| error.source()).take(SOURCES_MAX) {
         let text = error.to_string();
@@ -223,7 +223,7 @@ fn with_sources(error: &(dyn Error + 'static)) -> String {
 }
 
 /// Cuts the middle out of a long text, because the root cause is at its end.
-fn abridged(text: &str) -> Arc<str> {
+pub(crate) fn abridged(text: &str) -> Arc<str> {
     if text.len() <= TEXT_BYTES_MAX {
         return text.into();
     }

@@ -17,6 +17,7 @@ use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{ChildEvent, Command, Time};
 use crate::runtime::rpc::request::{self, Request};
+use crate::runtime::system::simulation::delivery_fault;
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
 /// hold their replies back for seconds.
@@ -128,7 +129,12 @@ impl Inbox {
                     });
                 }
                 Step::Deliver(delivery) => {
-                    let (delivery, metadata) = (Some(delivery), Default::default());
+                    if let Some(error) = delivery_fault(ctx.id(), delivery.name(), (delivery.id(), delivery.attempt()))
+                    {
+                        delivery.fail(error);
+                        continue;
+                    }
+                    let (metadata, delivery) = (delivery.metadata(), Some(delivery));
                     return Some(Received { ctx: ctx.clone(), taken: None, delivery, metadata, unreadable: None });
                 }
                 Step::Yield => tokio::task::yield_now().await,
@@ -198,6 +204,7 @@ impl InboxReader {
         let call =
             |calls: &mut Calls<C, Waker>| calls.take(now, &self.to, self.run, || cx.waker().clone()).map(Step::Take);
         let Some(store) = ctx.store_use() else { return call(calls) };
+        store.work().inspect(|work| calls.note_work(now, &self.to, self.run, work.keeps_awake()));
         let step = store.with_mailbox(|mailbox| {
             calls.check_mailbox(now, &self.to, self.run, mailbox).then_some(())?;
             store.begin_fetch(mailbox).into_iter().for_each(|fetch| ctx.send_event(ChildEvent::Commit(None, fetch)));
@@ -274,8 +281,8 @@ impl Received {
             .unwrap_or_default()
     }
 
-    /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), in that order. They stay available after
-    /// the request has been read.
+    /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), in that order, or those that an actor has
+    /// stored with a durable message. They stay available after the request has been read.
     ///
     /// # Example
     /// ```

@@ -4,6 +4,7 @@ mod commit;
 mod delivery;
 mod message;
 mod stopping;
+mod trailer;
 
 pub use commit::Commit;
 pub use delivery::Delivery;

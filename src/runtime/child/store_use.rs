@@ -2,13 +2,14 @@
 //! progress.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Waker;
 
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::state_codec::StateType;
+use super::work::Work;
 use crate::error::{LoadError, SaveError};
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
@@ -67,6 +68,7 @@ pub(crate) struct StoreUse {
     is_exclusive: bool,
     /// `None` unless durable messages are on. No user code runs under this lock.
     mailbox: Option<Box<Mutex<Mailbox>>>,
+    work: OnceLock<Box<Work>>,
     /// 0 until the run has one.
     token: AtomicU64,
     is_revoked: AtomicBool,
@@ -84,6 +86,7 @@ impl StoreUse {
             shared: shared.clone(),
             is_exclusive: start.token.is_some(),
             mailbox: shared.has_messages.then(mailbox),
+            work: OnceLock::new(),
             token: AtomicU64::new(start.token.unwrap_or(0)),
             is_revoked: AtomicBool::new(false),
             is_executing: AtomicBool::new(false),
@@ -150,6 +153,15 @@ impl StoreUse {
     pub(crate) fn now(&self) -> Option<u64> {
         let origin = self.shared.origin.load(Ordering::Acquire);
         (origin != 0).then(|| origin + self.shared.clock.now().as_nanos() / 1_000)
+    }
+
+    pub(super) fn allow_work(&self) {
+        self.work.get_or_init(Box::default);
+    }
+
+    /// Returns `None` unless the run has a grace period.
+    pub(super) fn work(&self) -> Option<&Work> {
+        self.work.get().map(|work| &**work)
     }
 
     /// Uses the mailbox. Returns `None` if durable messages are off.

@@ -221,6 +221,16 @@ impl Tasks {
         self.set_deadline(run, abort_at);
     }
 
+    /// Begins or cancels the grace period of a run.
+    pub(crate) fn set_grace(&self, run: RunId, is_in_grace: bool) {
+        self.runs.get(run).inspect(|run| run.ctx.set_grace(is_in_grace));
+    }
+
+    /// Whether a report still holds. The grace period may have been cancelled since a run has reported the end of its work.
+    pub(crate) fn is_current(&self, run: RunId, event: &ChildEvent) -> bool {
+        !matches!(event, ChildEvent::WorkEnded) || self.runs.get(run).is_some_and(|run| run.ctx.has_work_ended())
+    }
+
     /// Returns the child of a run.
     pub(crate) fn child_of(&self, run: RunId) -> Option<(crate::proto::ScopeId, &crate::spec::ChildId)> {
         self.runs.get(run).map(|run| (run.ctx.scope_id(), run.ctx.id()))
@@ -282,6 +292,8 @@ impl Tasks {
             | ChildEvent::Leaves(_)
             | ChildEvent::UsesState
             | ChildEvent::MayIdle
+            | ChildEvent::HasGrace(_)
+            | ChildEvent::WorkEnded
             | ChildEvent::Idle(_)
             | ChildEvent::Load
             | ChildEvent::Save(_)

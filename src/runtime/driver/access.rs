@@ -29,9 +29,21 @@ pub(crate) struct ScopeParts {
     pub(crate) has_messages: bool,
     /// The prefixes of ids that messages start on demand, each with its spec.
     pub(crate) message_starts: Vec<(ChildId, Arc<Spec>)>,
+    /// The specs of the kinds of actor that have options.
+    pub(crate) actor_specs: Vec<Arc<Spec>>,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
+}
+
+impl ScopeParts {
+    /// Gives an actor that is about to be started this node's options for its kind, which callers do not know.
+    pub(super) fn add_actor_options(&self, spec: &mut Arc<Spec>) {
+        let is_for = |own: &&Arc<Spec>| own.kind == spec.kind && own.is_exclusive() == spec.is_exclusive();
+        if let Some(own) = self.actor_specs.iter().find(is_for) {
+            *spec = own.clone();
+        }
+    }
 }
 
 impl Dispatcher {

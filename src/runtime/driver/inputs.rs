@@ -102,7 +102,10 @@ impl Driver {
 
     pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {
         match request {
-            LoopRequest::Command { request, command, timeout, by, reply } => {
+            LoopRequest::Command { request, mut command, timeout, by, reply } => {
+                if let Command::SeekOrStart { scope, spec, .. } = &mut command {
+                    self.scopes.get(scope).inspect(|parts| parts.add_actor_options(spec));
+                }
                 let note = Note::of_command(&command, by, &self.name);
                 let note = note.map(|(scope, note)| Box::new(PendingNote { at: now, scope, note }));
                 let deadline = timeout.map(|timeout| now + timeout);
@@ -164,8 +167,10 @@ impl Driver {
     }
 
     pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {
-        self.tasks.observe(run, &event);
-        self.node.write().handle_child(now, run, event);
+        if self.tasks.is_current(run, &event) {
+            self.tasks.observe(run, &event);
+            self.node.write().handle_child(now, run, event);
+        }
     }
 
     pub(super) fn on_inbound(&mut self, now: Time, inbound: Inbound) {

@@ -31,6 +31,7 @@ impl Driver {
         scopes.iter().for_each(|(_, scope)| stats.scopes.add(scope));
         stats.add(&self.counted);
         self.dispatcher.measure(&mut stats);
+        self.dispatcher.tasks.measure(&mut stats);
         stats.log_lines_left_out += self.observers.log_writer.left_out();
         stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
         stats.inputs_waiting =
@@ -49,6 +50,7 @@ impl Driver {
         let behind = InboxLoad::behind(loads, &mut stats);
         let (hung, oldest) = self.dispatcher.handlers.running.count_hung(scope, self.clock.now());
         (stats.handlers_hung, stats.hung_nanos_max) = (hung, nanos(oldest));
+        self.dispatcher.tasks.measure_scope(self.clock.now(), scope, &mut stats);
         Some((stats, behind))
     }
 
@@ -102,6 +104,8 @@ impl Driver {
             store_failing_since: health.store_failing_since,
             hung: hung.into_iter().map(with_start).collect(),
             hung_count,
+            failing_tasks: self.dispatcher.tasks.failing(self.clock.now(), scope, NAMED_MAX),
+            failing_task_count: stats.tasks_failing as usize,
             suspects: health.suspects.by_likelihood().take(NAMED_MAX).collect(),
         };
         Some((stats, observations))

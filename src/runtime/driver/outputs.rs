@@ -122,6 +122,8 @@ impl Driver {
             Output::SetShutdownTimeout { run, timeout } => {
                 self.tasks.set_stop_deadline(run, timeout.map(|it| now + it))
             }
+            Output::BeginGrace { run } => self.tasks.set_grace(run, true),
+            Output::CancelGrace { run } => self.tasks.set_grace(run, false),
             Output::RevokeChild { run } => self.tasks.revoke(now, run),
             Output::Lease { scope, until } => self.stores.shared(scope).into_iter().for_each(|it| it.set_lease(until)),
             Output::StoreClock { scope, origin } => {

@@ -25,6 +25,7 @@ use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, Ru
 use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::handlers::HandlerLog;
 use crate::runtime::observe::histogram::Durations;
+use crate::runtime::observe::tasks::TaskLog;
 use crate::runtime::sync::{erased, lock};
 use crate::runtime::system::clock::Clock;
 use crate::status::{ChildStatus, NotRunning};
@@ -61,6 +62,7 @@ pub(crate) struct Dispatcher {
     /// Knows which run of this node a thread is polling.
     pub(in crate::runtime) polls: Arc<Polls>,
     pub(in crate::runtime) handlers: HandlerLog,
+    pub(in crate::runtime) tasks: TaskLog,
     /// In a node, what answers the requests of operators.
     pub(super) handler: OnceLock<NodeHandler>,
     /// In a client, the destination of every request.
@@ -101,6 +103,7 @@ impl Dispatcher {
             body_bytes_max,
             polls: Arc::default(),
             handlers: HandlerLog::default(),
+            tasks: TaskLog::default(),
             handler: OnceLock::new(),
             gateway: None,
         }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::saved_states::{TIMEOUT, unexpected_answer};
+use super::task_rows::Part;
 use super::{ScopeName, Store, export};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
@@ -81,7 +82,15 @@ impl PendingMessages {
         to: Option<&ChildId>,
         after: Option<&PendingMessage>,
     ) -> Result<Vec<PendingMessage>, StoreError> {
-        let (to, after) = (to.cloned().map(ChildKey::new), after.map(|it| (it.row.due, it.row.id)));
+        self.page_after(to, after.map(|it| (it.row.due, it.row.id))).await
+    }
+
+    pub(super) async fn page_after(
+        &self,
+        to: Option<&ChildId>,
+        after: Option<(u64, MessageId)>,
+    ) -> Result<Vec<PendingMessage>, StoreError> {
+        let to = to.cloned().map(ChildKey::new);
         let answer = match self.store.run(&self.scope, Operation::ListMessages { to, after }, TIMEOUT).await {
             Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && after.is_none() => return Ok(Vec::new()),
             answer => answer?,
@@ -159,6 +168,18 @@ impl PendingMessage {
     /// Returns the name of the alarm, or `None` for another message.
     pub fn alarm(&self) -> Option<&str> {
         self.row.content.alarm.as_deref()
+    }
+
+    /// Returns the name of the [task](crate::actor::Task) that this row stores a part of, or `None` for a message or an alarm.
+    ///
+    /// Such rows come after all that are due before the year 9999, and never become due. Export and import them with the rest, and leave
+    /// them out of anything else.
+    pub fn task(&self) -> Option<&str> {
+        Part::of(self.row.due, &self.row.content).map(|(_, name)| name)
+    }
+
+    pub(super) fn row(&self) -> &MessageRow {
+        &self.row
     }
 
     /// Returns when it is due.

@@ -14,6 +14,7 @@ use tokio::io::ReadBuf;
 pub(crate) use self::switch::*;
 use crate::admin::HistoryEntry;
 use crate::proto::Time;
+use crate::proto::store::messages::MessageId;
 use crate::spec::ChildId;
 
 #[cfg(feature = "testing")]
@@ -85,6 +86,8 @@ pub(crate) trait System: Send + Sync + RefUnwindSafe {
     fn bind(&self, port: u16) -> io::Result<Simulated<dyn Port>>;
     fn connect(&self, to: SocketAddr) -> Simulated<dyn Stream>;
     fn trace(&self, trace: Trace<'_>);
+    /// Notes an attempt at a durable message. Returns an error if the test makes it fail before the child sees it.
+    fn deliver(&self, to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str>;
 }
 
 /// A timer on the clock of [`System::now`].
@@ -131,8 +134,12 @@ pub(crate) enum Trace<'a> {
     History(&'a HistoryEntry),
     /// A call to this child has failed, or is retried.
     Call(&'a ChildId, fmt::Arguments<'a>),
-    /// A handler of this child was dropped before it returned.
+    /// A handler or a task of this child was dropped before it returned.
     Aborted(&'a ChildId, fmt::Arguments<'a>),
+    /// Something has happened to a task of this actor.
+    Task(&'a ChildId, fmt::Arguments<'a>),
+    /// An attempt at a task of this actor has failed.
+    TaskFailed(&'a ChildId, fmt::Arguments<'a>),
     PollBegins(&'a ChildId),
     PollEnds,
     /// The protocol loop has panicked with this message.
@@ -147,4 +154,10 @@ pub(crate) fn trace(trace: Trace<'_>) {
     if let Some(system) = current() {
         system.trace(trace);
     }
+}
+
+/// Returns the error with which the test kit fails this attempt at a durable message, if this is a simulated process.
+#[inline(always)]
+pub(crate) fn delivery_fault(to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str> {
+    current()?.deliver(to, request, attempt)
 }

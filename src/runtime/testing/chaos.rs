@@ -1,4 +1,4 @@
-//! Random faults. Those of nodes, saves, the network and the store follow schedules of their own, so they overlap.
+//! Random faults. Those of nodes, saves, the network, the store and deliveries follow schedules of their own, so they overlap.
 
 use std::time::Duration;
 
@@ -7,9 +7,15 @@ use super::node::TestNode;
 use super::world::database::SaveFault;
 use super::world::rng::Rng;
 use super::world::schedule::millis;
+use crate::runtime::rpc::Request;
+use crate::runtime::sync::lock;
+use crate::spec::ChildId;
 
 /// The upper bounds of a fault's length in milliseconds: unnoticed, around failure detection, and beyond the default lease.
 const LENGTHS: [u64; 3] = [500, 5_000, 16_000];
+
+/// The upper bound of the time for which deliveries fail. It is long, because a bug shows only if the right one fails.
+const DELIVERIES_LENGTH: u64 = 60_000;
 
 /// The upper bounds of the pause between two faults of one group. Each seed picks one.
 const PAUSES: [u64; 3] = [3_000, 10_000, 25_000];
@@ -34,15 +40,43 @@ enum Fault {
     StoreDown,
     StoreSlow,
     StoreCutOff,
+    Deliveries,
 }
 
 impl Cluster {
+    /// Fails the next delivery of a durable message or an alarm with the request `R` to this child, before its handler sees it. It comes
+    /// again after its backoff, a second at first, and later messages overtake it meanwhile. Call it twice to fail two deliveries.
+    ///
+    /// Such a failure is not among the [`failures`](Self::failures).
+    ///
+    /// # Panics
+    /// If the id is empty or longer than 255 bytes.
+    ///
+    /// # Example
+    /// ```
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Reserve {}
+    /// # impl haulout::Request for Reserve { const NAME: &'static str = "reserve"; type Reply = (); }
+    /// # fn example(cluster: haulout::testing::Cluster) {
+    /// // The release that follows will arrive first.
+    /// cluster.fail_next_delivery::<Reserve>("stock/apples");
+    /// # }
+    /// ```
+    #[doc(alias = "reorder")]
+    pub fn fail_next_delivery<R: Request>(&self, to: impl AsRef<[u8]>) {
+        let to = ChildId::new(to).expect("an id has 1 to 255 bytes");
+        self.note(format_args!("the next delivery of {} to {to} will fail", R::NAME));
+        lock(&self.world().deliveries.armed).push((to, R::NAME.into()));
+    }
+
     /// Injects faults that the seed decides for `duration`. Then it repairs all faults, restarts all stopped nodes, and gives them 15 s
     /// to recover. If the future is dropped before that, the current faults stay.
     ///
     /// It draws crashes, power loss, pauses, leaves, restarts, partitions, and deploys that replace each node by a new one with the same
     /// service. If a node uses the store, it also draws full stops and all faults of [`TestStore`](super::TestStore). A fault lasts up to
     /// 16 s, and faults overlap, so expect calls to fail meanwhile. Each seed leaves some kinds out, so that there are calm runs too.
+    ///
+    /// About half of the seeds also [fail deliveries](Self::fail_next_delivery) of durable messages and alarms, so that later ones overtake
+    /// them.
     ///
     /// # Panics
     /// If the cluster has no nodes, or if a node still can't start a minute after the faults have ended.
@@ -75,6 +109,7 @@ impl Cluster {
             group("saves").run(with_store(of_saves)),
             group("network").run(&[Partition]),
             group("store").run(with_store(&[StoreDown, StoreSlow, StoreCutOff])),
+            group("deliveries").run(with_store(&[Deliveries])),
             repair,
         );
         for attempt in 1.. {
@@ -134,11 +169,13 @@ impl Group<'_> {
             Fault::StoreDown => store.down(),
             Fault::StoreSlow => store.slow(Duration::from_millis(*self.rng.pick(&[50, 300, 1_500, 4_000]))),
             Fault::StoreCutOff => store.cut_off(node),
+            Fault::Deliveries => *lock(&cluster.world().deliveries.odds) = *self.rng.pick(&[2, 3, 10]),
         }
-        self.wait(*self.rng.pick(&LENGTHS)).await;
+        self.wait(if matches!(fault, Fault::Deliveries) { DELIVERIES_LENGTH } else { *self.rng.pick(&LENGTHS) }).await;
         match fault {
             Fault::Pause => node.resume(),
             Fault::Partition => cluster.heal(),
+            Fault::Deliveries => *lock(&cluster.world().deliveries.odds) = 0,
             Fault::StoreDown | Fault::StoreSlow | Fault::StoreCutOff => store.up(),
             Fault::Save(_) => {
                 store.disarm_untargeted();

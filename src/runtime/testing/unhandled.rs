@@ -8,7 +8,7 @@ use crate::proto::{Node, ScopeId};
 use crate::spec::{ChildId, Kind};
 
 impl Cluster {
-    /// Returns a line for each handler that was aborted so far, and for the pending messages and alarms of each child that has a kind
+    /// Returns a line for each handler or task that was aborted so far, and for the pending messages and alarms of each child that has a kind
     /// which no running node knows. Neither is among the [`failures`](Self::failures).
     ///
     /// A handler is aborted if it outlasts the shutdown timeout in a deploy or a move, or if an earlier commit fails. Those that end with

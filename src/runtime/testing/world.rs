@@ -4,6 +4,7 @@
 
 pub(super) mod activity;
 pub(super) mod database;
+pub(super) mod deliveries;
 pub(super) mod journal;
 pub(super) mod network;
 pub(super) mod process;
@@ -13,6 +14,7 @@ pub(super) mod schedule;
 use std::sync::Arc;
 
 use self::activity::Activity;
+use self::deliveries::Deliveries;
 use self::journal::Journal;
 use self::network::Network;
 use self::rng::Rng;
@@ -31,6 +33,7 @@ pub(super) struct World {
     pub(super) journal: Arc<Journal>,
     pub(super) network: Arc<Network>,
     pub(super) activity: Activity,
+    pub(super) deliveries: Deliveries,
     /// What nodes and clients get instead of the system's random numbers.
     entropy: Rng,
 }
@@ -46,6 +49,7 @@ impl World {
             journal,
             network,
             activity: Activity::default(),
+            deliveries: Deliveries::new(seed),
             entropy: Rng::new(seed, "entropy"),
         })
     }

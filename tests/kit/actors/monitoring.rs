@@ -103,7 +103,7 @@ impl io::Write for Log {
 }
 
 /// Takes the warnings of this thread that contain a phrase. The first call of the process begins to record them.
-pub(super) fn warnings(phrase: &str) -> Vec<String> {
+pub(crate) fn warnings(phrase: &str) -> Vec<String> {
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(|| Log).finish();
     _ = tracing::subscriber::set_global_default(subscriber);
     LOG.take().lines().filter(|line| line.contains(phrase)).map(String::from).collect()

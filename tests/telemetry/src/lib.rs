@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use haulout::actor::ActorOptions;
 use haulout::{CallError, ChildRef, Received, Request};
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
@@ -22,4 +23,13 @@ pub fn request_span(received: &Received) -> tracing::Span {
     let span = tracing::info_span!(parent: None, "request", name = received.name());
     let _ = span.set_parent(TraceContextPropagator::new().extract(&fields));
     span
+}
+
+/// For actors: puts the span of each handler and task below that of its cause. Register the kind with these options.
+pub fn traced(options: ActorOptions) -> ActorOptions {
+    options.link_spans(|span, fields| {
+        let propagator = TraceContextPropagator::new();
+        let _ = span.set_parent(propagator.extract(fields));
+        propagator.inject_context(&span.context(), fields);
+    })
 }

@@ -26,25 +26,35 @@ pub(super) struct Cursor {
     to: Option<ChildId>,
     request: Option<String>,
     only_overdue: bool,
+    /// Whether it also returns the rows of tasks, which only an export needs.
+    has_tasks: bool,
     page: std::vec::IntoIter<PendingMessage>,
     last: Option<PendingMessage>,
 }
 
 impl Cursor {
     pub(super) fn all(messages: PendingMessages) -> Self {
-        Cursor { messages, to: None, request: None, only_overdue: false, page: Vec::new().into_iter(), last: None }
+        let page = Vec::new().into_iter();
+        Cursor { messages, to: None, request: None, only_overdue: false, has_tasks: true, page, last: None }
     }
 
     async fn open(context: &Context, filter: MessageFilter, database: Database) -> Result<Self> {
         let to = filter.child.map(|id| context.id(&id)).transpose()?;
         let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
         let messages = store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?);
-        Ok(Cursor { to, request: filter.request, only_overdue: filter.overdue, ..Cursor::all(messages) })
+        Ok(Cursor {
+            to,
+            request: filter.request,
+            only_overdue: filter.overdue,
+            has_tasks: false,
+            ..Cursor::all(messages)
+        })
     }
 
     pub(super) async fn next(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
         while let Some(message) = self.next_of_any_request().await? {
-            if self.request.as_deref().is_none_or(|request| request == message.name()) {
+            let is_shown = self.has_tasks || message.task().is_none();
+            if is_shown && self.request.as_deref().is_none_or(|request| request == message.name()) {
                 return Ok(Some(message));
             }
         }

@@ -1,6 +1,7 @@
 //! Calls to children and their replies. Each node runs the real [`rpc`](haulout::proto::rpc) state machine over simulated connections.
 
 mod accounts;
+mod jobs;
 mod knocks;
 mod on_demand;
 mod subscriptions;
@@ -21,6 +22,7 @@ use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavai
 
 pub(crate) use accounts::ACCOUNT;
 pub(in crate::cluster) use accounts::Accounts;
+pub(crate) use jobs::JobLog;
 pub(crate) use on_demand::{Demand, ON_DEMAND_MAX_LABEL, OnDemand};
 pub use subscriptions::{StreamPlan, Subscription};
 
@@ -104,6 +106,8 @@ pub(in crate::cluster) enum Due {
     Unsubscribe(usize),
     Knock(usize, Option<Arc<Spec>>, Duration),
     Knocked(usize, Box<Result<(), CallError>>),
+    /// The job of the run with this index in the journal is done.
+    JobEnds(usize),
 }
 
 /// The state of one process for all calls.
@@ -461,6 +465,7 @@ impl Cluster {
                     self.with_calls(at, |rpc_state, local, _| rpc_state.calls.lookup_timed_out(local, &to));
                 }
             }
+            Due::JobEnds(entry) => self.end_job(at, boot, entry),
             Due::Watch(number) => self.watch_on(number),
             Due::Work(to) => self.work(at, boot, to),
             Due::Reply(to, entry) => {
@@ -570,6 +575,7 @@ impl Cluster {
             self.trace.show(self.now, at, "took", &(number, entry));
             self.asks[number].taken.push((self.now, entry));
             self.follow_steps(entry, number);
+            self.ask_for_job(at, boot, entry);
             stream.into_iter().for_each(|back| self.open_stream(at, number, back));
             if stream.is_some() || !self.call_from_run(entry) {
                 self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
@@ -595,6 +601,7 @@ impl Cluster {
             rpc_state.calls.set_kind(&to, &spec.kind);
         });
         self.open_account(entry, run);
+        self.open_jobs((at, run), entry, &spec);
         self.begin_idle_timer((at, boot, run), &to, &spec);
         self.work(at, boot, to);
     }

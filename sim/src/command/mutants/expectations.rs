@@ -188,6 +188,8 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::CancelsReachFetched, include_str!("../../../regressions/alarms-are-cancelled.toml")),
     (Rule::DeletesCancelAlarms, include_str!("../../../regressions/alarms-are-cancelled.toml")),
     (Rule::LoadsVoidDeliveries, include_str!("../../../regressions/message-is-kept-across-a-load.toml")),
+    (Rule::GracesAreLimited, include_str!("../../../regressions/on-demand-jobs-meet-a-join-and-a-leave.toml")),
+    (Rule::UnwantedGracesEnd, include_str!("../../../regressions/on-demand-job-stays-when-its-new-owner-leaves.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.

@@ -221,6 +221,10 @@ const ON_DEMAND: &[Rule] = &[
     Rule::LargeWinnersAreSent,
     Rule::CallersCheckTheirVersion,
     Rule::HandshakesKeepTheirKeys,
+    Rule::StopsAwaitWork,
+    Rule::GracesAreLimited,
+    Rule::UnwantedGracesEnd,
+    Rule::WorkPreventsIdle,
 ];
 
 /// Rules for what operators do.

@@ -18,6 +18,9 @@ pub(super) const KINDS: [&str; 2] = ["room", "cart"];
 /// The time that a cluster without faults gets to form before the first call.
 pub(super) const FORMED: Duration = Duration::from_secs(3);
 
+/// Jobs that end within their grace period, and one that does not.
+const JOBS: [&str; 3] = ["job:100ms grace:1s ", "job:700ms grace:1s ", "job:3s grace:200ms "];
+
 /// What happens to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Faults {
@@ -63,6 +66,8 @@ pub struct Setup {
     pub has_two_kinds: bool,
     /// Whether users delete some children.
     pub has_deletes: bool,
+    /// Whether some children have work of their own, and a grace period.
+    pub has_jobs: bool,
 }
 
 impl Draw {
@@ -99,6 +104,7 @@ impl Draw {
             ("chains", setup.has_chains.to_string()),
             ("two_kinds", setup.has_two_kinds.to_string()),
             ("deletes", setup.has_deletes.to_string()),
+            ("jobs", setup.has_jobs.to_string()),
         ];
         let options = Draw::options_of(&self.on_demand_scenario(), "on-demand", &faults);
         options.into_iter().chain(own.map(|(name, value)| (name.into(), value))).collect()
@@ -125,6 +131,7 @@ impl Draw {
             has_chains: random.chance(0.25),
             has_two_kinds: random.chance(0.25),
             has_deletes: random.chance(0.4) && has_store,
+            has_jobs: random.chance(0.3),
         }
     }
 
@@ -234,6 +241,7 @@ impl Users<'_> {
             1 | 2 if setup.has_chains => (format!("caller-{number}"), format!("calls:called-{} ", number / 2)),
             3 if setup.has_two_kinds => (format!("shared-{}", number % 2), String::new()),
             4 | 5 if setup.has_deletes => (format!("deleted-{}", number % 2), String::new()),
+            6..=8 if setup.has_jobs => (format!("worker-{}", number % 6), JOBS[number % 3].into()),
             _ => (format!("room-{number}"), String::new()),
         }
     }

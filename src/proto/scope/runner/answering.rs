@@ -82,7 +82,8 @@ impl Runner<'_> {
         if cx.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
     }
 
-    /// Whether a child that is to move to a member keeps running for now, because its state could not be saved, loaded or sent at once.
+    /// Whether a child that is to move to a member keeps running for now: for its work or because its state could not be saved, loaded or sent
+    /// at once.
     fn defers_move(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
         let cannot_load = |run: &Run| {
             self.roster.get(to).is_some_and(Member::is_store_failing)
@@ -91,6 +92,7 @@ impl Runner<'_> {
                 && (!cx.is_draining() || self.owners().next_with_store(key, run.spec(), run.version()).is_some())
         };
         self.table.run(key).is_some_and(cannot_load) && !cx.lacks(Rule::MovesAwaitStore)
+            || self.waits_for_work(cx, key, Purpose::Move(cx.now()))
             || self.waits_for_turn(cx, key, Purpose::Move(cx.now()))
             || self.transfers().defers_stop(cx, key, to)
     }

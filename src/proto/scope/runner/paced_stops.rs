@@ -92,6 +92,11 @@ impl PacedStops {
         self.queued.get(&run) == Some(&Purpose::Leave)
     }
 
+    /// Whether the leave of this node has run out of time.
+    pub(super) fn is_forced(&self) -> bool {
+        self.is_forced
+    }
+
     /// Returns how many runs of a kind may be stopped now to make room. Callers wait for those, so they get a window of their own.
     pub(super) fn evictions_max(&self, kind: &Kind) -> usize {
         let Window { runs, bytes } = &self.window;
@@ -174,29 +179,34 @@ impl Runner<'_> {
             self.state.paced_stops.order.pop_front();
             self.state.paced_stops.queued.remove(&run);
             let Some((purpose, key)) = queued.zip(self.state.runs.get(run).cloned()) else { continue };
-            match purpose {
-                Purpose::Idle(timeout) => self.handle_idle(cx, &key, timeout),
-                Purpose::Move(asked) if cx.now().since(asked) < cx.config().profile.ask_ttl() => {
-                    self.yield_to_asker(cx, &key)
-                }
-                // The owner asks again if it still wants the child.
-                Purpose::Move(_) => {}
-                Purpose::Leave => self.stop_for_leave(cx, &key),
+            self.continue_stop(cx, &key, purpose);
+        }
+    }
+
+    /// Takes up a stop that has had to wait.
+    pub(super) fn continue_stop(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) {
+        match purpose {
+            Purpose::Idle(timeout) => self.handle_idle(cx, key, timeout),
+            Purpose::Move(asked) if cx.now().since(asked) < cx.config().profile.ask_ttl() => {
+                self.yield_to_asker(cx, key)
             }
+            // The owner asks again if it still wants the child.
+            Purpose::Move(_) => {}
+            Purpose::Leave => self.stop_for_leave(cx, key),
         }
     }
 
     /// Stops a child of this leaving node for which no member will ask, when its turn has come.
     pub(super) fn stop_for_leave(&mut self, cx: &mut Context, key: &ChildKey) {
-        if !self.waits_for_turn(cx, key, Purpose::Leave) {
+        if !self.waits_for_work(cx, key, Purpose::Leave) && !self.waits_for_turn(cx, key, Purpose::Leave) {
             self.stop_to_save(cx, key, StopReason::Leaving { to: None });
         }
     }
 
-    /// Whether a stop waits for its turn or for its save, so that its shutdown timeout says nothing about when it will end.
+    /// Whether a stop waits for work, for its turn or for its save, so that its shutdown timeout says nothing about when it will end.
     pub(crate) fn has_waiting_stops(&self) -> bool {
         let stops = &self.state.paced_stops;
-        !stops.queued.is_empty() || stops.waits.values().any(SaveWait::is_suspended)
+        !stops.queued.is_empty() || stops.waits.values().any(SaveWait::is_suspended) || self.state.graces.holds_leave()
     }
 
     /// Ends all waiting, because the leave of this node has run out of time.

@@ -139,6 +139,7 @@ impl Runner<'_> {
             Phase::Starting | Phase::Running => {
                 let shutdown = shutdown.unwrap_or(run.spec().shutdown);
                 cx.output(Output::StopChild { run: run.id(), shutdown, reason });
+                self.state.graces.remove(run.id());
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.release_in_store(cx, key);
                 }
@@ -185,7 +186,10 @@ impl Runner<'_> {
     /// Handles what the runtime reports about a run.
     pub(crate) fn handle_event(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
         let Some(key) = &self.state.runs.get(run).cloned() else { return };
-        let is_leaving = self.state.paced_stops.waits_to_leave(run);
+        let is_leaving = self.state.paced_stops.waits_to_leave(run) || self.state.graces.waits_to_leave(run);
+        if matches!(event, ChildEvent::Declined(_) | ChildEvent::Exited(_)) {
+            self.state.graces.remove(run);
+        }
         if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
             store.saves.end_run(run, key);
             self.end_paced_stop(cx, run, key, matches!(event, ChildEvent::Exited(Outcome::Aborted)));
@@ -194,6 +198,8 @@ impl Runner<'_> {
             ChildEvent::Load => self.request_load(cx, key, run),
             ChildEvent::Save(state) => self.request_save(cx, key, run, Action::Save(state, None)),
             ChildEvent::Commit(state, exchange) => self.request_save(cx, key, run, Action::Save(state, Some(exchange))),
+            ChildEvent::HasGrace(period) => self.state.graces.insert(run, period),
+            ChildEvent::WorkEnded => self.end_grace(cx, run),
             _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),

@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use super::trailer;
+use crate::proto::rpc::Metadata;
 use crate::proto::store::mailbox::{Generation, Mailbox};
 use crate::proto::store::messages::{MessageId, MessageRow, to_system_time};
 use crate::runtime::child::store_use::StoreUse;
@@ -70,6 +72,10 @@ impl Delivery {
 
     pub(in super::super) fn name(&self) -> &str {
         &self.row.content.name
+    }
+
+    pub(in super::super) fn metadata(&self) -> Metadata {
+        trailer::read(&self.row.content.body)
     }
 
     pub(in super::super) fn decode<R: Request>(&self) -> Result<R, String> {

@@ -4,12 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use super::trailer;
 use crate::error::MessageError;
 use crate::proto::crdt::ChildKey;
-use crate::proto::rpc::Target;
+use crate::proto::rpc::{Metadata, Target};
 use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, Outgoing, from_system_time};
 use crate::runtime::rpc::ChildRef;
 use crate::runtime::rpc::request::{self, Request};
+use crate::runtime::store::task_rows::Row;
 use crate::spec::{NAME_BYTES_MAX, Spec};
 
 /// A serialized message or alarm, for [`Commit::push`](super::Commit::push). Use it to check a message before changing any state.
@@ -50,6 +52,20 @@ impl Message {
     /// [`MessageError`] unless the name has 1 to 255 bytes, or if the request can't be serialized or exceeds 64 KiB.
     pub fn alarm<R: Request>(name: &str, due: SystemTime, request: R) -> Result<Message, MessageError> {
         Ok(Message { to: None, spec: None, due: None, content: content(Some(checked(name)?), &request)? }.at(due))
+    }
+
+    /// Creates the alarm that stores a part of a task.
+    pub(crate) fn of_task(Row { part, content }: Row) -> Message {
+        Message { to: None, spec: None, due: Some(part.due()), content }
+    }
+
+    /// Adds metadata to a message that has none.
+    pub(crate) fn with_metadata(&self, metadata: &Metadata) -> Result<Message, MessageError> {
+        let body = trailer::append(&self.content.body, metadata);
+        if body.len() > MESSAGE_BYTES_MAX {
+            return Err(MessageError::TooLarge { len: body.len(), max: MESSAGE_BYTES_MAX });
+        }
+        Ok(Message { content: Content { body, ..self.content.clone() }, ..self.clone() })
     }
 
     /// Sets the due time, rounded up to a microsecond and limited to the years 1970 to 9999.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use super::deliveries::INJECTED;
 use super::process::{Process, State};
 use super::rng::Rng;
 use super::schedule::millis;
@@ -13,9 +14,10 @@ use super::{HostId, TEST_HOST};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::MemoryStore;
-use crate::proto::store::messages::{Commit, Committed};
+use crate::proto::store::messages::{Commit, Committed, Outgoing};
 use crate::proto::store::{Answer, Operation, Save, Saved, TOKEN_EPOCH};
 use crate::proto::{Rules, ScopeId};
+use crate::runtime::store::task_rows::Part;
 use crate::runtime::store::{Job, Queued, ScopeName, Store};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::SIMULATED_WALL_MS;
@@ -218,16 +220,21 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
     }
     let child = commit.save.key.id();
     let note = |what: String| process.world.journal.event(&process.name, Some(child), format_args!("{child} {what}"));
-    commit.exchange.changes.done.iter().for_each(|id| note(format!("acknowledged message {id}")));
-    for (id, error) in &commit.exchange.failures {
+    let request_of = |id| process.world.deliveries.request_of(id);
+    commit.exchange.changes.done.iter().for_each(|id| note(format!("acknowledged message {id}{}", request_of(*id))));
+    for (id, error) in commit.exchange.failures.iter().filter(|(_, error)| **error != *INJECTED) {
         process.world.journal.failure(
             &process.name,
             Some(child),
             format_args!("{child} could not handle message {id}: {error}"),
         );
     }
-    commit.sends().for_each(|(id, send)| match &send.content.alarm {
-        Some(name) => note(format!("set the alarm {name} as message {id}")),
-        None => note(format!("sent {} to {} as message {id}", send.content.name, send.to.id())),
-    });
+    for (id, Outgoing { to, due, content, .. }) in commit.sends() {
+        match (Part::of(due.unwrap_or(0), content), &content.alarm) {
+            (Some((Part::Head, task)), _) => note(format!("stored the task {task} ({})", content.name)),
+            (Some((_, task)), _) => note(format!("stored a value for the task {task}: {}", content.name)),
+            (None, Some(name)) => note(format!("set the alarm {name} as message {id}")),
+            (None, None) => note(format!("sent {} to {} as message {id}", content.name, to.id())),
+        }
+    }
 }

@@ -9,8 +9,10 @@ use super::schedule::Timer;
 use super::{HostId, TEST_HOST, World};
 use crate::admin::HistoryEvent;
 use crate::proto::Time;
+use crate::proto::store::messages::MessageId;
 use crate::runtime::sync::{Watched, panic_text};
 use crate::runtime::system::simulation::{self, Port, Stream, System, Trace};
+use crate::spec::ChildId;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum State {
@@ -97,6 +99,10 @@ impl System for Process {
         self.world.network.connect(self.host, to)
     }
 
+    fn deliver(&self, to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str> {
+        self.world.deliveries.attempt(self, to, request, attempt)
+    }
+
     fn trace(&self, trace: Trace<'_>) {
         use HistoryEvent::{Declined, Failed, MemberCrashed, MemberJoined, MemberLeft, StoreFailed};
         let World { journal, activity, .. } = &*self.world;
@@ -111,7 +117,9 @@ impl System for Process {
             Trace::Call(id, what) => journal.event(&self.name, Some(id), format_args!("a call to {id} {what}")),
             // A real crash runs no destructors.
             Trace::Aborted(..) if self.state() == State::Ended => {}
-            Trace::Aborted(id, what) => journal.abort(&self.name, id, format_args!("{id}: the handler of {what}")),
+            Trace::Aborted(id, what) => journal.abort(&self.name, id, format_args!("{id}: {what}")),
+            Trace::Task(id, what) => journal.event(&self.name, Some(id), what),
+            Trace::TaskFailed(id, what) => journal.failure(&self.name, Some(id), what),
             Trace::PollBegins(id) => activity.begin_poll(id),
             Trace::PollEnds => _ = activity.end_poll(),
             Trace::Panic(panic) => self.note_panic(panic),

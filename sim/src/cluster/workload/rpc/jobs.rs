@@ -1,0 +1,93 @@
+//! Runs with work of their own, like the tasks of an actor. With the words `job:DURATION` and `grace:DURATION` in its arguments, a run does
+//! one job at a time, and each request that it takes between two jobs asks for another.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::Spec;
+use haulout::proto::rpc::Target;
+use haulout::proto::{ChildEvent, Output, RunId, Time};
+
+use super::Due;
+use crate::NodeIdx;
+use crate::children::word;
+use crate::cluster::{Cluster, Scheduled};
+use crate::scenario::span;
+
+/// The jobs of one run.
+#[derive(Debug)]
+pub(crate) struct Jobs {
+    run: RunId,
+    length: Duration,
+    pub(crate) grace: Duration,
+    /// Since when it may begin no job.
+    pub(crate) grace_began: Option<Time>,
+    /// Since when a job has been under way.
+    pub(crate) running: Option<Time>,
+    /// When the latest job ended.
+    pub(crate) job_ended: Time,
+    /// Since when a job has waited for the next run.
+    pub(crate) waiting: Option<Time>,
+}
+
+/// The runs that have jobs, by their index in the journal. They stay as they were at their stop signal.
+pub(crate) type JobLog = BTreeMap<usize, Jobs>;
+
+impl Cluster {
+    /// Announces the grace period of a run that has started.
+    pub(super) fn open_jobs(&mut self, (at, run): (NodeIdx, RunId), entry: usize, spec: &Spec) {
+        let duration = |prefix| word(spec, prefix).and_then(|text| span::parse(text).ok());
+        let Some((length, grace)) = duration("job:").zip(duration("grace:")) else { return };
+        let jobs = Jobs { run, length, grace, grace_began: None, running: None, job_ended: Time::ZERO, waiting: None };
+        self.jobs.insert(entry, jobs);
+        self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::HasGrace(grace)));
+    }
+
+    pub(super) fn ask_for_job(&mut self, at: NodeIdx, boot: u32, entry: usize) {
+        if let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| jobs.running.is_none()) {
+            jobs.waiting.get_or_insert(self.now);
+            self.advance_jobs(at, boot, entry);
+        }
+    }
+
+    pub(super) fn end_job(&mut self, at: NodeIdx, boot: u32, entry: usize) {
+        if self.is_working(entry) {
+            self.jobs.entry(entry).and_modify(|jobs| (jobs.running, jobs.job_ended) = (None, self.now));
+            self.advance_jobs(at, boot, entry);
+        }
+    }
+
+    /// Carries out [`Output::BeginGrace`] or [`Output::CancelGrace`].
+    pub(in crate::cluster) fn follow_grace(&mut self, at: NodeIdx, boot: u32, output: &Output) {
+        self.trace.show(self.now, at, "grace", output);
+        let (Output::BeginGrace { run } | Output::CancelGrace { run }) = *output else { return };
+        let Some(entry) = self.entry_of(at, run).filter(|entry| self.is_working(*entry)) else { return };
+        let began = matches!(output, Output::BeginGrace { .. }).then_some(self.now);
+        self.jobs.entry(entry).and_modify(|jobs| jobs.grace_began = began);
+        self.advance_jobs(at, boot, entry);
+    }
+
+    fn is_working(&self, entry: usize) -> bool {
+        let run = &self.journal.runs()[entry];
+        run.is_alive() && run.signalled.is_none()
+    }
+
+    fn advance_jobs(&mut self, at: NodeIdx, boot: u32, entry: usize) {
+        let Some(jobs) = self.jobs.get_mut(&entry) else { return };
+        if jobs.grace_began.is_none() && jobs.running.is_none() && jobs.waiting.take().is_some() {
+            jobs.running = Some(self.now);
+            self.queue.push(self.now + jobs.length, Scheduled::Call(at, boot, Due::JobEnds(entry)));
+        }
+        let (run, has_work) = (jobs.run, jobs.running.or(jobs.waiting).is_some());
+        let has_ended = jobs.grace_began.is_some() && jobs.running.is_none();
+        let to = Target::new(self.journal.runs()[entry].scope, self.journal.runs()[entry].id.clone());
+        self.with_calls(at, |state, local, _| {
+            if let Some(reader) = state.runs.get(&to).filter(|reader| reader.entry == entry) {
+                state.calls.note_work(local, &to, reader.mark, has_work);
+            }
+        });
+        if has_ended {
+            self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::WorkEnded));
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Tasks: slow work that runs beside an actor's handlers, and whose result changes its state exactly once.
+//!
+//! `table` has the tasks of a run, and is the only place that commits their rows. Each has a `job`, which a `worker` carries out.
+
+mod context;
+mod job;
+mod options;
+mod table;
+mod worker;
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::{Actor, ActorContext};
+use crate::BoxError;
+pub use context::TaskContext;
+pub(super) use job::{Begin, Job, TaskType, begin};
+pub use options::TaskOptions;
+pub(super) use table::{Finished, NewTask, TaskTable, remove_rows};
+
+/// Slow work of the actor `A`, such as a call to a payment service or a language model. The value is its input.
+///
+/// A handler [starts](ActorContext::start_task) it, which is committed with the state. It then runs beside the handlers, so the actor keeps
+/// answering. It runs **at least once**, and [`Finish`] applies its result **exactly once**, through any crash, deploy or full stop. List
+/// it in [`Actor::Requests`] as [`Background<T>`](super::Background). [`TaskOptions`] has its retries and limits, and `docs/tasks.md` the
+/// rest.
+///
+/// The input and the output may each take 64 KiB. Their types may change between versions of the service like those of a request.
+///
+/// # Example
+/// ```
+/// use haulout::actor::{Actor, ActorContext, Background, Finish, Handle, Task, TaskContext, TaskError};
+/// # use haulout::{BoxError, Request};
+/// # use serde::{Deserialize, Serialize};
+/// # #[derive(Clone)] struct Payments;
+/// # impl Payments { async fn charge(&self, _: u64, _: &str) -> Result<String, BoxError> { Ok(String::new()) } }
+/// # #[derive(Serialize, Deserialize)] struct Place { cents: u64 }
+/// # impl Request for Place { const NAME: &'static str = "place"; type Reply = (); }
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Order { payment: Option<Result<String, TaskError>> }
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Charge { cents: u64 }
+///
+/// impl Actor for Order {
+///     const KIND: &'static str = "order";
+///     type Requests = (Place, Background<Charge>);
+/// }
+///
+/// impl Handle<Place> for Order {
+///     async fn handle(&mut self, Place { cents }: Place, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+///         ctx.start_task("payment", Charge { cents });
+///         Ok(())
+///     }
+/// }
+///
+/// impl Task<Order> for Charge {
+///     const NAME: &'static str = "charge";
+///     type Output = String;
+///
+///     async fn run(self, task: &TaskContext<Order>) -> Result<String, BoxError> {
+///         task.resource::<Payments>()?.charge(self.cents, task.id()).await
+///     }
+/// }
+///
+/// impl Finish<Charge> for Order {
+///     async fn finish(&mut self, result: Result<String, TaskError>, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+///         self.payment = Some(result);
+///         Ok(())
+///     }
+/// }
+/// ```
+#[doc(alias = "job", alias = "activity", alias = "background")]
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a task of the actor `{A}`",
+    note = "write `impl Task<{A}> for {Self}`"
+)]
+pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
+    /// The name of this type in the store: 1 to 255 bytes, the same in every version of the service, and not that of a request of `A`.
+    const NAME: &'static str;
+
+    /// What it returns. Make it a `Result` for an answer that a retry would not change, such as a declined card.
+    type Output: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Makes one attempt. It has no access to the actor's state.
+    ///
+    /// The future is dropped where it waits if the task is cancelled or replaced, if it times out, or if the actor has to stop.
+    ///
+    /// # Errors
+    /// An error or a panic fails the attempt. After the [last one](TaskOptions::attempts_max), [`Finish`] gets the error.
+    fn run(self, task: &TaskContext<A>) -> impl Future<Output = Result<Self::Output, BoxError>> + Send;
+}
+
+/// The handler for the result of a [`Task`], which has an example.
+#[diagnostic::on_unimplemented(
+    message = "the actor `{Self}` has no handler for the result of `{T}`",
+    note = "write `impl Finish<{T}> for {Self}`"
+)]
+pub trait Finish<T: Task<Self>>: Actor {
+    /// Handles the result like any request. Its commit ends the task. [`ActorContext::task_name`] says which task it is.
+    ///
+    /// # Errors
+    /// An error or a panic undoes the handler. The result is then stored, and only this handler is retried: after a second, and then after
+    /// twice as long each time, up to a minute.
+    fn finish(
+        &mut self,
+        result: Result<T::Output, TaskError>,
+        ctx: &mut ActorContext<Self>,
+    ) -> impl Future<Output = Result<(), BoxError>> + Send;
+}
+
+/// Why a [`Task`] has no output. It is not tried again. Its attempts may have had effects in other systems.
+#[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum TaskError {
+    /// The last attempt has returned this error. The text includes its sources, and has at most 2 KiB.
+    #[error("{0}")]
+    Failed(String),
+    /// The last attempt has panicked with this message.
+    #[error("the task has panicked: {0}")]
+    Panicked(String),
+    /// The last attempt has exceeded this [timeout](TaskOptions::timeout).
+    #[error("the task has exceeded its timeout of {}", humantime::format_duration(*.0))]
+    TimedOut(Duration),
+    /// The work has succeeded, but its output exceeds 64 KiB or can't be serialized, so it is lost. Store a large one elsewhere, and return
+    /// its key.
+    #[error("the task has succeeded, but its output {0}")]
+    Output(String),
+}

@@ -1,0 +1,134 @@
+//! What a task can do while it runs.
+
+use std::fmt::{self, Display};
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::job::{Job, Note};
+use crate::actor::{Actor, ActorRef, HandleStream};
+use crate::for_actors::Metadata;
+use crate::for_actors::task_rows::{self, Row, Value};
+use crate::{BoxError, ChildContext, Request};
+
+/// The context of one attempt at a [`Task`](super::Task) of the actor `A`.
+///
+/// # Example
+/// ```
+/// # use haulout::BoxError;
+/// # use haulout::actor::{Actor, TaskContext};
+/// # async fn upload_part(_: &str, _: u32) -> Result<(), BoxError> { Ok(()) }
+/// /// Each attempt continues where the last one has stopped.
+/// async fn upload<A: Actor>(parts: u32, task: &TaskContext<A>) -> Result<(), BoxError> {
+///     for part in task.load_checkpoint()?.unwrap_or(0)..parts {
+///         upload_part(task.id(), part).await?;
+///         task.save_checkpoint(&(part + 1)).await?;
+///     }
+///     Ok(())
+/// }
+/// ```
+pub struct TaskContext<A> {
+    job: Arc<Job>,
+    /// The trace context of this attempt.
+    attached: Metadata,
+    actor: PhantomData<fn() -> A>,
+}
+
+impl<A: Actor> TaskContext<A> {
+    pub(super) fn new(job: Arc<Job>, attached: Metadata) -> Self {
+        TaskContext { job, attached, actor: PhantomData }
+    }
+
+    /// Returns the id of the task, such as `task-220534567000001-7`. It is the same in every attempt, and no other task of the store has
+    /// it, so it serves as an idempotency key.
+    pub fn id(&self) -> &str {
+        &self.job.id
+    }
+
+    /// Returns the name under which a handler has started the task.
+    pub fn name(&self) -> &str {
+        &self.job.name
+    }
+
+    /// Returns the key of the task's actor.
+    pub fn key(&self) -> &str {
+        &self.job.owner.key
+    }
+
+    /// Returns the number of this attempt, from 1. It also counts those that a crash or a move has cut off. After a crash it may count a
+    /// first one that had not begun.
+    pub fn attempt(&self) -> u32 {
+        self.job.progress().head.attempts
+    }
+
+    /// Returns a clone of the value of this type that the node has [registered](crate::actor::ActorOptions::resource).
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn resource<T: Clone + 'static>(&self) -> Result<T, BoxError> {
+        self.job.owner.options.get()
+    }
+
+    /// Returns a handle to an actor of this scope, whose calls carry the task's trace context. A task may call its own actor too.
+    pub fn actor<B: Actor>(&self, key: impl Display) -> ActorRef<B> {
+        self.job.owner.child.actor(key).with_metadata(self.attached.clone())
+    }
+
+    /// Sends an item to the actor's streams of the request `R` that are [kept open](crate::actor::Subscriber::keep_open), at once and also
+    /// while a handler awaits. It is not stored, and another attempt may send it again. Nothing is sent once the task is cancelled.
+    pub fn publish<R: Request<Reply: Sync>>(&self, item: R::Reply)
+    where
+        A: HandleStream<R>,
+    {
+        self.job.send(Note::Publish(self.job.clone(), Box::new(|subscribers| subscribers.publish::<R>(item))));
+    }
+
+    /// Stores a value of up to 64 KiB for later attempts, in place of the last one, and returns when it is committed. It shares a commit of
+    /// the actor, does not wait for a handler, and does not write the state.
+    ///
+    /// If the task is cancelled or the commit fails, the attempt is dropped here. If this future is dropped, the value may still be stored.
+    ///
+    /// # Errors
+    /// If the value is too large or can't be serialized. The last checkpoint stays.
+    pub fn save_checkpoint<C: Serialize + DeserializeOwned>(
+        &self,
+        checkpoint: &C,
+    ) -> impl Future<Output = Result<(), BoxError>> + Send + use<'_, A, C> {
+        let (job, encoded) = (&self.job, task_rows::encode(checkpoint));
+        async move {
+            let encoded = encoded.map_err(|why| format!("the checkpoint {why}"))?;
+            job.progress().checkpoint = Some(encoded.clone());
+            job.commit(Row::value(&job.name, &job.id, Value::Checkpoint(encoded))).await;
+            Ok(())
+        }
+    }
+
+    /// Returns the last checkpoint of this task, or `None` if it has none. It costs no statement.
+    ///
+    /// # Errors
+    /// If the checkpoint is not a `C`.
+    pub fn load_checkpoint<C: DeserializeOwned>(&self) -> Result<Option<C>, BoxError> {
+        let encoded = self.job.progress().checkpoint.clone();
+        let checkpoint = encoded.map(|encoded| task_rows::decode(&encoded)).transpose();
+        Ok(checkpoint.map_err(|why| format!("cannot deserialize the checkpoint: {why}"))?)
+    }
+
+    /// Returns the names and values that were [stored](crate::actor::ActorContext::set_metadata) with the task.
+    pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.job.metadata.iter()
+    }
+
+    /// Returns the context of the actor's run, for its node, its fencing token and calls to plain children. Do not load, save or open an
+    /// inbox through it.
+    pub fn child_context(&self) -> &ChildContext {
+        &self.job.owner.child
+    }
+}
+
+impl<A> fmt::Debug for TaskContext<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TaskContext").field("name", &self.job.name).field("id", &self.job.id).finish_non_exhaustive()
+    }
+}

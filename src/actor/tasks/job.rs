@@ -1,0 +1,129 @@
+//! One task in one run of its actor: what its worker, its context and the table share.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+use super::{Task, TaskContext, TaskError, TaskOptions};
+use crate::actor::streams::Subscribers;
+use crate::actor::{Actor, ActorOptions};
+use crate::for_actors::task_rows::{self, Head, Row, StoredTask, Value};
+use crate::for_actors::{Metadata, TaskMonitor};
+use crate::{BoxError, ChildContext};
+
+/// The encoded output of a task, or why it has none.
+pub(in crate::actor) type Outcome = Result<Bytes, TaskError>;
+
+/// One attempt. An error fails it.
+pub(in crate::actor) type Attempt = Pin<Box<dyn Future<Output = Result<Outcome, BoxError>> + Send>>;
+
+/// Deserializes the input of a job, and returns an attempt whose calls carry this metadata.
+pub(in crate::actor) type Begin = fn(&Arc<Job>, Metadata) -> Result<Attempt, String>;
+
+pub(in crate::actor) fn begin<A: Actor, T: Task<A>>(job: &Arc<Job>, attached: Metadata) -> Result<Attempt, String> {
+    let (task, context) = (task_rows::decode::<T>(&job.input)?, TaskContext::new(job.clone(), attached));
+    Ok(Box::pin(async move { Ok(task_rows::encode(&task.run(&context).await?).map_err(TaskError::Output)) }))
+}
+
+/// A type of task on one node.
+pub(in crate::actor) struct TaskType {
+    pub(in crate::actor) kind: &'static str,
+    pub(in crate::actor) name: &'static str,
+    pub(in crate::actor) options: TaskOptions,
+    pub(super) limit: Option<Semaphore>,
+    pub(super) begin: Begin,
+}
+
+impl TaskType {
+    pub(in crate::actor) fn new(
+        (kind, name): (&'static str, &'static str),
+        options: TaskOptions,
+        begin: Begin,
+    ) -> Self {
+        let limit = options.running_max.map(|max| Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
+        TaskType { kind, name, options, limit, begin }
+    }
+}
+
+/// What the jobs of one run share.
+pub(super) struct Owner {
+    pub(super) child: ChildContext,
+    pub(super) key: Arc<str>,
+    pub(super) options: Arc<ActorOptions>,
+    /// The longest of all types of task.
+    pub(super) grace_period: Duration,
+    pub(super) notes: mpsc::UnboundedSender<Box<Note>>,
+}
+
+/// What the table is told. It ignores a job that was cancelled or replaced (K2, K9).
+pub(super) enum Note {
+    Listed(BTreeMap<Arc<str>, StoredTask>),
+    /// The sender is used when the row is committed.
+    Commit(Arc<Job>, Row, oneshot::Sender<()>),
+    Publish(Arc<Job>, Box<dyn FnOnce(&mut Subscribers) + Send>),
+    /// The job has its outcome. The sender is used if `finish` fails.
+    Finished(Arc<Job>, oneshot::Sender<String>),
+}
+
+/// See the module.
+pub(in crate::actor) struct Job {
+    pub(super) owner: Arc<Owner>,
+    pub(in crate::actor) task_type: Arc<TaskType>,
+    pub(in crate::actor) name: Arc<str>,
+    pub(in crate::actor) id: Arc<str>,
+    pub(in crate::actor) metadata: Metadata,
+    pub(super) input: Bytes,
+    pub(super) monitor: TaskMonitor,
+    pub(super) progress: Mutex<Progress>,
+}
+
+/// What changes while a job runs. It may be ahead of the store.
+#[derive(Default)]
+pub(super) struct Progress {
+    pub(super) head: Head,
+    pub(super) checkpoint: Option<Bytes>,
+    pub(super) outcome: Option<Outcome>,
+    /// Whether the head counts a first attempt that has not begun.
+    pub(super) is_first_pending: bool,
+}
+
+impl Job {
+    pub(super) fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn head_row(&self) -> Row {
+        Row::head(&self.name, self.task_type.name, &self.progress().head)
+    }
+
+    pub(super) fn outcome_row(&self) -> Option<Row> {
+        let value = match self.progress().outcome.clone()? {
+            Ok(output) => Value::Output(output),
+            Err(error) => Value::Error(task_rows::encode(&error).ok()?),
+        };
+        Some(Row::value(&self.name, &self.id, value))
+    }
+
+    /// Fails only if the run has ended, which aborts the worker.
+    pub(super) fn send(&self, note: Note) {
+        _ = self.owner.notes.send(Box::new(note));
+    }
+
+    /// Waits until a row is committed. If the job or its run ends first, it waits until it is dropped.
+    pub(super) async fn commit(self: &Arc<Self>, row: Row) {
+        let (sender, committed) = oneshot::channel();
+        self.send(Note::Commit(self.clone(), row, sender));
+        if committed.await.is_err() {
+            std::future::pending().await
+        }
+    }
+
+    /// Returns the time of the store's clock after a delay.
+    pub(super) fn time_after(&self, delay: Duration) -> u64 {
+        crate::for_actors::from_system_time(self.owner.child.now() + delay)
+    }
+}

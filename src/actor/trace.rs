@@ -1,0 +1,61 @@
+//! The spans of handlers and tasks, and the trace context that passes from a request to what its handler sends.
+
+#![allow(
+    clippy::disallowed_types,
+    reason = "OpenTelemetry's propagators take a HashMap; it is sorted before it is read"
+)]
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use tracing::field::Empty;
+use tracing::{Span, info_span};
+
+use super::ActorOptions;
+use crate::for_actors::Metadata;
+
+/// The fields of the W3C trace context. Other metadata may hold credentials.
+const INHERITED: [&str; 2] = ["traceparent", "tracestate"];
+
+/// See [`ActorOptions::link_spans`].
+pub(super) type Link = Arc<dyn Fn(&Span, &mut HashMap<String, String>) + Send + Sync>;
+
+pub(super) fn handler_span(kind: &str, key: &str, request: &str) -> Span {
+    info_span!(target: "haulout::actor", "handler", kind, key, request)
+}
+
+pub(super) fn task_span(kind: &str, key: &str, (request, task): (&str, &str)) -> Span {
+    info_span!(target: "haulout::actor", "task", kind, key, request, task, attempt = Empty)
+}
+
+/// Returns the trace context for what is sent within a span, given the metadata of its cause.
+pub(super) fn inherit<'a>(
+    options: &ActorOptions,
+    span: &Span,
+    metadata: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Metadata {
+    let known =
+        |(name, value): (&str, &'a str)| Some((*INHERITED.iter().find(|it| it.eq_ignore_ascii_case(name))?, value));
+    let inherited = metadata.filter_map(known);
+    let Some(link) = options.link.as_ref().filter(|_| !span.is_disabled()) else { return collect(inherited) };
+    let mut fields = inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    _ = super::panics::guarded(|| link(span, &mut fields));
+    collect(BTreeMap::from_iter(fields.iter().map(|(name, value)| (&name[..], &value[..]))).into_iter())
+}
+
+/// Leaves out what is empty or does not fit, because a trace must not fail a request.
+fn collect<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Metadata {
+    let mut metadata = Metadata::default();
+    fields.filter(|(_, value)| !value.is_empty()).for_each(|(name, value)| _ = metadata.push(name, value));
+    metadata
+}
+
+/// Returns metadata with another value for a name, or without the name if the value is empty.
+pub(super) fn with(metadata: &Metadata, name: &str, value: &str) -> Result<Metadata, String> {
+    let mut changed = collect(metadata.iter().filter(|(other, _)| *other != name));
+    if value.is_empty() { Ok(changed) } else { changed.push(name, value).map(|()| changed) }
+}
+
+pub(super) fn has_only_trace(metadata: &Metadata) -> bool {
+    metadata.iter().all(|(name, _)| INHERITED.contains(&name))
+}

@@ -1,0 +1,50 @@
+//! The metadata of a durable message follows its encoded request, where nodes up to 0.1.3 ignore it.
+//!
+//! It is a list of names and values, each followed by a NUL, and then [`END`]. That only spares other messages the search for the end of
+//! their request. A request may end with the same bytes.
+
+use bytes::Bytes;
+
+use crate::proto::rpc::Metadata;
+use crate::proto::wire::values::{EXTENDED, take_value};
+
+const END: &[u8] = b"\xc1md";
+
+pub(super) fn append(request: &[u8], metadata: &Metadata) -> Bytes {
+    let mut body = request.to_vec();
+    metadata.iter().for_each(|(name, value)| body.extend([name, "\0", value, "\0"].into_iter().flat_map(str::bytes)));
+    body.extend(END);
+    body.into()
+}
+
+pub(super) fn read(body: &[u8]) -> Metadata {
+    let text = body.ends_with(END).then(|| {
+        let mut rest = body.strip_prefix(&EXTENDED).unwrap_or(body);
+        take_value(&mut rest)?;
+        std::str::from_utf8(rest.strip_suffix(END)?).ok()
+    });
+    let (mut metadata, mut parts) = (Metadata::default(), text.flatten().unwrap_or_default().split_terminator('\0'));
+    while let Some((name, value)) = parts.next().zip(parts.next())
+        && metadata.push(name, value).is_ok()
+    {}
+    metadata
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::codec::values;
+
+    #[test]
+    fn metadata_changes_no_request_and_no_request_looks_like_it() {
+        let mut metadata = Metadata::default();
+        metadata.push("a", "b").unwrap();
+        let forged = Bytes::from(append(b"", &metadata).to_vec());
+        let (plain, extended) = (values::write(&forged).unwrap(), values::write(&Some(None::<u8>)).unwrap());
+        assert!(plain.ends_with(END) && extended.starts_with(&EXTENDED));
+        assert_eq!(read(&plain), Metadata::default());
+        let [plain, extended] = [plain, extended].map(|request| append(&request, &metadata));
+        assert_eq!((values::read(&plain), values::read(&extended)), (Ok(forged), Ok(Some(None::<u8>))));
+        assert_eq!([read(&plain), read(&extended)], [metadata.clone(), metadata]);
+    }
+}

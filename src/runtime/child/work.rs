@@ -1,0 +1,139 @@
+//! The work of a run beside its requests. It keeps the run from being idle, and a move or a leave waits for it (K5).
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::time::Sleep;
+
+use super::context::ChildContext;
+use crate::proto::ChildEvent;
+use crate::runtime::sync::Watched;
+
+/// What a run with a grace period shares with the protocol loop.
+#[derive(Default)]
+pub(crate) struct Work(Watched<Counts>);
+
+#[derive(Default)]
+struct Counts {
+    awake: usize,
+    working: usize,
+    /// Whether the run is about to be stopped. Only the protocol loop changes it.
+    is_in_grace: bool,
+}
+
+impl Work {
+    pub(super) fn keeps_awake(&self) -> bool {
+        self.0.read(|counts| counts.awake > 0)
+    }
+}
+
+/// Keeps a run from being idle.
+pub(crate) struct Awake(ChildContext);
+
+/// Makes a move or a leave wait.
+pub(crate) struct Working {
+    ctx: ChildContext,
+    is_counted: bool,
+}
+
+impl ChildContext {
+    fn work(&self) -> Option<&Watched<Counts>> {
+        self.store_use()?.work().map(|work| &work.0)
+    }
+
+    /// Lets this run have work, for which a move or a leave waits up to `period`. Call it once, before the first load.
+    pub(crate) fn announce_grace(&self, period: Duration) {
+        self.store_use().inspect(|store| store.allow_work());
+        self.send_event(ChildEvent::HasGrace(period));
+    }
+
+    /// It takes effect when the run next reads its inbox.
+    pub(crate) fn keep_awake(&self) -> Awake {
+        self.work().inspect(|work| work.update_quietly(|counts| counts.awake += 1));
+        Awake(self.clone())
+    }
+
+    /// Returns `None` if the run is about to be stopped, or has been.
+    pub(crate) fn begin_work(&self) -> Option<Working> {
+        let has_begun = self.work()?.update_quietly(|counts| {
+            let may_begin = !counts.is_in_grace && !self.is_stopping();
+            counts.working += usize::from(may_begin);
+            may_begin
+        });
+        has_begun.then(|| Working { ctx: self.clone(), is_counted: true })
+    }
+
+    /// Waits until [`begin_work`](Self::begin_work) is worth trying.
+    pub(crate) async fn until_work_may_begin(&self) {
+        match self.work() {
+            Some(work) => work.wait_for(|counts| !counts.is_in_grace && !self.is_stopping()).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Begins or cancels the grace period.
+    pub(super) fn set_grace(&self, is_in_grace: bool) {
+        self.work().inspect(|work| work.update(|counts| counts.is_in_grace = is_in_grace));
+        self.report_if_work_has_ended();
+    }
+
+    /// Whether the run is in its grace period, and has nothing left to finish.
+    pub(super) fn has_work_ended(&self) -> bool {
+        self.work().is_some_and(|work| work.read(|counts| counts.is_in_grace && counts.working == 0))
+    }
+
+    fn report_if_work_has_ended(&self) {
+        if self.has_work_ended() {
+            self.send_event(ChildEvent::WorkEnded);
+        }
+    }
+
+    /// Sleeps on the node's timers, which need no time driver in the user's runtime.
+    pub(crate) fn sleep(&self, duration: Duration) -> Sleep {
+        self.dispatcher().timers.sleep(duration)
+    }
+}
+
+impl Drop for Awake {
+    fn drop(&mut self) {
+        let is_last = |counts: &mut Counts| {
+            counts.awake -= 1;
+            counts.awake == 0
+        };
+        if self.0.work().is_some_and(|work| work.update_quietly(is_last)) {
+            self.0.store_use().inspect(|store| store.wake_reader());
+        }
+    }
+}
+
+impl Working {
+    /// Lets a stop wait for this work only for `period`, which is shorter than the run's grace period. It never returns.
+    pub(crate) async fn limit_to(&mut self, period: Duration) -> Infallible {
+        let ctx = self.ctx.clone();
+        let Some(work) = ctx.work() else { return std::future::pending().await };
+        loop {
+            work.wait_for(|counts| counts.is_in_grace).await;
+            let is_cancelled = |counts: &Counts| !counts.is_in_grace;
+            tokio::select! {
+                biased;
+                () = work.wait_for(is_cancelled) => continue,
+                () = ctx.sleep(period) => self.set_counted(false),
+            }
+            work.wait_for(is_cancelled).await;
+            self.set_counted(true);
+        }
+    }
+
+    fn set_counted(&mut self, is_counted: bool) {
+        let before = usize::from(std::mem::replace(&mut self.is_counted, is_counted));
+        let change = |counts: &mut Counts| counts.working = counts.working + usize::from(is_counted) - before;
+        self.ctx.work().inspect(|work| work.update_quietly(change));
+        self.ctx.report_if_work_has_ended();
+    }
+}
+
+impl Drop for Working {
+    fn drop(&mut self) {
+        self.set_counted(false);
+    }
+}
