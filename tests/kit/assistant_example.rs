@@ -96,6 +96,14 @@ fn each_answer_is_in_its_transcript_once_and_a_seed_repeats() {
     assert_eq!((first.failure(), first.digest()), (None, second.digest()), "{first}");
 }
 
+/// Goal: a replaced run, which does not know the task of its successor, does not confirm that it is cancelled.
+#[test]
+fn a_replaced_run_confirms_no_cancellation() {
+    for seed in [244, 1_793] {
+        Test::new().run(seed..seed + 1, conversations);
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_thousand_seeds_pass() {

@@ -117,7 +117,9 @@ impl TaskTable {
         for (name, new) in
             std::mem::take(&mut effects.tasks).into_iter().filter(|_| !effects.deletes).collect::<Vec<_>>()
         {
-            let rows = self.entries.get(&name).map_or([self.listing.is_some(); 3], |entry| entry.rows);
+            // The head of an unknown task is removed too. That commit fails in a replaced run, whose successor may have the task.
+            let may_be_stored = self.listing.is_some();
+            let rows = self.entries.get(&name).map_or([true, may_be_stored, may_be_stored], |entry| entry.rows);
             let stored = Part::ALL.into_iter().filter(|part| rows[*part as usize]);
             stored.for_each(|part| effects.set_alarm(&part.alarm(&name), Ok(None)));
             let new = new.map(|new| {
