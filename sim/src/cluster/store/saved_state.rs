@@ -130,6 +130,11 @@ impl Cluster {
         self.schedule_store(after, StoreEvent::Input(at, boot, StoreInput::Access(run)));
     }
 
+    /// Whether a run uses the store, and no load of it has succeeded.
+    pub(in crate::cluster) fn awaits_first_load(&self, entry: usize) -> bool {
+        self.stores.savers.runs.get(&entry).is_some_and(|saver| saver.token.is_none())
+    }
+
     /// Makes the next load or save of a run, unless one is in progress.
     pub(super) fn access(&mut self, at: NodeIdx, boot: u32, run: RunId) {
         let Some(entry) = self.entry_of(at, run) else { return };

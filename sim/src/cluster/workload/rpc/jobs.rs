@@ -43,8 +43,10 @@ impl Cluster {
         self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::HasGrace(grace)));
     }
 
+    /// A run that uses the store has no work before its first load, like an actor. Until then, its node may pass it on at once.
     pub(super) fn ask_for_job(&mut self, at: NodeIdx, boot: u32, entry: usize) {
-        if let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| jobs.running.is_none()) {
+        let may_work = !self.awaits_first_load(entry);
+        if let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| may_work && jobs.running.is_none()) {
             jobs.waiting.get_or_insert(self.now);
             self.advance_jobs(at, boot, entry);
         }
