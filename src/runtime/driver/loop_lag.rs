@@ -47,8 +47,9 @@ mod tests {
     fn lag_counts_from_the_deadline_or_the_wake_up() {
         let clock = Clock::start();
         let lag = LoopLag::start(&clock);
-        while clock.now() < Time::from_nanos(2_000_000) {}
-        assert!(lag.lateness() >= Duration::from_millis(1), "it has not turned once");
+        let started = clock.now();
+        while clock.now().since(started) < Duration::from_millis(2) {}
+        assert!(lag.lateness() >= Duration::from_millis(2), "it has not turned once");
         lag.note_waiting(None);
         assert_eq!(lag.lateness(), Duration::ZERO);
         lag.note_waiting(Some(clock.now() + Duration::from_secs(3_600)));
