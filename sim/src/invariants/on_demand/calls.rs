@@ -1,6 +1,7 @@
 //! Calls to on-demand children: they succeed, keep their order, and reach the right run.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use haulout::proto::rpc::LINGER;
 use haulout::proto::{Command, Reply, Time};
@@ -26,7 +27,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 _ if is_disturbed => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => {
-                    has_limit && (meets_stream(all, ask) || meets_abandoned_run(all, ask))
+                    has_limit && (meets_stream(all, ask) || meets_work(all, ask) || meets_abandoned_run(all, ask))
                 }
                 _ => false,
             };
@@ -51,6 +52,14 @@ fn meets_stream(all: &Demands<'_>, ask: &Ask) -> bool {
         let over = it.dropped.or(it.ended.as_ref().map(|(at, _)| *at)).unwrap_or(END);
         all.cluster.asks()[*number].taken.first().is_some_and(|(opened, _)| *opened <= ask.until && ask.asked <= over)
     })
+}
+
+/// Whether the jobs of other children, which keep their runs from making room, took at least half of the time that a call waited.
+fn meets_work(all: &Demands<'_>, ask: &Ask) -> bool {
+    let others = all.cluster.jobs.iter().filter(|(entry, _)| all.cluster.journal().runs()[**entry].id != ask.to.1);
+    let jobs = others.flat_map(|(_, jobs)| jobs.began.iter().map(|began| (*began, *began + jobs.length)));
+    let overlap: Duration = jobs.map(|(began, ended)| ended.min(ask.until).since(began.max(ask.asked))).sum();
+    overlap * 2 >= ask.until.since(ask.asked)
 }
 
 /// Whether a run held room while a call waited, because it expected a first request whose caller had given up. That call is judged too.

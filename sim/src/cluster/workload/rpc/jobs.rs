@@ -18,7 +18,9 @@ use crate::scenario::span;
 #[derive(Debug)]
 pub(crate) struct Jobs {
     run: RunId,
-    length: Duration,
+    pub(crate) length: Duration,
+    /// When each job began.
+    pub(crate) began: Vec<Time>,
     pub(crate) grace: Duration,
     /// Since when it may begin no job.
     pub(crate) grace_began: Option<Time>,
@@ -38,7 +40,8 @@ impl Cluster {
     pub(super) fn open_jobs(&mut self, (at, run): (NodeIdx, RunId), entry: usize, spec: &Spec) {
         let duration = |prefix| word(spec, prefix).and_then(|text| span::parse(text).ok());
         let Some((length, grace)) = duration("job:").zip(duration("grace:")) else { return };
-        let jobs = Jobs { run, length, grace, grace_began: None, running: None, job_ended: Time::ZERO, waiting: None };
+        let (began, grace_began, running, waiting) = Default::default();
+        let jobs = Jobs { run, length, began, grace, grace_began, running, job_ended: Time::ZERO, waiting };
         self.jobs.insert(entry, jobs);
         self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::HasGrace(grace)));
     }
@@ -78,6 +81,7 @@ impl Cluster {
         let Some(jobs) = self.jobs.get_mut(&entry) else { return };
         if jobs.grace_began.is_none() && jobs.running.is_none() && jobs.waiting.take().is_some() {
             jobs.running = Some(self.now);
+            jobs.began.push(self.now);
             self.queue.push(self.now + jobs.length, Scheduled::Call(at, boot, Due::JobEnds(entry)));
         }
         let (run, has_work) = (jobs.run, jobs.running.or(jobs.waiting).is_some());
