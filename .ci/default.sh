@@ -6,6 +6,7 @@
 step_format() {
   cargo fmt --all --check
   cargo fmt --check --manifest-path benches/peers/Cargo.toml
+  cargo fmt --check --manifest-path examples/shop/Cargo.toml
   cargo fmt --check --manifest-path fuzz/Cargo.toml
   cargo fmt --check --manifest-path tests/telemetry/Cargo.toml
 }
@@ -24,6 +25,7 @@ step_clippy() {
   cargo clippy -p haulout --lib -- -D warnings --cfg haulout_not_linux
   tests/released/run.sh lint
   cargo clippy --locked --manifest-path benches/peers/Cargo.toml -- -D warnings
+  cargo clippy --locked --manifest-path examples/shop/Cargo.toml --all-targets -- -D warnings
   need c++ g++ || fail "libFuzzer needs a C++ compiler (as root: apt-get install g++)"
   cargo clippy --locked --manifest-path fuzz/Cargo.toml --all-targets -- -D warnings
 }
@@ -87,11 +89,12 @@ from_readme() {
   timeout 1200 "$@"
 }
 
-# The peer comparison, the fuzz targets and the telemetry tests are separate workspaces. Their lock files go stale when this workspace's
-# dependencies change.
+# The peer comparison, the shop, the fuzz targets and the telemetry tests are separate workspaces. Their lock files go stale when this
+# workspace's dependencies change.
 lock_files() {
   cargo fetch --locked
   cargo fetch --locked --manifest-path benches/peers/Cargo.toml
+  cargo fetch --locked --manifest-path examples/shop/Cargo.toml
   cargo fetch --locked --manifest-path fuzz/Cargo.toml
   cargo fetch --locked --manifest-path tests/telemetry/Cargo.toml
 }

@@ -30,7 +30,7 @@ step_slowest_tests() {
 # The default steps check all features together.
 step_features() {
   local feature
-  for feature in doctor metrics metrics-0-25 postgres sqlite testing; do
+  for feature in doctor json metrics metrics-0-25 postgres sqlite testing; do
     cargo clippy -p haulout --features "$feature" --lib -- -D warnings
   done
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
@@ -155,6 +155,11 @@ step_store_faults() {
   cargo test --workspace --test store_processes --no-run
   cargo build --workspace --example assistant --example bank
   .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored
+}
+
+step_shop() {
+  cargo test --locked --manifest-path examples/shop/Cargo.toml --no-run
+  .ci/postgres timeout 600 cargo test --locked --manifest-path examples/shop/Cargo.toml
 }
 
 step_instructions() {

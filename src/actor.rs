@@ -1,8 +1,8 @@
 //! Actors: you write a struct and a handler for each request, and haulout loads, saves, replies, and delivers messages and alarms.
 //!
 //! An actor is a child on demand with the id `KIND/key`. One handler runs at a time. Its changes to the state, its messages and its alarms
-//! are committed together or not at all, and its caller gets the reply after that. Slow work goes into a [`Task`]. See
-//! `docs/actors.md`.
+//! are committed together or not at all, and its caller gets the reply after that. Slow work goes into a [`Task`], and data that grows
+//! into a [`Table`]. See `docs/actors.md`.
 //!
 //! # Example
 //! ```no_run
@@ -40,7 +40,8 @@
 //! ```
 
 // This module uses only the public interface of the crate, `for_actors`, and a few hidden methods of public types. H1 to H9 are the rules
-// in `docs/internals/messages.md`, and K1 to K9 those in `docs/internals/tasks.md`.
+// in `docs/internals/messages.md`, K1 to K9 those in `docs/internals/tasks.md`, and W1 to W8 and O1 to O7 those in
+// `docs/internals/sql.md`.
 
 mod actor_ref;
 mod checks;
@@ -51,20 +52,25 @@ mod compile_errors;
 mod confirmation;
 mod context;
 mod effects;
+mod keyed;
 mod kind;
 mod options;
 mod panics;
 mod recipient;
 mod requests;
 mod run;
+#[cfg(feature = "json")]
+mod sql_message;
 mod state;
 mod streams;
+mod tables;
 mod tasks;
 mod trace;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use crate::for_actors::{SendToActor, StoredRow, StoredRows};
 use crate::messages::EncodedState;
 use crate::{BoxError, Request};
 pub use actor_ref::ActorRef;
@@ -72,7 +78,10 @@ pub use context::ActorContext;
 pub use options::ActorOptions;
 pub use recipient::Recipient;
 pub use requests::{Background, Lists, Requests, Streamed};
+#[cfg(feature = "json")]
+pub use sql_message::SqlMessage;
 pub use streams::Subscriber;
+pub use tables::{Rows, Table, TableError, TableKey, TableRef};
 pub use tasks::{Finish, Task, TaskContext, TaskError, TaskOptions};
 
 /// The saved state of an actor, and the list of its requests. The [module](self) has an example.
@@ -158,7 +167,7 @@ pub trait Handle<R: Request>: Actor {
     /// Handles the request. The actor takes no other until this returns. The reply to a message or an alarm is dropped.
     ///
     /// # Errors
-    /// An error or a panic undoes the handler's changes to the state, its messages and its alarms. A caller gets the text in
+    /// An error or a panic undoes the handler's changes to the state and the tables, its messages and its alarms. A caller gets the text in
     /// [`Undelivered::Refused`](crate::Undelivered::Refused). A message or an alarm is [retried](crate::messages::Delivery::fail) without
     /// end, so return `Ok` to reject one for good.
     fn handle(

@@ -27,7 +27,7 @@ pub(crate) use calls::{OWN_REFUSAL, UNAUTHORISED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
-pub use store::{DurabilityError, LoadError, MessageError, SaveError, StoreError};
+pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};
 pub use streams::{SendItemError, StreamError};
 
 /// The error type of children. Listings and events show its message, truncated to 256 bytes.

@@ -73,6 +73,9 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! [durable-messages]: messages
 //! [atomic-actors]: actor
 //! [tasks]: actor::Task
+//! [tables]: actor::Table
+//! [outside]: actor::ActorRef::send
+//! [call-keys]: CallChild::key
 //! [failing-store]: StoreStatus
 //! [standing]: Standing
 //! [lost-state]: StateStatus
@@ -236,6 +239,14 @@ mod messages_page {}
 #[doc = include_str!("../docs/tasks.md")]
 mod tasks_page {}
 
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/tables.md")]
+mod tables_page {}
+
+#[cfg(all(doctest, feature = "runtime"))]
+#[doc = include_str!("../docs/sql.md")]
+mod sql_page {}
+
 #[cfg(feature = "runtime")]
 pub mod actor;
 pub mod admin;
@@ -322,10 +333,12 @@ pub mod commands {
 /// An `actor` uses them without a loop of its own. A plain child starts with `ChildContext::commit` and `Received::read_durable`, and an
 /// operator with `Store::messages`. See `docs/messages.md`.
 pub mod messages {
-    pub use crate::error::MessageError;
+    pub use crate::error::{MessageError, SendError};
     pub use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, MessageId};
     #[cfg(feature = "runtime")]
-    pub use crate::runtime::{Commit, Delivery, EncodedState, Message, PendingMessage, PendingMessages};
+    pub use crate::runtime::{
+        Commit, Delivery, EncodedState, Message, OutsideMessage, PendingMessage, PendingMessages, StoredKey,
+    };
 }
 
 /// Listings of children, events and metrics.

@@ -24,6 +24,7 @@ pub mod testing;
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};
 pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
+pub use api::outside::SendToActor;
 pub use api::scope_builder::ScopeBuilder;
 pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
 pub use child::context::{Child, ChildContext};
@@ -36,7 +37,7 @@ pub use child::stream_sender::StreamSender;
 pub use client::Client;
 pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Replies, Request, SendToChild, Subscribe, Subscription};
 pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoreBuilder, StoredChild};
-pub use store::{PendingMessage, PendingMessages};
+pub use store::{OutsideMessage, PendingMessage, PendingMessages, StoredKey, StoredRow, StoredRows};
 
 /// What actors use beyond the public interface.
 pub(crate) mod for_actors {
@@ -44,7 +45,14 @@ pub(crate) mod for_actors {
     pub(crate) use super::child::handler_monitor::{abridged, with_sources};
     pub(crate) use super::child::task_monitor::TaskMonitor;
     pub(crate) use super::child::work::{Awake, Working};
+    pub(crate) use super::codec::json;
+    pub(crate) use super::rpc::request::write as write_reply;
     pub(crate) use super::store::task_rows;
+    #[cfg(feature = "json")]
+    pub(crate) use super::store::{check_schema_name, outside::checked_key, outside::json_body};
+    pub use super::{SendToActor, StoredRow, StoredRows};
     pub(crate) use crate::proto::rpc::Metadata;
     pub(crate) use crate::proto::store::messages::{from_system_time, to_system_time};
+    pub(crate) use crate::proto::store::outside::AcceptedKind;
+    pub(crate) use crate::proto::store::{request_keys, row_keys, rows};
 }

@@ -21,16 +21,26 @@ pub(crate) struct Database {
     client: Arc<Client>,
 }
 
+async fn connect(login: &Config, server: &(String, u16)) -> Result<Client, BoxError> {
+    let socket = TcpStream::connect(server).await?;
+    socket.set_nodelay(true)?;
+    let (client, connection) = login.connect_raw(socket, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
 impl Database {
     pub(crate) async fn connect(url: &str) -> Result<Database, BoxError> {
         let login: Config = url.parse()?;
         let [Host::Tcp(host)] = login.get_hosts() else { return Err("the URL must name one TCP host".into()) };
         let server = (host.clone(), login.get_ports().first().copied().unwrap_or(5432));
-        let socket = TcpStream::connect(&server).await?;
-        socket.set_nodelay(true)?;
-        let (client, connection) = login.connect_raw(socket, NoTls).await?;
-        tokio::spawn(connection);
+        let client = connect(&login, &server).await?;
         Ok(Database { login, server, schema: format!("haulout_bench_{}", std::process::id()), client: client.into() })
+    }
+
+    /// Returns the same database with another connection.
+    pub(crate) async fn reconnected(&self) -> Result<Database, BoxError> {
+        Ok(Database { client: connect(&self.login, &self.server).await?.into(), ..self.clone() })
     }
 
     /// Returns the same database with another schema, which is not created yet.
@@ -124,6 +134,11 @@ impl Database {
     /// The same for statements that insert one row of the size of a spec.
     pub(crate) async fn inserts(&self, count: usize) -> Result<Vec<Duration>, BoxError> {
         self.time(&format!("INSERT INTO {}.inserted (spec) VALUES ($1)", self.schema), 100, count).await
+    }
+
+    /// The same for this statement, with the schema in place of each `@`, and 100 bytes as its parameter.
+    pub(crate) async fn statements(&self, sql: &str, count: usize) -> Result<Vec<Duration>, BoxError> {
+        self.time(&sql.replace('@', &format!("{}.", self.schema)), 100, count).await
     }
 
     async fn time(&self, sql: &str, bytes: usize, count: usize) -> Result<Vec<Duration>, BoxError> {

@@ -10,6 +10,8 @@ mod first_calls;
 mod idle;
 mod moves;
 mod nodes;
+mod outside;
+mod rows;
 mod saves;
 mod starts;
 mod table;
@@ -73,6 +75,11 @@ enum Part {
     Tasks,
     Beside,
     Recovery,
+    Rows,
+    Keys,
+    Send,
+    Arrival,
+    OpenSender,
 }
 
 async fn measure(part: Part, database: &Database, options: &Options) -> Result<Vec<Row>, BoxError> {
@@ -99,6 +106,11 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Tasks => tasks::empty(database, passes).await,
         Part::Beside => tasks::call_beside(database, passes).await,
         Part::Recovery => tasks::recovery(database, passes).await,
+        Part::Rows => rows::large_table(database, passes).await,
+        Part::Keys => rows::keyed_calls(database, passes).await,
+        Part::Send => outside::function(database, passes).await,
+        Part::Arrival => outside::arrival(database, passes).await,
+        Part::OpenSender => outside::beside_open_sender(database).await,
     }
 }
 

@@ -101,7 +101,7 @@ pub(crate) enum Command {
     /// Reads or deletes the saved state of a child
     #[command(subcommand)]
     State(State),
-    /// Lists, retries or deletes durable messages and alarms
+    /// Sends, lists, retries or deletes durable messages and alarms
     #[command(subcommand)]
     Messages(Messages),
     /// Lists the tasks of actors that are in the store, the oldest first
@@ -292,7 +292,7 @@ pub(crate) enum State {
         #[command(flatten)]
         database: Database,
     },
-    /// Deletes it with its alarms and tasks. A run that has loaded it restarts when it next saves
+    /// Deletes it with its rows, alarms and tasks. A run that has loaded it restarts when it next saves
     Delete {
         id: String,
         #[command(flatten)]
@@ -328,8 +328,29 @@ pub(crate) struct MessageFilter {
     pub(crate) overdue: bool,
 }
 
+#[derive(Args)]
+pub(crate) struct SendMessage {
+    /// The id of the actor, KIND/KEY
+    pub(crate) id: String,
+    /// The NAME of the request type
+    pub(crate) request: String,
+    /// The request as JSON, @FILE, or - for standard input [default: {}]
+    #[arg(value_name = "JSON", allow_negative_numbers = true)]
+    pub(crate) body: Option<String>,
+    /// An idempotency key: a later message to this actor with the same key is dropped
+    #[arg(long)]
+    pub(crate) key: Option<String>,
+    /// When it is due, in UTC, such as "2030-01-31 09:00:00" [default: at once]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_rfc3339_weak)]
+    pub(crate) at: Option<SystemTime>,
+    #[command(flatten)]
+    pub(crate) database: Database,
+}
+
 #[derive(Subcommand)]
 pub(crate) enum Messages {
+    /// Sends an actor a message from outside, as the SQL function does. It needs no running node
+    Send(SendMessage),
     /// Lists those that are pending, the earliest due time first
     List {
         #[command(flatten)]
@@ -386,9 +407,9 @@ pub(crate) enum Store {
         #[arg(default_value = "haulout")]
         name: String,
     },
-    /// Prints all saved states, children and messages of one moment, as JSON lines
+    /// Prints all saved states, rows, children and messages of one moment, as JSON lines
     Export {
-        /// Leaves out durable messages and alarms
+        /// Leaves out durable messages, alarms and idempotency keys
         #[arg(long)]
         without_messages: bool,
         #[command(flatten)]
@@ -398,7 +419,7 @@ pub(crate) enum Store {
     Import {
         /// The file, or - for standard input
         file: PathBuf,
-        /// Replaces saved states that differ. Children are never replaced
+        /// Replaces saved states and rows that differ. Children are never replaced
         #[arg(long)]
         overwrite: bool,
         /// What to do with messages and alarms [default: add them if that is safe, and otherwise import nothing]

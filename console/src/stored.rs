@@ -1,7 +1,8 @@
-//! What the store has of one child: its saved state and its pending messages, bounded in size and time.
+//! What the store has of one child: its saved state, its rows and its pending messages, bounded in size and time.
 
 use std::time::Duration;
 
+use haulout::actor::StoredRow;
 use haulout::messages::PendingMessage;
 use haulout::store::{SavedState, StoreError};
 use haulout::{ChildId, Store};
@@ -15,6 +16,8 @@ const DECODED_BYTES_MAX: usize = 1 << 20;
 const STATE_TEXT_BYTES_MAX: usize = 32 << 10;
 const MESSAGE_TEXT_BYTES_MAX: usize = 1 << 10;
 const MESSAGES_MAX: usize = 20;
+/// Of each table.
+const ROWS_MAX: usize = 10;
 
 #[derive(Debug)]
 pub(crate) struct Database {
@@ -39,8 +42,12 @@ impl Database {
             let first: Value = page.iter().take(MESSAGES_MAX).map(message).collect();
             Ok(json!({"first": first, "more": page.len() > MESSAGES_MAX}))
         });
-        let (saved, pending) = tokio::join!(saved, pending);
-        json!({"state": saved, "messages": pending})
+        let tables = part(async {
+            let rows = store.rows(cluster, scope).first_of_each(id, ROWS_MAX + 1).await?;
+            Ok(rows.chunk_by(|one, other| one.table() == other.table()).map(table).collect())
+        });
+        let (saved, pending, tables) = tokio::join!(saved, pending, tables);
+        json!({"state": saved, "messages": pending, "tables": tables})
     }
 }
 
@@ -56,6 +63,12 @@ fn state(saved: &SavedState) -> Value {
     let bytes = saved.bytes().len();
     let value = (bytes <= DECODED_BYTES_MAX).then(|| saved.decode().ok()).flatten();
     json!({"bytes": bytes, "version": saved.version(), "text": value.map(|Lenient(value)| truncated(format!("{value:#}"), STATE_TEXT_BYTES_MAX))})
+}
+
+fn table(rows: &[StoredRow]) -> Value {
+    let row =
+        |row: &StoredRow| json!({"key": row.key(), "text": truncated(row.value().into(), MESSAGE_TEXT_BYTES_MAX)});
+    json!({"name": rows[0].table(), "first": Value::from_iter(rows.iter().take(ROWS_MAX).map(row)), "more": rows.len() > ROWS_MAX})
 }
 
 fn message(message: &PendingMessage) -> Value {

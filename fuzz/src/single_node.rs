@@ -392,6 +392,7 @@ impl SingleNode {
             | Output::Loaded { .. }
             | Output::Saved { .. }
             | Output::Committed { .. }
+            | Output::Found { .. }
             | Output::Knock { .. }
             | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }

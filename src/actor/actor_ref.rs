@@ -3,9 +3,12 @@
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 
-use super::{Actor, Lists, Streamed};
+use super::{Actor, Lists, SendToActor, Streamed};
 use crate::for_actors::Metadata;
-use crate::{CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, SpecError, Subscribe, Supervisor};
+use crate::messages::Message;
+use crate::{
+    AdminError, CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, SpecError, Subscribe, Supervisor,
+};
 
 /// A handle to an actor, wherever it runs. Its requests start the actor. Cheap to clone.
 ///
@@ -52,7 +55,8 @@ impl<A: Actor> ActorRef<A> {
         ActorRef { metadata, ..self }
     }
 
-    /// Calls the actor, like [`ChildRef::call`]. The reply comes when the handler's changes are committed.
+    /// Calls the actor, like [`ChildRef::call`]. The reply comes when the handler's changes are committed. With a
+    /// [key](CallChild::key), the handler runs once however often the call is made.
     ///
     /// # Errors
     /// As for `ChildRef::call`. The error of a handler is [`Undelivered::Refused`](crate::Undelivered::Refused). If the commit fails, the
@@ -62,6 +66,39 @@ impl<A: Actor> ActorRef<A> {
         A::Requests: Lists<A, R, I>,
     {
         self.metadata.iter().fold(self.child.call(request), |call, (name, value)| call.metadata(name, value))
+    }
+
+    /// Sends the actor a durable message from outside, of up to 64 KiB. It is in the store when this returns `Ok`, and then changes the
+    /// actor's state exactly once. It does not wait for the handler, whose reply is dropped.
+    ///
+    /// The scope must have [opted in](crate::ScopeBuilder::outside_messages). haulout tries until the [time](SendToActor::within) is up,
+    /// which never doubles the message. Give it a [key](SendToActor::key) if you may send it again yourself. Messages that are sent one
+    /// after the other arrive in that order, unless one fails. It costs a statement, shared with the other sends of the node.
+    ///
+    /// A handler uses [`ActorContext::actor`](super::ActorContext::actor) instead, which commits the message with its state.
+    ///
+    /// # Errors
+    /// [`SendError`](crate::messages::SendError), which says whether the message may have been sent.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use haulout::actor::{Actor, ActorContext, Handle};
+    /// # use haulout::{BoxError, Request};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Order {}
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Paid { cents: u64 }
+    /// # impl Request for Paid { const NAME: &'static str = "paid"; type Reply = (); }
+    /// # impl Actor for Order { const KIND: &'static str = "order"; type Requests = (Paid,); }
+    /// # impl Handle<Paid> for Order { async fn handle(&mut self, _: Paid, _: &mut ActorContext<Self>) -> Result<(), BoxError> { Ok(()) } }
+    /// # async fn example(shop: haulout::Supervisor) -> Result<(), BoxError> {
+    /// shop.actor::<Order>(42).send(Paid { cents: 500 }).key("evt_1").await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "enqueue", alias = "tell")]
+    pub fn send<R: Request, I>(&self, request: R) -> SendToActor
+    where
+        A::Requests: Lists<A, R, I>,
+    {
+        SendToActor::new(self.child.clone(), Message::to(&self.child, request), self.metadata.clone())
     }
 
     /// Sends the actor a request that it answers with a stream, like [`ChildRef::subscribe`].
@@ -88,9 +125,47 @@ impl Supervisor {
     pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {
         ActorRef::new(key, |spec| self.on_demand(spec), |id| self.child(id))
     }
+
+    /// Returns the next keys of the actors of a kind that have a saved state, in the order of their bytes: from the beginning, or after
+    /// this key. A page has up to 1,000 and costs one statement. An empty one is the last. Different pages are not read at one moment.
+    ///
+    /// # Errors
+    /// [`AdminError::Refused`] if the node has no store or that fails, and [`AdminError::Unanswered`] after 5 s.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use haulout::actor::{Actor, ActorContext, Handle};
+    /// # use haulout::{BoxError, Request};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account {}
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Accrue {}
+    /// # impl Request for Accrue { const NAME: &'static str = "accrue"; type Reply = (); }
+    /// # impl Actor for Account { const KIND: &'static str = "account"; type Requests = (Accrue,); }
+    /// # impl Handle<Accrue> for Account { async fn handle(&mut self, _: Accrue, _: &mut ActorContext<Self>) -> Result<(), BoxError> { Ok(()) } }
+    /// # async fn example(bank: haulout::Supervisor, today: &str) -> Result<(), BoxError> {
+    /// let mut page = bank.actor_keys::<Account>(None).await?;
+    /// while let Some(last) = page.last() {
+    ///     for key in &page {
+    ///         bank.actor::<Account>(key).send(Accrue {}).key(today).await?;
+    ///     }
+    ///     page = bank.actor_keys::<Account>(Some(last)).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "list_actors")]
+    pub async fn actor_keys<A: Actor>(&self, after: Option<&str>) -> Result<Vec<String>, AdminError> {
+        self.keys_of_kind(A::KIND, after).await
+    }
 }
 
 impl Client {
+    /// Returns a page of the keys of a kind's stored actors, like [`Supervisor::actor_keys`].
+    ///
+    /// # Errors
+    /// As for that. The client's node must run haulout 0.1.4 or later.
+    pub async fn actor_keys<A: Actor>(&self, after: Option<&str>) -> Result<Vec<String>, AdminError> {
+        self.keys_of_kind(A::KIND, after).await
+    }
+
     /// Returns a handle to the actor with this key. See [`Supervisor::actor`].
     pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {
         ActorRef::new(key, |spec| self.on_demand(spec), |id| self.child(id))

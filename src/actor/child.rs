@@ -6,13 +6,13 @@ use std::time::Duration;
 use super::actor_ref::spec;
 use super::commits::Next;
 use super::kind::KindState;
-use super::requests::{are_names_unique, route, route_outcome, tasks};
+use super::requests::{are_names_unique, message_names, route, route_outcome, tasks};
 use super::run::Run;
 use super::state::read;
 use super::tasks::TaskType;
 use super::{Actor, ActorOptions};
-use crate::for_actors::{StartActor, TaskKind};
-use crate::{BoxError, ChildContext, JoinScopeError, Kind, ScopeBuilder, Spec, SpecError, StopReason};
+use crate::for_actors::{AcceptedKind, StartActor, TaskKind};
+use crate::{BoxError, ChildContext, ChildSpec, JoinScopeError, Kind, ScopeBuilder, Spec, SpecError, StopReason};
 
 impl ScopeBuilder {
     /// Registers a kind of [actor](crate::actor), so that this node can run it, and turns [durable messages](Self::durable_messages) on.
@@ -39,9 +39,13 @@ impl ScopeBuilder {
         if let Some(specs) = &specs {
             scope = scope.actor_spec(specs.with_options.clone());
         }
-        let (options, kind) = (Arc::new(options), Arc::new(KindState::new(task_types)));
+        let (options, kind) = (Arc::new(options), Arc::new(KindState::new(A::KIND, task_types)));
         let scope = scope.kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone(), kind.clone(), specs.clone()));
         let scope = scope.check_states(A::KIND, |saved| read::<A>(saved).map(drop).map_err(|error| error.to_string()));
+        let scope = match spec::<A>(A::KIND.as_bytes()).and_then(ChildSpec::into_on_demand) {
+            Ok(spec) => scope.actor_kind(AcceptedKind { spec: Arc::new(spec), requests: message_names::<A>() }),
+            Err(_) => scope,
+        };
         // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.
         match spec::<A>(format!("{}/", A::KIND).as_bytes()) {
             Ok(spec) => scope.start_for_messages(spec),

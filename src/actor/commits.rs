@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::future::{IntoFuture, poll_fn};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use super::checks::{Check, Checked, UNDONE_WITH_EARLIER, Unchecked};
@@ -10,9 +11,10 @@ use super::confirmation::{Confirmation, Confirmer};
 use super::effects::Effects;
 use super::state::{Snapshot, Write};
 use super::streams::Subscribers;
+use super::tables::Tables;
 use super::tasks::{Finished, TaskTable};
 use crate::messages::Commit;
-use crate::{ChildContext, Inbox, Received, SaveError};
+use crate::{BoxError, ChildContext, Inbox, Received, SaveError};
 
 /// H7: the most handlers in one batch. Their replies wait in memory.
 const HANDLERS_MAX: usize = 1_024;
@@ -39,6 +41,7 @@ pub(super) struct Commits {
     /// The state to which the actor has to return, because a check has failed.
     rewind: Option<Snapshot>,
     subscribers: Subscribers,
+    tables: Arc<Tables>,
     /// `None` if the actor has no types of task. It is here because its rows are committed while a handler awaits (K9).
     pub(super) tasks: Option<Box<TaskTable>>,
 }
@@ -51,9 +54,9 @@ pub(super) enum Next {
 }
 
 impl Commits {
-    pub(super) fn new(ctx: ChildContext, check: Check, tasks: Option<Box<TaskTable>>) -> Self {
+    pub(super) fn new(ctx: ChildContext, check: Check, tables: Arc<Tables>, tasks: Option<Box<TaskTable>>) -> Self {
         let subscribers = Subscribers::new(ctx.clone());
-        Commits { ctx, batches: VecDeque::new(), unchecked: None, check, rewind: None, subscribers, tasks }
+        Commits { ctx, batches: VecDeque::new(), unchecked: None, check, rewind: None, subscribers, tables, tasks }
     }
 
     /// Adds the result of a handler.
@@ -149,15 +152,31 @@ impl Commits {
     pub(super) async fn during_handler<T>(
         &mut self,
         handler: impl Future<Output = Result<T, String>>,
-    ) -> Result<Result<T, String>, SaveError> {
+    ) -> Result<Result<T, String>, BoxError> {
         let mut handler = pin!(handler);
-        poll_fn(|cx| match self.poll_during(cx, handler.as_mut()) {
+        poll_fn(|cx| match self.poll_reading(cx, handler.as_mut()) {
             Poll::Pending | Poll::Ready(Ok(_)) if self.rewind.is_some() => {
                 Poll::Ready(Ok(Err(UNDONE_WITH_EARLIER.into())))
             }
             poll => poll,
         })
         .await
+    }
+
+    /// Awaits a read that no handler makes, and commits meanwhile.
+    pub(super) async fn during<T>(&mut self, read: impl Future<Output = T>) -> Result<T, BoxError> {
+        let mut read = pin!(read);
+        poll_fn(|cx| self.poll_reading(cx, read.as_mut())).await
+    }
+
+    /// W5: a read that has failed ends the run, even if the handler has stopped waiting for it.
+    fn poll_reading<F: Future>(
+        &mut self,
+        cx: &mut Context<'_>,
+        work: Pin<&mut F>,
+    ) -> Poll<Result<F::Output, BoxError>> {
+        let poll = self.poll_during(cx, work)?;
+        self.tables.take_failure().map_or(poll.map(Ok), |error| Poll::Ready(Err(error.into())))
     }
 
     /// No handler that changes tasks is unchecked, so their rows may go ahead of those that are.
@@ -221,6 +240,9 @@ impl Commits {
                 return Ok(());
             }
             confirmer.confirm();
+            if !effects.rows.is_empty() {
+                self.tables.confirm(effects.rows.len());
+            }
             effects.after_commit.drain(..).for_each(|act| act(&mut self.subscribers, None));
             self.batches.pop_front();
         }

@@ -10,15 +10,16 @@ use tracing::Span;
 
 use super::confirmation::Confirmation;
 use super::effects::Effects;
+use super::tables::Tables;
 use super::tasks::{Job, NewTask};
-use super::{Actor, ActorOptions, Background, HandleStream, Lists, Recipient, Task, trace};
+use super::{Actor, ActorOptions, Background, HandleStream, Lists, Recipient, Table, TableRef, Task, trace};
 use crate::for_actors::{Metadata, task_rows};
 use crate::messages::{Delivery, Message, MessageError};
 use crate::{BoxError, ChildContext, ChildSpec, Received, Request};
 
 /// The context of a handler.
 ///
-/// Its messages, alarms, tasks, published items and its delete take effect when its state is committed, and not at all if it fails. It
+/// Its rows, messages, alarms, tasks, published items and its delete take effect when its state is committed, and not at all if it fails. It
 /// also fails if a message is invalid or exceeds 64 KiB, or if it has more than 10,000 messages, alarms and cancellations or 16 MiB of them.
 ///
 /// # Example
@@ -46,6 +47,7 @@ pub struct ActorContext<A> {
     effects: Mutex<Effects>,
     /// The metadata for what the handler sends.
     attached: Mutex<Metadata>,
+    pub(super) tables: Arc<Tables>,
     pub(super) earlier: Confirmation,
     pub(super) received: Option<Received>,
     pub(super) delivery: Option<Delivery>,
@@ -55,7 +57,7 @@ pub struct ActorContext<A> {
 }
 
 impl<A: Actor> ActorContext<A> {
-    pub(super) fn new(child: ChildContext, options: Arc<ActorOptions>) -> Self {
+    pub(super) fn new(child: ChildContext, options: Arc<ActorOptions>, tables: Arc<Tables>) -> Self {
         let id = String::from_utf8_lossy(child.id().as_bytes()).into_owned();
         let key = id.strip_prefix(A::KIND).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).into();
         let (effects, attached, earlier, received, delivery, finished) = Default::default();
@@ -65,6 +67,7 @@ impl<A: Actor> ActorContext<A> {
             options,
             effects,
             attached,
+            tables,
             earlier,
             received,
             delivery,
@@ -117,6 +120,12 @@ impl<A: Actor> ActorContext<A> {
     /// Returns the time of the store's clock. See [`ChildContext::now`].
     pub fn now(&self) -> SystemTime {
         self.child.now()
+    }
+
+    /// Returns this actor's rows in a table, to read or write them. [`Table`] has an example.
+    pub fn table<K, V>(&self, table: Table<K, V>) -> TableRef<'_, K, V> {
+        self.tables.note_use();
+        TableRef::new(&self.tables, table)
     }
 
     /// Returns an actor of this scope, to send it a message or to call it.
@@ -193,7 +202,7 @@ impl<A: Actor> ActorContext<A> {
         self.finished.as_ref().map(|job| &*job.id)
     }
 
-    /// Deletes the saved state, all alarms and all tasks when this handler has succeeded, including what it changes or starts after this
+    /// Deletes the saved state, all rows, alarms and tasks when this handler has succeeded, including what it changes or starts after this
     /// call. Its messages are sent, and open streams stay. A later request finds the actor's `Default`.
     pub fn delete(&self) {
         self.effects().deletes = true;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::streams::Subscribers;
 use super::tasks::NewTask;
+use crate::for_actors::rows::{COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, RowChanges};
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
 /// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails. It gets a reason if its
@@ -23,6 +24,9 @@ pub(super) struct Effects {
     pub(super) error: Option<String>,
     /// The tasks that it starts, or ends with `None`. They become rows before the effects are committed.
     pub(super) tasks: BTreeMap<Arc<str>, Option<NewTask>>,
+    /// The changes to tables and the recorded calls, for each handler that has any, and the sum of their sizes.
+    pub(super) rows: Vec<Arc<RowChanges>>,
+    row_size: (usize, usize),
     pub(super) deletes: bool,
     pub(super) forces_save: bool,
     pub(super) done: Vec<Delivery>,
@@ -48,9 +52,14 @@ impl Effects {
         checked.map_err(|error| self.error.get_or_insert_with(|| error.to_string())).ok()
     }
 
+    pub(super) fn add_rows(&mut self, rows: Arc<RowChanges>) {
+        self.row_size = rows.size();
+        self.rows.push(rows);
+    }
+
     /// Whether the store has to hear of them.
     pub(super) fn need_commit(&self) -> bool {
-        self.count > 0 || self.deletes || !self.done.is_empty()
+        self.count > 0 || self.deletes || !self.done.is_empty() || !self.rows.is_empty()
     }
 
     pub(super) fn set_any_alarm(&self) -> bool {
@@ -69,7 +78,9 @@ impl Effects {
 
     /// H7: whether later effects fit into the same commit. A delete would cancel their alarms.
     pub(super) fn can_take(&self, later: &Effects) -> bool {
-        !self.deletes && fits(self.count + later.count, self.bytes + later.bytes)
+        let (writes, bytes) = (self.row_size.0 + later.row_size.0, self.row_size.1 + later.row_size.1);
+        let do_rows_fit = later.rows.is_empty() || writes <= COMMIT_WRITES_MAX && bytes <= COMMIT_ROW_BYTES_MAX;
+        !self.deletes && do_rows_fit && fits(self.count + later.count, self.bytes + later.bytes)
     }
 
     /// H8: returns what is left of the effects of a handler that fails after it has returned.
@@ -85,12 +96,23 @@ impl Effects {
         self.messages.extend(later.messages);
         self.alarms.extend(later.alarms);
         self.done.extend(later.done);
+        self.rows.extend(later.rows);
+        self.row_size = (self.row_size.0 + later.row_size.0, self.row_size.1 + later.row_size.1);
         self.after_commit.extend(later.after_commit);
         (self.count, self.bytes, self.deletes) = (self.count + later.count, self.bytes + later.bytes, later.deletes);
     }
 
-    /// Moves the messages, alarms and acknowledgements into a commit.
+    /// Moves the messages, alarms and acknowledgements into a commit, and copies the rows.
     pub(super) fn add_to(&mut self, commit: Commit) -> Commit {
+        let commit = match &self.rows[..] {
+            [] => commit,
+            [one] => commit.with_rows(one.clone()),
+            several => {
+                let mut all = RowChanges::default();
+                several.iter().for_each(|later| all.extend(later));
+                commit.with_rows(all.into())
+            }
+        };
         let commit = self.done.drain(..).fold(commit, Commit::done);
         let commit = self.messages.drain(..).fold(commit, Commit::push);
         std::mem::take(&mut self.alarms).into_iter().fold(commit, |commit, (name, alarm)| match alarm {

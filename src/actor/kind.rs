@@ -19,19 +19,29 @@ const LISTINGS_MAX: usize = 2;
 
 /// See the module.
 pub(super) struct KindState {
+    pub(super) name: Arc<str>,
     pub(super) task_types: Vec<Arc<TaskType>>,
     /// Limits the runs that read their stored tasks, each with a statement of its own.
     pub(super) listings: Semaphore,
     dropped_fields: Mutex<BTreeSet<String>>,
     has_had_unreadable: AtomicBool,
     has_had_unknown_task: AtomicBool,
+    has_tables: AtomicBool,
 }
 
 impl KindState {
-    pub(super) fn new(task_types: Vec<Arc<TaskType>>) -> Self {
-        let (listings, (dropped_fields, has_had_unreadable, has_had_unknown_task)) =
+    pub(super) fn new(name: &str, task_types: Vec<Arc<TaskType>>) -> Self {
+        let (listings, (dropped_fields, has_had_unreadable, has_had_unknown_task, has_tables)) =
             (Semaphore::new(LISTINGS_MAX), Default::default());
-        KindState { task_types, listings, dropped_fields, has_had_unreadable, has_had_unknown_task }
+        KindState {
+            name: name.into(),
+            task_types,
+            listings,
+            dropped_fields,
+            has_had_unreadable,
+            has_had_unknown_task,
+            has_tables,
+        }
     }
 
     /// Logs that a save drops a field of the loaded state, the first time that this happens to the field.
@@ -65,6 +75,17 @@ impl KindState {
     /// H8: whether a handler has left a state that can't be read. From then on each one is checked by itself.
     pub(super) fn has_had_unreadable(&self) -> bool {
         self.has_had_unreadable.load(Ordering::Relaxed)
+    }
+
+    /// Whether a handler has used a table. Until then, no commit touches those, so a kind without any needs no rights on them.
+    pub(super) fn has_tables(&self) -> bool {
+        self.has_tables.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_tables(&self) {
+        if !self.has_tables() {
+            self.has_tables.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn note_unreadable(&self) {

@@ -3,6 +3,7 @@
 use std::any::TypeId;
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use super::run::Run;
 use super::tasks::{Begin, Finished, begin};
@@ -47,6 +48,7 @@ mod private {
 
     pub(super) enum Handler<A> {
         Request(Serve<A, Received>),
+        Stream(Serve<A, Received>),
         Task(fn() -> TypeId, Begin, Serve<A, Finished>),
     }
 
@@ -66,7 +68,7 @@ impl<A: Handle<R>, R: Request> Listed<A> for R {
 }
 
 impl<A: HandleStream<R>, R: Request<Reply: Sync>> Listed<A> for Streamed<R> {
-    const ROUTE: Route<A> = Route(R::NAME, Handler::Request(|run, received| Box::pin(run.serve_stream::<R>(received))));
+    const ROUTE: Route<A> = Route(R::NAME, Handler::Stream(|run, received| Box::pin(run.serve_stream::<R>(received))));
 }
 
 impl<A: Finish<T>, T: Task<A>> Listed<A> for Background<T> {
@@ -100,10 +102,15 @@ tuples!(
 );
 
 /// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns.
-pub(super) async fn route<A: Actor>(run: &mut Run<A>, received: Received) -> Result<(), BoxError> {
-    match handler::<A>(received.name()) {
-        Some(Handler::Request(serve)) => serve(run, received).await,
-        Some(Handler::Task(..)) | None => Ok(()),
+pub(super) async fn route<A: Actor>(run: &mut Run<A>, mut received: Received) -> Result<(), BoxError> {
+    let key = received.take_key();
+    match (handler::<A>(received.name()), key) {
+        (Some(Handler::Request(serve) | Handler::Stream(serve)), None) => serve(run, received).await,
+        (Some(Handler::Request(serve)), Some(key)) => match Box::pin(run.look_up(received, key)).await? {
+            Some(received) => serve(run, received).await,
+            None => Ok(()),
+        },
+        _ => Ok(()),
     }
 }
 
@@ -111,7 +118,7 @@ pub(super) async fn route<A: Actor>(run: &mut Run<A>, received: Received) -> Res
 pub(super) async fn route_outcome<A: Actor>(run: &mut Run<A>, finished: Finished) -> Result<(), BoxError> {
     match handler::<A>(finished.job.task_type.name) {
         Some(Handler::Task(_, _, finish)) => finish(run, finished).await,
-        Some(Handler::Request(_)) | None => Ok(()),
+        _ => Ok(()),
     }
 }
 
@@ -123,8 +130,17 @@ fn handler<A: Actor>(name: &str) -> Option<&'static Handler<A>> {
 pub(super) fn tasks<A: Actor>() -> impl Iterator<Item = (&'static str, TypeId, Begin)> {
     A::Requests::ROUTES.iter().filter_map(|Route(name, handler)| match handler {
         Handler::Task(type_id, begin, _) => Some((*name, type_id(), *begin)),
-        Handler::Request(_) => None,
+        _ => None,
     })
+}
+
+/// Returns the names of the requests that can come as a message.
+pub(super) fn message_names<A: Actor>() -> Vec<Arc<str>> {
+    A::Requests::ROUTES
+        .iter()
+        .filter(|route| matches!(route.1, Handler::Request(_)))
+        .map(|route| route.0.into())
+        .collect()
 }
 
 /// Whether no two requests of an actor have the same name. The second would reach the handler of the first.

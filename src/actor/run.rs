@@ -3,17 +3,21 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tracing::Span;
 
 use super::checks::UNDONE_WITH_EARLIER;
 use super::commits::Commits;
 use super::effects::Effects;
+use super::keyed::{self, NewCall};
 use super::kind::KindState;
 use super::panics::{caught, guarded};
 use super::state::{State, check};
+use super::tables::{Draft, Tables};
 use super::tasks::{Finished, TaskTable, remove_rows};
 use super::{Actor, ActorContext, ActorOptions, Finish, Handle, HandleStream, Subscriber, Task};
-use crate::for_actors::task_rows;
+use crate::for_actors::request_keys::{Digest, RequestKey};
+use crate::for_actors::{task_rows, write_reply};
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received, Request};
 
@@ -21,6 +25,8 @@ pub(super) struct Run<A> {
     state: State<A>,
     ctx: ActorContext<A>,
     monitor: HandlerMonitor,
+    /// Set between the lookup of a call with a key and its handler.
+    call: Option<Box<NewCall>>,
     pub(super) commits: Commits,
 }
 
@@ -33,10 +39,22 @@ impl<A: Actor> Run<A> {
         let grace = kind.grace_period().inspect(|period| child.announce_grace(*period));
         let state = State::load(child, kind.clone()).await?;
         let monitor = HandlerMonitor::new(child, A::KIND).timeout(options.handler_timeout);
-        let ctx = ActorContext::new(child.clone(), options.clone());
+        let tables = Arc::new(Tables::new(child.clone(), kind.clone(), state.is_stored()));
+        let ctx = ActorContext::new(child.clone(), options.clone(), tables.clone());
         let tasks =
             grace.map(|_| Box::new(TaskTable::new((child, ctx.key().into()), options, kind, state.is_stored())));
-        Ok(Run { state, ctx, monitor, commits: Commits::new(child.clone(), check::<A>, tasks) })
+        Ok(Run { state, ctx, monitor, call: None, commits: Commits::new(child.clone(), check::<A>, tables, tasks) })
+    }
+
+    /// Answers a call whose key has come before. Returns any other, which has to be served next.
+    pub(super) async fn look_up(
+        &mut self,
+        received: Received,
+        key: (RequestKey, Digest),
+    ) -> Result<Option<Received>, BoxError> {
+        let (received, call) = keyed::look_up((&mut self.commits, &self.ctx.tables), received, key).await?.unzip();
+        self.call = call.map(Box::new);
+        Ok(received)
     }
 
     /// Serves a call, a durable message or an alarm. An error ends the run.
@@ -44,6 +62,7 @@ impl<A: Actor> Run<A> {
     where
         A: Handle<R>,
     {
+        let call = self.call.take();
         let read = guarded(|| match received.read::<R>() {
             Some((request, reply)) => Some((request, Some(reply), None)),
             None => received.read_durable().map(|(request, delivery)| (request, None, Some(delivery))),
@@ -69,6 +88,7 @@ impl<A: Actor> Run<A> {
             let handler = pin!(async { self.state.value.handle(request, &mut self.ctx).await });
             self.commits.during_handler(caught(self.monitor.run(R::NAME, attempt, handler), span)).await?
         };
+        let result = result.and_then(|value| self.record(R::NAME, call, &|| write_reply(&value)).map(|()| value));
         let (result, mut effects) = self.conclude(R::NAME, result)?;
         match (reply, self.ctx.delivery.take(), result) {
             (Some(reply), _, result) => {
@@ -147,6 +167,17 @@ impl<A: Actor> Run<A> {
         Ok(self.ctx.begin_span(request))
     }
 
+    /// Records the reply to a call with a key, or returns why its handler fails after all.
+    fn record(
+        &mut self,
+        request: &'static str,
+        call: Option<Box<NewCall>>,
+        reply: &dyn Fn() -> Result<Bytes, String>,
+    ) -> Result<(), String> {
+        let record = |call: Box<NewCall>| call.record(&self.ctx.tables, guarded(reply).and_then(|reply| reply));
+        call.map_or(Ok(()), record).map_err(|why| self.monitor.reject(request, why))
+    }
+
     /// Keeps what a handler has done, or undoes it. Returns its final result, and the effects to commit.
     fn conclude<T>(
         &mut self,
@@ -154,7 +185,8 @@ impl<A: Actor> Run<A> {
         result: Result<T, String>,
     ) -> Result<(Result<T, String>, Effects), BoxError> {
         let mut effects = std::mem::take(&mut *self.ctx.effects());
-        let result = result.and_then(|value| self.keep(request, &mut effects).map(|()| value));
+        let draft = self.ctx.tables.take_draft(effects.deletes);
+        let result = result.and_then(|value| self.keep(request, &mut effects, draft).map(|()| value));
         if result.is_err() {
             self.commits.check_states();
             self.state.undo(self.commits.take_rewind())?;
@@ -163,10 +195,16 @@ impl<A: Actor> Run<A> {
         Ok((result, effects))
     }
 
-    /// A handler that changes tasks is checked at once with all before it, because the table can't be undone (H8).
-    fn keep(&mut self, request: &'static str, effects: &mut Effects) -> Result<(), String> {
+    /// A handler that changes tasks or rows, or that deletes, is checked at once with all before it, because those can't be undone (H8).
+    fn keep(
+        &mut self,
+        request: &'static str,
+        effects: &mut Effects,
+        mut draft: Option<Box<Draft>>,
+    ) -> Result<(), String> {
         let changes_tasks = !effects.tasks.is_empty() || effects.deletes && self.commits.tasks.is_some();
-        if changes_tasks {
+        let is_final = changes_tasks || effects.deletes || draft.is_some();
+        if is_final {
             self.commits.check_states();
             if self.commits.must_rewind() {
                 return Err(UNDONE_WITH_EARLIER.into());
@@ -175,7 +213,17 @@ impl<A: Actor> Run<A> {
         let changes = self.commits.tasks.as_mut().filter(|_| changes_tasks).map(|tasks| tasks.prepare(effects));
         // Only an actor without a table has any left. Another version of it may have started them.
         std::mem::take(&mut effects.tasks).keys().for_each(|name| remove_rows(effects, name));
-        self.state.keep(effects, changes_tasks).map_err(|why| self.monitor.reject(request, why))?;
+        if let Some(draft) = &mut draft {
+            effects.error = effects.error.take().or(draft.error.take());
+            // W6: rows need a state, because they go with its delete.
+            effects.forces_save |= !self.state.is_stored() && draft.has_puts();
+        }
+        self.state.keep(effects, is_final).map_err(|why| self.monitor.reject(request, why))?;
+        self.ctx
+            .tables
+            .keep(draft, (effects.deletes, self.state.is_stored()))
+            .into_iter()
+            .for_each(|it| effects.add_rows(it));
         if let Some((tasks, changes)) = self.commits.tasks.as_mut().zip(changes) {
             tasks.apply(changes, effects);
         }

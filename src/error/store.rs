@@ -221,6 +221,33 @@ pub enum MessageError {
     /// The text is not the id of a message.
     #[error("this is not the id of a message, which is three numbers with hyphens, like 220534567000001-7-0")]
     Id,
+    /// The idempotency key is empty or longer than 255 bytes.
+    #[error("an idempotency key is {len} bytes long: it must be 1 to 255 bytes")]
+    Key {
+        /// The length in bytes.
+        len: usize,
+    },
+}
+
+/// The error returned when a message from outside is not known to be durable. Only [`InDoubt`](Self::InDoubt) may have sent it.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SendError {
+    /// The message is invalid.
+    #[error("nothing was sent: {0}")]
+    Message(#[from] MessageError),
+    /// No node has joined the scope with [`outside_messages`](crate::ScopeBuilder::outside_messages).
+    #[error(
+        "nothing was sent, because no node has opted in to messages from outside: call ScopeBuilder::outside_messages"
+    )]
+    NotOptedIn,
+    /// The store or the node has refused it, or no node was reached, for this reason.
+    #[error("nothing was sent: {0}")]
+    NotSent(Arc<str>),
+    /// The time is up, and the last attempt has failed for this reason. The message may be durable, or may still become so. Send it again
+    /// if it has a key.
+    #[error("the message may or may not be sent: {0}")]
+    InDoubt(Arc<str>),
 }
 
 fn outcome(may_be_saved: bool) -> &'static str {

@@ -14,6 +14,7 @@ use crate::error::{
 };
 use crate::proto::packet::call_encryption::Ciphers;
 use crate::proto::store::messages::{Exchange, Fetched};
+use crate::proto::store::rows::{Found, Query};
 use crate::proto::store::{StoreRequest, StoreSetup};
 use crate::proto::{Epoch, InstanceId, RequestId, RunId, ScopeId, Time};
 use crate::spec::{Applied, ChildId, ChildSet, ChildSpec, Kind, Shutdown, Spec};
@@ -106,6 +107,9 @@ pub enum ChildEvent {
     Save(Option<Bytes>),
     /// Like `Save`, with what the run's [`Mailbox`](super::store::mailbox::Mailbox) adds. [`Output::Committed`] follows instead.
     Commit(Option<Bytes>, Arc<Exchange>),
+    /// The run reads its tables or a recorded call. [`Output::Found`] follows with this number, unless the run ends first. A run that has
+    /// loaded may have any number of reads, beside its save.
+    Read(u64, Box<Query>),
     /// The run has an idle timeout.
     MayIdle,
     /// The run has been idle for this long, which is its idle timeout.
@@ -463,6 +467,15 @@ pub enum Output {
         run: RunId,
         /// What it has fetched, if it is committed.
         result: Result<Fetched, SaveError>,
+    },
+    /// The answer to [`ChildEvent::Read`].
+    Found {
+        /// The run.
+        run: RunId,
+        /// The number that it has given the read.
+        number: u64,
+        /// What the store has.
+        result: Result<Found, LoadError>,
     },
     /// Call a child with [`Request::knock`](super::rpc::Request::knock), and pass the result to
     /// [`Node::handle_knocked`](super::Node::handle_knocked).

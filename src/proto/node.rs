@@ -24,6 +24,7 @@ use super::joining::status::{self, StatusReporter};
 use super::rpc::{MarkState, OtherKinds, RunMark};
 use super::scope::Scope;
 use super::store;
+use super::store::outside::{AcceptedKind, OutsideStatus};
 use super::wire::{Message, Purpose};
 use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Loss, Output, Page, Reply, RequestId, Rule,
@@ -303,6 +304,30 @@ impl Node {
         if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
             durability.use_messages(starts);
         }
+    }
+
+    /// Lets this node remove hidden rows and expired keys. Call it after [`use_messages`](Self::use_messages).
+    pub fn use_sweeps(&mut self, scope: ScopeId) {
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
+            durability.use_sweeps(&self.cx);
+        }
+    }
+
+    /// Opts in to messages from outside for these kinds, and keeps their keys for `retention`. Call it after
+    /// [`use_messages`](Self::use_messages).
+    pub fn accept_outside(&mut self, scope: ScopeId, kinds: Vec<AcceptedKind>, retention: std::time::Duration) {
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
+            durability.accept_outside(kinds, retention);
+        }
+    }
+
+    /// Notes that this process has sent a message from outside, so that it is moved at once.
+    pub fn handle_sent(&mut self, now: Time, scope: ScopeId) {
+        self.before_input(now);
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
+            durability.note_outside(&self.cx, OutsideStatus::Waiting);
+        }
+        self.after_input();
     }
 
     /// Handles the result of an [`Output::Knock`].

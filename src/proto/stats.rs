@@ -251,6 +251,12 @@ metrics_table! {
     durable_messages_failed,
     /// Calls that were to wake a child for its durable messages, and did not reach it. They are repeated.
     knocks_failed,
+    /// Messages from outside that this node has passed on to their actors.
+    outside_messages_moved,
+    /// Messages from outside that this node has dropped, because their receiver has had their key.
+    outside_messages_repeated,
+    /// Those among them whose request differed from the first one with that key.
+    outside_messages_conflicting,
     /// Attempts at the tasks of actors that have begun on this node.
     task_attempts,
     /// Those that have returned an error, panicked or timed out.

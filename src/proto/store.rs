@@ -7,6 +7,10 @@ pub mod mailbox;
 #[cfg(any(test, feature = "simulation", feature = "testing"))]
 pub mod memory;
 pub mod messages;
+pub mod outside;
+pub mod request_keys;
+pub mod row_keys;
+pub mod rows;
 pub mod state_header;
 pub mod transactions;
 
@@ -21,6 +25,9 @@ use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
 use messages::{Claimed, Commit, Committed, Edit, Listed, MessageId, Scan};
+use outside::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
+use request_keys::{KeyRow, RequestKey};
+use rows::{Found, ListedRow, RowPosition, RowRead, Swept};
 
 /// The largest saved state, in bytes.
 pub const SAVED_BYTES_MAX: usize = 16 << 20;
@@ -32,7 +39,7 @@ pub const ANSWER_BYTES_TARGET: usize = 8 << 20;
 const SMALL_STATE_BYTES_MAX: usize = 4 << 10;
 const QUICK_LOAD_BYTES_MAX: usize = 512 << 10;
 
-/// The most rows on one page of [`Operation::List`] or [`Operation::ListMessages`].
+/// The most rows on one page of an operation that lists.
 pub const LISTED_MAX: usize = 1_000;
 
 /// The default length of a lease.
@@ -76,7 +83,7 @@ pub struct StoreRequest {
     pub operation: Operation,
 }
 
-/// One transaction. No child appears twice in one of its lists.
+/// One transaction. No child appears twice in one of its lists, except in those of reads of rows, of keys and of sends.
 #[derive(Clone, Debug)]
 pub enum Operation {
     /// M3: asks for the id of the store.
@@ -146,6 +153,8 @@ pub enum Operation {
         count_max: usize,
         /// Whether to count the overdue messages too.
         counts_overdue: bool,
+        /// O2: whether to report the messages from outside too.
+        reports_outside: bool,
         /// Which children.
         scan: Scan,
     },
@@ -158,12 +167,62 @@ pub enum Operation {
     },
     /// Changes messages, for an operator. No id appears twice.
     EditMessages(Edit),
+    /// Reads a page of the ids that have a saved state, in the order of their bytes.
+    ListIds {
+        /// They are above these bytes.
+        after: Bytes,
+        /// They are below these.
+        before: Bytes,
+    },
+    /// W4: reads rows and recorded calls, all at one moment.
+    ReadRows(Vec<RowRead>),
+    /// W6, O5: removes some rows of dropped tables, and some expired keys.
+    Sweep {
+        /// Whether it also looks for tables whose actor was deleted without them, which only happens in PostgreSQL.
+        scans: bool,
+    },
+    /// Reads a page of rows, for an operator.
+    ListRows {
+        /// Their actor, or `None` for all.
+        of: Option<ChildKey>,
+        /// The row after which the page begins.
+        after: Option<Box<RowPosition>>,
+        /// The most rows, from 1 to [`LISTED_MAX`].
+        count_max: usize,
+    },
+    /// Reads a page of the keys of requests after this one, for an operator.
+    ListKeys(Option<(ChildKey, RequestKey)>),
+    /// Adds the keys that do not exist, for an operator. None appears twice.
+    PutKeys(Vec<KeyRow>),
+    /// O1: opts in to messages from outside, for these kinds.
+    Accept(Arc<[AcceptedKind]>),
+    /// O1: appends messages from outside. A repetition appends them again, so they need keys.
+    Send {
+        /// The messages.
+        messages: Vec<OutsideRow>,
+        /// What they need of the scope.
+        admission: Admission,
+    },
+    /// O2: moves the oldest messages from outside to the durable messages, and drops the repeats.
+    Move {
+        /// How long their keys are kept, in microseconds.
+        retention: u64,
+    },
+    /// Reads a page of the messages from outside after the one with this number, for an operator.
+    ListOutside(u64),
 }
 
 impl Operation {
     /// Whether it concerns a session. Such requests need a connection of their own, or a large save would delay a renewal.
     pub fn is_for_session(&self) -> bool {
         matches!(self, Operation::Open { .. } | Operation::Renew(_) | Operation::Close(_))
+    }
+
+    /// Whether it only reads, for an operator. A snapshot of the store serves those.
+    pub fn is_listing(&self) -> bool {
+        use Operation::{Get, List, ListIds, ListKeys, ListMessages, ListOutside, ListRows, Scopes, Snapshot};
+        matches!(self, Get(_) | List(_) | ListMessages { .. } | Scopes | Snapshot { .. })
+            || matches!(self, ListIds { .. } | ListRows { .. } | ListKeys(_) | ListOutside(_))
     }
 }
 
@@ -213,7 +272,7 @@ pub enum Answer {
     States(Vec<(ChildKey, Bytes)>),
     /// To `Scopes`.
     Scopes(Vec<String>),
-    /// To `Close`, `Forget` and `Probe`.
+    /// To `Close`, `Forget`, `Probe` and `Accept`.
     Done,
     /// To `Commit`.
     Committed {
@@ -231,8 +290,29 @@ pub enum Answer {
         /// An empty list is the last page.
         messages: Vec<Listed>,
     },
-    /// To `EditMessages`.
+    /// To `EditMessages` and `PutKeys`.
     Edited(usize),
+    /// To `ListIds`. An empty list is the last page, as in the answers to the other listings.
+    Ids(Vec<ChildKey>),
+    /// To `ReadRows`, in the order of the reads. `None` means that the run is superseded.
+    Found(Vec<Option<Found>>),
+    /// To `Sweep`.
+    Swept(Swept),
+    /// To `ListRows`.
+    Rows(Vec<ListedRow>),
+    /// To `ListKeys`.
+    Keys(Vec<KeyRow>),
+    /// To `Send`.
+    Sent {
+        /// The store's time.
+        now: u64,
+        /// In the order of the messages.
+        results: Vec<Sent>,
+    },
+    /// To `Move`.
+    Moved(Moved),
+    /// To `ListOutside`: each message with its number.
+    Outside(Vec<(u64, OutsideRow)>),
 }
 
 /// The lease of one node in one scope.

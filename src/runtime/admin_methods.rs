@@ -14,6 +14,16 @@ use crate::spec::{ChildId, ChildSpec, Kind};
 
 macro_rules! admin_methods {
     ($handle:ident, $name:literal) => {
+        impl $handle {
+            pub(crate) async fn keys_of_kind(
+                &self,
+                kind: &str,
+                after: Option<&str>,
+            ) -> Result<Vec<String>, AdminError> {
+                self.admin().actor_keys(kind, after).await
+            }
+        }
+
         /// For [operators](crate::admin). Each request to a node times out after 5 s.
         impl $handle {
             /// Returns the members, the numbers of children by condition, and [what needs attention](ScopeStatus::problems).

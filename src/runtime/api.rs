@@ -4,5 +4,6 @@ pub(crate) mod actors;
 pub(crate) mod apply;
 pub(crate) mod node;
 pub(crate) mod or_update;
+pub(crate) mod outside;
 pub(crate) mod scope_builder;
 pub(crate) mod supervisor;

@@ -7,6 +7,7 @@ pub(crate) mod inbox;
 pub(crate) mod kinds;
 pub(crate) mod messages;
 pub(crate) mod reply_to;
+mod rows;
 pub(crate) mod saved_state;
 mod specs;
 pub(crate) mod state_codec;

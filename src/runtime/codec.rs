@@ -2,5 +2,6 @@
 
 pub(crate) mod arguments;
 pub(crate) mod dynamic;
+pub(crate) mod json;
 pub(crate) mod shapes;
 pub(crate) mod values;

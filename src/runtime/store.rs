@@ -6,16 +6,21 @@ mod builder;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
 mod export;
+pub(crate) mod outside;
 mod password;
 mod pending_messages;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod saved_states;
 mod schema;
+pub(crate) mod send_queue;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod snapshot;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod splitting;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+mod stored_rows;
 pub(crate) mod task_rows;
 #[cfg(test)]
 mod tests;
@@ -33,8 +38,12 @@ use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
 pub use builder::StoreBuilder;
 pub use export::{Imported, StoredChild};
+pub use outside::{OutsideMessage, StoredKey};
 pub use pending_messages::{PendingMessage, PendingMessages};
 pub use saved_states::{DeleteStateError, SavedState, SavedStates};
+#[cfg(feature = "json")]
+pub(crate) use schema::check_name as check_schema_name;
+pub use stored_rows::{StoredRow, StoredRows};
 
 /// A connection to a PostgreSQL database or an SQLite file, in which scopes keep their children, saved state and locks.
 ///

@@ -9,13 +9,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 7] = [
+const CHECKED: [&str; 8] = [
     "ARCHITECTURE.md",
     PROTOCOL,
     PROTOCOL_OF_CALLS,
     PROTOCOL_OF_STORE,
     PROTOCOL_OF_MESSAGES,
     PROTOCOL_OF_TASKS,
+    PROTOCOL_OF_TABLES,
     "docs/internals/changing.md",
 ];
 /// The pages that together explain every rule.
@@ -23,6 +24,7 @@ const PROTOCOL: &str = "docs/internals/protocol.md";
 const PROTOCOL_OF_CALLS: &str = "docs/internals/protocol-of-calls.md";
 const PROTOCOL_OF_STORE: &str = "docs/internals/store.md";
 const PROTOCOL_OF_MESSAGES: &str = "docs/internals/messages.md";
+const PROTOCOL_OF_TABLES: &str = "docs/internals/sql.md";
 const PROTOCOL_OF_TASKS: &str = "docs/internals/tasks.md";
 /// Where the rules are declared.
 const RULES: &str = "src/proto/simulation/rules.rs";
@@ -193,7 +195,7 @@ fn every_rule_is_on_the_page_with_its_test() {
     let (mut wrong, mut explained) = (Vec::new(), BTreeSet::new());
     let lines_of = |name| prose(&read(name)).into_iter().map(move |line| (name, line));
     for (name, (number, line)) in
-        [PROTOCOL, PROTOCOL_OF_CALLS, PROTOCOL_OF_STORE, PROTOCOL_OF_MESSAGES, PROTOCOL_OF_TASKS]
+        [PROTOCOL, PROTOCOL_OF_CALLS, PROTOCOL_OF_STORE, PROTOCOL_OF_MESSAGES, PROTOCOL_OF_TASKS, PROTOCOL_OF_TABLES]
             .into_iter()
             .flat_map(lines_of)
     {

@@ -13,6 +13,7 @@ mod status;
 mod store_faults;
 #[path = "../sockets/support/mod.rs"]
 mod support;
+mod tables;
 mod tasks;
 mod time;
 

@@ -5,5 +5,6 @@ mod durable;
 mod exclusive;
 mod on_demand;
 mod saved_state;
+mod sql;
 mod stops;
 mod support;

@@ -3,6 +3,7 @@
 mod export;
 mod import;
 pub(super) mod messages;
+mod row_lines;
 mod state_lines;
 pub(super) mod tasks;
 
@@ -87,7 +88,7 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             out.either(
                 &json!({"id": in_json, "result": "deleted"}),
                 format_args!(
-                    "The saved state of {id} is deleted, with any alarms and tasks. A run that has loaded it goes on, and is restarted when it next saves."
+                    "The saved state of {id} is deleted, with any rows, alarms and tasks. A run that has loaded it goes on, and is restarted when it next saves."
                 ),
             )?;
         }

@@ -11,6 +11,7 @@ mod guide;
 mod handlers;
 mod messages;
 mod monitoring;
+mod rows;
 mod service;
 mod tasks;
 mod troubles;

@@ -87,6 +87,9 @@ async fn node() -> Result<(), BoxError> {
         if name == "bank" {
             scope.actor::<crate::bank::Account>().actor::<crate::edits::Ledger>().join().await?.ready().await?;
             continue;
+        } else if name == "diaries" {
+            scope.actor::<crate::rows::Diary>().outside_messages().join().await?.ready().await?;
+            continue;
         } else if name == "printing" {
             scope.actor::<crate::tasks::Report>().join().await?.ready().await?;
             continue;

@@ -26,6 +26,13 @@ function pendingMessages({ first, more }) {
   return first.length ? [el("ul.messages", { tabindex: 0 }, first.map(item)), rest] : el("p.soft", "None.");
 }
 
+function actorTables(tables) {
+  const row = (it) => el("tr", el("td.tight", it.key), el("td", it.text));
+  const one = ({ name, first, more }) =>
+    [el("p", el("b", name)), table(["Key", "Value"], first.map(row)), more && el("p.soft", `These are the first ${first.length}. Query the view actor_rows for all.`)];
+  return tables.map(one);
+}
+
 function storedPart(title, stored, field, show) {
   const error = stored?.error ?? stored?.[field]?.error;
   return app.hasStore && section(title, !stored || error ? el("p.soft", error ? `Not available: ${error}` : "Loading…") : show(stored[field]));
@@ -80,6 +87,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
     details.childNodes.length > 0 && section("Details", details),
     spec && section("Arguments", argumentsOf({ ...rest, spec })),
     storedPart("Saved state", stored, "state", savedState),
+    stored?.tables && stored.tables.length !== 0 && storedPart("Tables", stored, "tables", actorTables),
     spec && section("Candidates, in order", table(["", "Member", "Verdict"], explanation?.candidates.map(candidate) ?? [])),
   ];
   const right = [taskTable(rest.tasks), storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];

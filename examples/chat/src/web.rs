@@ -32,10 +32,21 @@ pub(crate) fn routes(app: App) -> Router {
         .with_state(app)
 }
 
-/// Both requests are idempotent, so the browser may repeat them whenever that can help.
+/// A post with the key that its sender has chosen.
+#[derive(serde::Deserialize)]
+struct Keyed {
+    key: String,
+    #[serde(flatten)]
+    post: Post,
+}
+
+/// A post has a key, so the browser may repeat it whenever that can help.
 fn failure(error: CallError) -> Failure {
     let status = match error {
-        CallError::Undelivered(Undelivered::Spec(_)) => StatusCode::BAD_REQUEST, // the name is too long
+        // The name or the key is too long, the key was used for another text, or the text has a NUL.
+        CallError::Undelivered(Undelivered::Spec(_) | Undelivered::Unwritable(_) | Undelivered::Refused(_)) => {
+            StatusCode::BAD_REQUEST
+        }
         _ if error.is_temporary() => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     };
@@ -50,12 +61,12 @@ async fn ready(State(app): State<App>) -> StatusCode {
 async fn post_message(
     State(app): State<App>,
     Path(name): Path<String>,
-    Json(post): Json<Post>,
+    Json(Keyed { key, post }): Json<Keyed>,
 ) -> Result<Json<Message>, Failure> {
-    app.supervisor.actor::<Room>(name).call(post).await.map(Json).map_err(failure)
+    app.supervisor.actor::<Room>(name).call(post).key(key).await.map(Json).map_err(failure)
 }
 
-/// Follows a room through its moves. If the response ends, the browser reconnects with the number of its last message.
+/// Follows a room through its pages and its moves. If the response ends, the browser reconnects with the number of its last message.
 async fn events(
     State(mut app): State<App>,
     Path(name): Path<String>,
@@ -66,13 +77,13 @@ async fn events(
     let messages = room.subscribe(Follow { after }).await.map_err(failure)?;
     let events = stream::unfold((room, messages, after), async |(room, mut messages, after)| {
         loop {
-            match messages.next().await? {
-                Ok(message) => {
+            match messages.next().await {
+                Some(Ok(message)) => {
                     let event = Event::default().id(message.number.to_string()).json_data(&message);
                     return Some((event, (room, messages, message.number)));
                 }
-                Err(error) if error.is_temporary() => messages = room.subscribe(Follow { after }).await.ok()?,
-                Err(_) => return None,
+                Some(Err(error)) if !error.is_temporary() => return None,
+                Some(Err(_)) | None => messages = room.subscribe(Follow { after }).await.ok()?,
             }
         }
     });

@@ -2,15 +2,23 @@
 //!
 //! A message is named by its index in [`MessageLog::sent`], which is also its body.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use haulout::proto::Time;
 use haulout::proto::store::messages::MessageRow;
 use haulout::{ChildId, Kind, Spec};
 use serde::{Deserialize, Serialize};
 
 use crate::NodeIdx;
+
+/// The name of the table of an account.
+pub(crate) const TABLE: &str = "latest";
+
+/// The keys and values of a table.
+pub(crate) type RowMap = BTreeMap<Bytes, Bytes>;
 
 /// The saved state of an account. All accounts start at zero, and may be overdrawn.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -28,6 +36,12 @@ impl Books {
         postcard::to_extend(self, Self::PREFIX.to_vec()).expect("numbers can be serialized")
     }
 
+    /// Returns the rows that go with it: one for each of its three latest messages, with its balance.
+    pub(crate) fn rows(&self) -> RowMap {
+        let row = |index: &usize| (index.to_be_bytes().to_vec().into(), self.cents.to_string().into());
+        self.applied.iter().rev().take(3).map(row).collect()
+    }
+
     pub(crate) fn decode(state: &[u8]) -> Option<Books> {
         postcard::from_bytes(state.strip_prefix(Self::PREFIX)?).ok()
     }
@@ -35,7 +49,12 @@ impl Books {
 
 /// Returns the index of a stored message.
 pub(crate) fn index_of(row: &MessageRow) -> usize {
-    u64::from_le_bytes(*row.content.body.first_chunk().expect("an index")) as usize
+    index_in(&row.content.body)
+}
+
+/// Returns the index in the body of a message.
+pub(crate) fn index_in(body: &[u8]) -> usize {
+    u64::from_le_bytes(*body.first_chunk().expect("an index")) as usize
 }
 
 /// A message or alarm that an account has added to a commit. That commit may never be made.
@@ -113,9 +132,25 @@ pub(crate) struct Transaction {
     pub(crate) books: Vec<[Books; 2]>,
     /// The messages that may go without a trace in a state: cancelled alarms, and those that a delete acknowledges.
     pub(crate) released: Vec<usize>,
+    /// The messages from outside that it has taken from their table.
+    pub(crate) moved: Vec<usize>,
+    /// How many of its accounts had the rows of their state before it, and one of those that has others after it.
+    pub(crate) with_right_rows: usize,
+    pub(crate) wrong_rows: Option<ChildId>,
     /// A message whose receiver would afterwards not be woken in time.
     pub(crate) without_wake: Option<usize>,
     /// Whether its runs could not notice a restore, because an old load was replayed or a token was issued twice.
+    pub(crate) is_restore_hidden: bool,
+}
+
+/// A run has got the rows of its table.
+#[derive(Debug)]
+pub(crate) struct RowRead {
+    pub(crate) at: Time,
+    pub(crate) of: ChildId,
+    /// Whether they are those of its last commit that was confirmed when it asked, or of a later one.
+    pub(crate) is_own: bool,
+    /// See [`Transaction::is_restore_hidden`].
     pub(crate) is_restore_hidden: bool,
 }
 
@@ -124,6 +159,9 @@ pub(crate) struct Transaction {
 pub(crate) struct MessageLog {
     pub(crate) sent: Vec<Sent>,
     pub(crate) transactions: Vec<Transaction>,
+    /// The accounts that keep a table.
+    pub(crate) with_rows: BTreeSet<ChildId>,
+    pub(crate) reads: Vec<RowRead>,
     /// The tokens of the loads that were sent before a restore and carried out after it.
     pub(crate) late_loads: Vec<u64>,
     /// When an operator has deleted the messages to a child.

@@ -85,8 +85,35 @@ pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
                 return broken(index, "was stored a second time");
             }
         }
+        if let Some(lost) = transaction.moved.iter().find(|index| cases.judges(false) && !stored.contains_key(index)) {
+            return broken(*lost, "was dropped as a repeat, but was never stored");
+        }
     }
     Ok(cases)
+}
+
+pub(super) fn rows_match_state(evidence: &Evidence<'_>) -> Checked {
+    let (log, _, mut cases) = logs(evidence);
+    for transaction in log.transactions.iter().filter(|it| it.with_right_rows > 0) {
+        if cases.judges(transaction.is_restore_hidden)
+            && let Some(id) = &transaction.wrong_rows
+        {
+            let detail = "a transaction has left it with rows that are not those of its state";
+            return Err(Violation::safety("rows-match-state", transaction.at, detail).of(id));
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn reads_match_state(evidence: &Evidence<'_>) -> Checked {
+    let (log, _, mut cases) = logs(evidence);
+    match log.reads.iter().find(|read| cases.judges(read.is_restore_hidden) && !read.is_own) {
+        Some(read) => {
+            Err(Violation::safety("reads-match-state", read.at, "a run has read rows that are not its own")
+                .of(&read.of))
+        }
+        None => Ok(cases),
+    }
 }
 
 pub(super) fn nothing_is_early(evidence: &Evidence<'_>) -> Checked {

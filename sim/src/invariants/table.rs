@@ -705,4 +705,20 @@ pub(super) const ROWS: &[Row] = &[
         "after healing, every due message is acknowledged if its receiver exists or is on demand",
     )
     .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "rows-match-state",
+        messages::rows_match_state,
+        "the stored rows of an account change with its stored state and go with it, and in no other way",
+    )
+    .of_nodes(),
+    row!(
+        Safety,
+        "messages",
+        "reads-match-state",
+        messages::reads_match_state,
+        "a run reads the rows of its last confirmed commit or of a later one of its own, or gets an error",
+    )
+    .of_nodes(),
 ];

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use haulout::ChildId;
 use haulout::proto::store::messages::Edit;
+use haulout::proto::store::outside::OutsideRow;
 use haulout::proto::{Command, InstanceId};
 
 use crate::NodeIdx;
 use crate::cluster::{Change, Cluster, StreamPlan};
 use crate::scenario::{Action, CALL_TIMEOUT};
 
-/// The drains in progress, by the index of their event.
+/// The drains and the messages from outside in progress, by the index of their event.
 #[derive(Default)]
 pub(super) struct Actions {
     drains: BTreeMap<usize, (NodeIdx, InstanceId)>,
+    sends: BTreeMap<usize, (OutsideRow, u64)>,
 }
 
 impl Actions {
@@ -47,6 +49,11 @@ impl Actions {
                 cluster.add_steps_to_next_call(node, steps);
                 cluster.ask(node, scope, &ChildId::new(id).ok()?, CALL_TIMEOUT);
             }
+            Action::Send { message, within, again } if nth == 0 => {
+                self.sends.insert(number, cluster.send_from_outside(message, *within)?);
+                return *again;
+            }
+            Action::Send { .. } => cluster.repeat_from_outside(self.sends.remove(&number)?),
             Action::RetryMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Retry),
             Action::DeleteMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Delete),
             Action::Restart { id } => {

@@ -148,6 +148,7 @@ pub(super) fn add(
     if let Some(store) = scenario.store() {
         options.labels.retain(|label, _| !NodePlan::is_store_label(label));
         scenario.messages_since(plan).into_iter().for_each(|since| cluster.use_messages_on(&plan.name, since));
+        scenario.outside_on(plan).into_iter().for_each(|outside| cluster.use_outside_on(&plan.name, outside));
         if cluster.now() >= Time::ZERO + scenario.store_host().map_or(Duration::ZERO, |host| host.at) {
             cluster.use_store_on(&plan.name, plan.store(store).unwrap_or_default());
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AccountStep, Act, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
+use super::{AccountStep, Act, MessagePlan, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
 use crate::cluster::ON_DEMAND_MAX_LABEL;
 
 /// The entry of a node selector that holds an action.
@@ -37,6 +37,15 @@ pub(crate) enum Action {
     },
     /// A user calls an account that is not on demand.
     Instruct { id: String, on: String, steps: Vec<AccountStep> },
+    /// A user sends an account a message from outside, and a copy of it after `again`.
+    Send {
+        message: MessagePlan,
+        /// With this, the key is a generated one, which is good for this long.
+        #[serde(default, with = "span::option", skip_serializing_if = "Option::is_none")]
+        within: Option<Duration>,
+        #[serde(default, with = "span::option", skip_serializing_if = "Option::is_none")]
+        again: Option<Duration>,
+    },
     /// An operator ends the backoff of all messages to a child.
     RetryMessages { to: String },
     /// An operator deletes all messages to a child.
@@ -83,7 +92,7 @@ pub(crate) enum Action {
 
 impl Action {
     /// The values of `do`.
-    pub(super) const NAMES: [&str; 10] = [
+    pub(super) const NAMES: [&str; 11] = [
         "call",
         "subscribe",
         "delete",
@@ -92,6 +101,7 @@ impl Action {
         "plan",
         "inspect",
         "instruct",
+        "send",
         "retry-messages",
         "delete-messages",
     ];
@@ -106,7 +116,9 @@ impl Action {
             Action::Call { id, on, spec, .. } => (Some(id), on.iter().collect(), Some(spec)),
             Action::Subscribe { id, on, spec, .. } => (Some(id), vec![on], Some(spec)),
             Action::Delete { id, on } | Action::Instruct { id, on, .. } => (Some(id), vec![on], None),
-            Action::RetryMessages { .. } | Action::DeleteMessages { .. } => (None, Vec::new(), None),
+            Action::Send { .. } | Action::RetryMessages { .. } | Action::DeleteMessages { .. } => {
+                (None, Vec::new(), None)
+            }
             Action::Restart { id } => (Some(id), Vec::new(), None),
             Action::Drain { node: on, .. } | Action::Inspect { on } => (None, vec![on], None),
             Action::Plan { on, with, like, without } => {
@@ -126,6 +138,10 @@ impl Action {
     pub(super) fn check(&self) -> Result<(), ScenarioError> {
         self.steps().iter().try_for_each(AccountStep::check)?;
         match (self, self.parts()) {
+            (Action::Send { message, .. }, _) if message.count.is_some() => {
+                Err(ScenarioError("a message from outside has no `count`".into()))
+            }
+            (Action::Send { message, .. }, _) => AccountStep::Send(message.clone()).check(),
             (Action::Plan { with, like, without, .. }, _)
                 if with.is_some() == without.is_some() || like.is_some() && with.is_none() =>
             {

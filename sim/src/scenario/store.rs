@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haulout::proto::store::{ID_UNKNOWN, LEASE_RANGE, StoreSetup};
 
-use super::{Act, NodePlan, Scenario, ScenarioError, span};
+use super::{Act, Action, NodePlan, Scenario, ScenarioError, span};
 use crate::cluster::STORE;
 use crate::network::Class;
 
@@ -17,11 +17,13 @@ pub(super) const LEASE_LABEL: &str = "@lease";
 pub(super) const STORE_LABEL: &str = "@store";
 /// The label with the time from which new processes use durable messages: on the store for all nodes, and on a node for that one.
 pub(super) const MESSAGES_LABEL: &str = "@messages";
+/// The label that opts in to messages from outside, with the retention of their keys: on the store for all nodes, and `off` on a node.
+pub(super) const OUTSIDE_LABEL: &str = "@outside";
 
 impl NodePlan {
     /// Whether a label configures the simulation, and is not passed to the node.
     pub(crate) fn is_store_label(label: &str) -> bool {
-        [LEASE_LABEL, STORE_LABEL, MESSAGES_LABEL].contains(&label)
+        [LEASE_LABEL, STORE_LABEL, MESSAGES_LABEL, OUTSIDE_LABEL].contains(&label)
     }
 
     /// Returns the store of this node, given that of the others.
@@ -95,7 +97,30 @@ impl Scenario {
         span::parse(node.labels.get(MESSAGES_LABEL).unwrap_or(usual)).ok()
     }
 
+    /// Returns how long the keys of messages from outside are kept, if the scenario has any, and whether a node opts in.
+    pub(crate) fn outside_on(&self, node: &NodePlan) -> Option<(Duration, bool)> {
+        let retention = span::parse(self.store_host()?.labels.get(OUTSIDE_LABEL)?).ok()?;
+        Some((retention, !node.labels.contains_key(OUTSIDE_LABEL)))
+    }
+
+    fn check_outside(&self) -> Result<(), ScenarioError> {
+        let is_on = self.has_messages() && self.store_host().and_then(|host| self.outside_on(host)).is_some();
+        let labels =
+            || self.cluster.nodes.iter().filter_map(|node| Some((&node.name, node.labels.get(OUTSIDE_LABEL)?)));
+        let sends = self.events.iter().any(|timed| matches!(timed.act.action(), Some(Action::Send { .. })));
+        if !is_on && (sends || labels().next().is_some()) {
+            let why = format!(
+                "messages from outside need {MESSAGES_LABEL}, and {OUTSIDE_LABEL} with a time, on {STORE_HOST}"
+            );
+            return Err(ScenarioError(why));
+        } else if labels().any(|(name, value)| name != STORE_HOST && value != "off") {
+            return Err(ScenarioError(format!("on a node, the label {OUTSIDE_LABEL} can only be `off`")));
+        }
+        Ok(())
+    }
+
     fn check_messages(&self) -> Result<(), ScenarioError> {
+        self.check_outside()?;
         let labels = || self.cluster.nodes.iter().filter_map(|node| node.labels.get(MESSAGES_LABEL));
         labels().try_for_each(|since| span::parse(since).map(drop)).map_err(ScenarioError)?;
         let mut actions = self.events.iter().filter_map(|timed| timed.act.action());

@@ -347,6 +347,7 @@ impl Nodes {
             | Output::Loaded { .. }
             | Output::Saved { .. }
             | Output::Committed { .. }
+            | Output::Found { .. }
             | Output::Knock { .. }
             | Output::StoreClock { .. } => {}
         }

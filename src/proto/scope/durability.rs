@@ -5,7 +5,7 @@
 //! adds the erasing of a state to that. `merge` takes rows from the
 //! store, and `compare` does that for all children. `backfill` stores what members without a store have changed. `session` renews the
 //! lease and changes locks, and `closing` ends it. `status` decides whether this node may use its store, and reports on it.
-//! `messages` wakes the receivers of durable messages.
+//! `messages` wakes the receivers of durable messages, and moves those from outside.
 
 use super::api::{Api, ApiState};
 use super::delivery::DeliveryState;
@@ -14,7 +14,7 @@ use super::placement::Placement;
 use super::roster::Roster;
 use super::runner::{Runner, RunnerState};
 use super::state::States;
-use super::store::{Channel, StoreState, Wakes};
+use super::store::{Channel, StoreState, Sweeps, Wakes};
 use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
@@ -105,20 +105,16 @@ impl Durability<'_> {
 
     /// Returns all channels, that of the session first.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
-        let (store, state) = (&self.store, &self.state);
-        let single =
-            [&store.lease.channel, &store.journal.channel, &state.commands.channel, &state.comparisons.channel];
-        let wakes = store.wakes.iter().map(|wakes| &wakes.channel);
-        single.into_iter().chain([&state.deletions.channel]).chain(store.saves.channels()).chain(wakes)
+        let DurabilityState { commands, comparisons, deletions, .. } = &*self.state;
+        let (mut store, own) = (self.store.channels(), [&commands.channel, &comparisons.channel, &deletions.channel]);
+        [store.next(), store.next()].into_iter().flatten().chain(own).chain(store)
     }
 
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
-        let (StoreState { lease, journal, saves, wakes, .. }, state) = (&mut *self.store, &mut *self.state);
-        let single =
-            [&mut lease.channel, &mut journal.channel, &mut state.commands.channel, &mut state.comparisons.channel];
-        let all = single.into_iter().chain([&mut state.deletions.channel]).chain(saves.channels_mut());
-        all.chain(wakes.iter_mut().map(|it| &mut it.channel)).for_each(|channel| channel.note_progress(cx, ticket));
+        let DurabilityState { commands, comparisons, deletions, .. } = &mut *self.state;
+        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel];
+        self.store.channels_mut().chain(own).for_each(|channel| channel.note_progress(cx, ticket));
     }
 
     /// Moves this node's own changes of records into the journal.
@@ -141,6 +137,7 @@ impl Durability<'_> {
         self.publish_loading_kinds(cx);
         self.check_ready(cx);
         if let Some(refusal) = self.state.status.refusal() {
+            self.store.reads.fail_where(cx, refusal, |_| true);
             let findings = self.store.saves.refuse_all(cx, refusal);
             self.runner().handle_findings(cx, findings);
         }
@@ -168,6 +165,13 @@ impl Durability<'_> {
             self.handle_snapshot(cx, result);
         } else if self.store.wakes.as_ref().is_some_and(|wakes| wakes.channel.awaits(ticket)) {
             self.handle_claimed(cx, result);
+        } else if self.store.outside.as_ref().is_some_and(|outside| outside.channel.awaits(ticket)) {
+            self.handle_moved(cx, result);
+        } else if let Some(sweeps) = self.store.sweeps.as_mut().filter(|sweeps| sweeps.channel.awaits(ticket)) {
+            sweeps.handle(cx, result);
+        } else if self.store.reads.channels().any(|channel| channel.awaits(ticket)) {
+            let findings = self.store.reads.handle(cx, ticket, result);
+            self.runner().handle_findings(cx, findings);
         } else {
             let findings = self.store.saves.handle(cx, self.table, ticket, result);
             self.note_commits(cx, &findings);
@@ -207,6 +211,9 @@ impl Durability<'_> {
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
             self.store.wakes.iter_mut().for_each(|wakes| wakes.send(cx, self.table, may_claim));
+            self.store.outside.iter_mut().for_each(|outside| outside.send(cx, self.table, may_claim));
+            self.store.sweeps.iter_mut().for_each(|sweeps| sweeps.send(cx, self.table.scope()));
+            self.store.reads.send(cx, self.table.scope(), &self.store.saves);
         }
         if may_send && may_load {
             self.store.saves.send(cx, self.table, (self.store.lease.floor(), self.store.wakes.as_ref()));
@@ -219,6 +226,9 @@ impl Durability<'_> {
             state.comparisons.deadline(),
             store.saves.deadline().filter(|_| may_load),
             store.wakes.as_ref().and_then(|wakes| wakes.deadline(cx, may_claim)),
+            store.outside.as_ref().and_then(|outside| outside.deadline(may_claim)),
+            store.sweeps.as_ref().and_then(Sweeps::deadline),
+            store.reads.deadline(),
         ];
         let others = [
             session,

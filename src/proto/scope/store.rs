@@ -10,7 +10,10 @@ mod health;
 mod journal;
 mod lease;
 mod locks;
+mod outside;
+mod reads;
 mod saves;
+mod sweeps;
 mod wakes;
 
 pub(super) use channel::{Channel, REQUEST_TIMEOUT, unexpected};
@@ -18,7 +21,10 @@ pub(super) use health::Health;
 pub(super) use journal::Journal;
 pub(super) use lease::Lease;
 pub(super) use locks::Locks;
+pub(super) use outside::Outside;
+pub(super) use reads::Reads;
 pub(super) use saves::{Action, Findings, Saves};
+pub(super) use sweeps::Sweeps;
 pub(super) use wakes::Wakes;
 
 /// See the module.
@@ -30,6 +36,11 @@ pub(crate) struct StoreState {
     pub(super) saves: Saves,
     /// `None` unless this node uses durable messages.
     pub(super) wakes: Option<Wakes>,
+    pub(super) reads: Reads,
+    /// `None` unless this node has actors or accepts messages from outside.
+    pub(super) sweeps: Option<Sweeps>,
+    /// `None` unless it accepts those.
+    pub(super) outside: Option<Outside>,
     /// The kinds of which a run has asked to load here.
     pub(super) loading_kinds: OrdSet<Kind>,
 }
@@ -42,7 +53,31 @@ impl StoreState {
             journal: Journal::default(),
             saves: Saves::new(setup.lease),
             wakes: None,
+            reads: Reads::new(setup.lease),
+            sweeps: None,
+            outside: None,
             loading_kinds: OrdSet::new(),
         }
+    }
+
+    /// Returns all channels, that of the session first.
+    pub(super) fn channels(&self) -> impl Iterator<Item = &Channel> {
+        let optional = [
+            self.wakes.as_ref().map(|it| &it.channel),
+            self.sweeps.as_ref().map(|it| &it.channel),
+            self.outside.as_ref().map(|it| &it.channel),
+        ];
+        let single = [&self.lease.channel, &self.journal.channel].into_iter();
+        single.chain(self.saves.channels()).chain(self.reads.channels()).chain(optional.into_iter().flatten())
+    }
+
+    pub(super) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
+        let optional = [
+            self.wakes.as_mut().map(|it| &mut it.channel),
+            self.sweeps.as_mut().map(|it| &mut it.channel),
+            self.outside.as_mut().map(|it| &mut it.channel),
+        ];
+        let single = [&mut self.lease.channel, &mut self.journal.channel].into_iter();
+        single.chain(self.saves.channels_mut()).chain(self.reads.channels_mut()).chain(optional.into_iter().flatten())
     }
 }

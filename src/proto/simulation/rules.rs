@@ -467,6 +467,22 @@ pub enum Rule {
     UnwantedGracesEnd,
     /// A run that has work is neither idle nor evicted.
     WorkPreventsIdle,
+    /// The rows of an actor change only in a commit that passes the fence of its state.
+    RowsAreFenced,
+    /// Deleting a state drops the tables of its actor.
+    DeletesDropTables,
+    /// A read of rows needs the current token.
+    ReadsAreFenced,
+    /// A read of rows is refused if the store has lost a commit that it has confirmed to the run.
+    ReadsNoticeRestores,
+    /// A message from outside is dropped if its receiver has had its key.
+    KeysStopRepeats,
+    /// An expired key stays while a message from outside that was sent before its expiry is not moved.
+    KeysOutlastCopies,
+    /// A message with a generated key is refused after its deadline, when that key may be gone.
+    LateSendsAreRefused,
+    /// A claim reports that messages from outside wait.
+    ClaimsReportOutside,
 }
 }
 

@@ -1,6 +1,7 @@
 //! A store in memory, for the simulator, the test kit, and as the reference in tests. A clone is a backup.
 
 mod messages;
+mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,7 @@ use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, Rules, ScopeId};
 use crate::spec::Kind;
 pub use messages::MemoryMessages;
+pub use rows::MemoryRows;
 
 /// A store with any number of scopes.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +42,8 @@ pub struct MemoryScope {
     pub kinds: BTreeMap<ChildKey, (u64, Kind)>,
     /// The durable messages.
     pub messages: MemoryMessages,
+    /// The tables of actors, the keys of requests, and the messages from outside.
+    pub actors: MemoryRows,
     /// The slots that a user's transaction has locked.
     pub busy: BTreeSet<ChildKey>,
 }
@@ -169,6 +173,14 @@ impl Tables for Transaction<'_> {
             has_room
         };
         Ok(states.into_iter().take(LISTED_MAX).take_while(has_room).collect())
+    }
+
+    fn ids_between(&mut self, after: &[u8], before: &[u8]) -> Result<Vec<ChildKey>> {
+        let saved = self.scope.slots.iter().filter(|(_, (_, state))| state.is_some()).map(|(key, _)| key.clone());
+        let mut ids = Vec::from_iter(saved.filter(|key| after < key.id().as_bytes() && key.id().as_bytes() < before));
+        ids.sort_by(|one, other| one.id().cmp(other.id()));
+        ids.truncate(LISTED_MAX);
+        Ok(ids)
     }
 
     fn is_busy(&mut self, key: &ChildKey) -> bool {

@@ -10,8 +10,10 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
+use super::outside::OutsideStatus;
+use super::rows::RowChanges;
 use super::{Save, Saved};
-use crate::error::MessageError;
+use crate::error::{MessageError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::spec::{ChildId, Kind, Spec};
 
@@ -205,12 +207,14 @@ pub struct Changes {
     pub cancels: BTreeSet<Arc<str>>,
     /// New messages and alarms. No alarm appears twice, and a commit that deletes the state has none.
     pub sends: Vec<Outgoing>,
+    /// W1: the rows of its tables, and the calls that it records.
+    pub rows: Option<Arc<RowChanges>>,
 }
 
 impl Changes {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
-        self.done.is_empty() && self.cancels.is_empty() && self.sends.is_empty()
+        self.done.is_empty() && self.cancels.is_empty() && self.sends.is_empty() && self.rows.is_none()
     }
 }
 
@@ -307,11 +311,20 @@ pub struct Committed {
     pub wake_at: Option<u64>,
     /// A17: when the child's next message is due, if that is so soon that the node has to knock without a claim.
     pub knock_at: Option<u64>,
+    /// W8: why the database refuses its rows. Nothing was changed then, and repeating it does not help.
+    pub rejection: Option<StoreError>,
+}
+
+impl Committed {
+    /// Returns the result of a commit whose rows the database refuses.
+    pub fn rejected(error: StoreError) -> Self {
+        Committed { rejection: Some(error), ..Saved::Busy.into() }
+    }
 }
 
 impl From<Saved> for Committed {
     fn from(saved: Saved) -> Self {
-        Committed { saved, fetched: Fetched::default(), wake_at: None, knock_at: None }
+        Committed { saved, fetched: Fetched::default(), wake_at: None, knock_at: None, rejection: None }
     }
 }
 
@@ -328,6 +341,8 @@ pub struct Claimed {
     pub next: Option<u64>,
     /// If it was asked for, the number of overdue messages, and the due time of the oldest or else `now`.
     pub overdue: Option<(u64, u64)>,
+    /// O2: whether messages from outside wait, if that was asked for.
+    pub outside: Option<OutsideStatus>,
 }
 
 /// A message with the spec of its receiver.

@@ -2,11 +2,16 @@
 //! test compares with it.
 
 mod messages;
+mod outside;
+mod rows;
 
 use bytes::Bytes;
 
 pub use messages::{MessageTables, Visit};
+pub use outside::OutsideTables;
+pub use rows::{RowTables, TableHead, TableId};
 
+use super::messages::Claimed;
 use super::{
     ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed,
     Row, Save, Saved, Session, Snapshot,
@@ -44,7 +49,7 @@ pub struct Slot {
 
 /// The tables of one scope, within one transaction.
 #[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
-pub trait Tables: MessageTables {
+pub trait Tables: MessageTables + RowTables + OutsideTables {
     /// Returns the id of the store.
     fn id(&mut self) -> Result<u64>;
     /// Returns the header.
@@ -93,6 +98,8 @@ pub trait Tables: MessageTables {
     }
     /// Returns one page for [`Operation::List`].
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>>;
+    /// Returns one page for [`Operation::ListIds`].
+    fn ids_between(&mut self, after: &[u8], before: &[u8]) -> Result<Vec<ChildKey>>;
     /// Returns the names of the scopes of the same cluster.
     fn scope_names(&mut self) -> Result<Vec<String>> {
         Ok(Vec::new())
@@ -141,11 +148,32 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Commit(commits) => transaction.commit_all(commits),
-        Operation::Claim { count_max, counts_overdue, scan } => transaction.claim(*count_max, *counts_overdue, scan),
+        Operation::Claim { count_max, counts_overdue, reports_outside, scan } => {
+            let outside = reports_outside.then(|| transaction.outside_status()).transpose()?;
+            Ok(Answer::Claimed(Claimed { outside, ..transaction.claim(*count_max, *counts_overdue, scan)? }))
+        }
         Operation::ListMessages { to, after } => transaction.list_messages(to.as_ref(), *after),
         Operation::EditMessages(edit) => transaction.edit_messages(edit),
         Operation::Scopes => tables.scope_names().map(Answer::Scopes),
+        Operation::ListIds { after, before } => tables.ids_between(after, before).map(Answer::Ids),
+        Operation::ReadRows(reads) => transaction.read_rows(reads),
+        Operation::Sweep { .. } => transaction.sweep(),
+        Operation::ListRows { of, after, count_max } => {
+            transaction.list_rows((of.as_ref(), after.as_deref()), *count_max)
+        }
+        Operation::ListKeys(after) => transaction.list_keys(after.as_ref()),
+        Operation::PutKeys(rows) => transaction.put_keys(rows),
+        Operation::Accept(kinds) => transaction.accept(kinds),
+        Operation::Send { messages, admission } => transaction.send(messages, admission),
+        Operation::Move { retention } => transaction.move_outside(*retention),
+        Operation::ListOutside(after) => transaction.next_outside(*after).map(Answer::Outside),
     }
+}
+
+/// Returns the first row of a visit.
+fn first<R>(visit: impl FnOnce(Visit<'_, R>) -> Result<()>) -> Result<Option<R>> {
+    let mut first = None;
+    visit(&mut |row| first.replace(row).is_some()).map(|()| first)
 }
 
 struct Transaction<'a, T> {
@@ -379,7 +407,7 @@ impl<T: Tables> Transaction<'_, T> {
     fn write_state(&mut self, Save { key, token, state, kind, .. }: &Save) -> Result<()> {
         self.tables.set_state(key, state.as_ref())?;
         match (state, kind) {
-            (None, _) => self.tables.set_kind(key, None),
+            (None, _) => self.drop_with_state(key).and_then(|()| self.tables.set_kind(key, None)),
             (Some(_), Some(kind)) => self.tables.set_kind(key, Some((*token, kind))),
             (Some(_), None) => Ok(()),
         }
@@ -394,6 +422,7 @@ impl<T: Tables> Transaction<'_, T> {
             return Ok(Erased::Busy);
         }
         self.cancel_alarms(key)?;
+        self.drop_with_state(key)?;
         self.tables.set_state(key, None)?;
         self.tables.set_kind(key, None)?;
         if self.tables.sessions()?.iter().any(|session| Some(session.id) == slot.session) {

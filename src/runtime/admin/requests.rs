@@ -70,6 +70,11 @@ requests! {
     /// `None` if the store has failed.
     "messages" GetMessages { scope: ScopeId, id: ChildId } -> Option<FirstMessages>, by messages;
     "check-state" CheckState { scope: ScopeId, id: ChildId } -> StateCheck, by check_state;
+    "send" SendOutside {
+        scope: ScopeId, id: ChildId, spec: Option<Spec>, name: Arc<str>, body: Bytes, due: Option<u64>, key: Option<Bytes>, digest: u64,
+        deadline: Option<u64>
+    } -> Attempt, by send_outside;
+    "actors" ListActors { scope: ScopeId, kind: String, after: Option<String> } -> Vec<String>, by list_actors;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.
     "story" GetStory { scope: ScopeId, id: ChildId } -> (Vec<HistoryEntry>, Option<usize>), by story;
     /// The arguments in the encoding of `codec::dynamic`.
@@ -119,6 +124,19 @@ pub(super) struct StateCheck {
     pub(super) version: Option<u32>,
     /// Why its actor can't load it.
     pub(super) error: Option<Arc<str>>,
+}
+
+/// What became of one attempt to store a message from outside.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Attempt {
+    Done,
+    /// Its deadline was before this time of the store's clock.
+    Late(u64),
+    NotOptedIn,
+    /// It may be stored.
+    Failed(Arc<str>),
+    /// It has reached no node.
+    Unreached(Arc<str>),
 }
 
 /// A part of a long list.

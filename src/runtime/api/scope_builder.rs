@@ -4,6 +4,7 @@ use std::any::TypeId;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
@@ -13,6 +14,8 @@ use super::node::Node;
 use super::supervisor::Supervisor;
 use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::store::outside::AcceptedKind;
+use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::child::context::{Child, ChildContext};
 use crate::runtime::child::kinds::{self, CheckState, Runner};
@@ -35,6 +38,9 @@ pub struct ScopeBuilder {
     message_starts: Vec<(ChildId, Arc<Spec>)>,
     actor_specs: Vec<Arc<Spec>>,
     task_kinds: Vec<TaskKind>,
+    actor_kinds: Vec<AcceptedKind>,
+    has_outside: bool,
+    key_retention: Duration,
     error: Option<JoinScopeError>,
 }
 
@@ -61,6 +67,9 @@ impl ScopeBuilder {
             message_starts: Vec::new(),
             actor_specs: Vec::new(),
             task_kinds: Vec::new(),
+            actor_kinds: Vec::new(),
+            has_outside: false,
+            key_retention: RETENTION_DEFAULT,
             error: None,
         }
     }
@@ -154,6 +163,11 @@ impl ScopeBuilder {
     /// Makes this node start the actors of the spec's kind with that spec.
     pub(crate) fn actor_spec(mut self, spec: Arc<Spec>) -> Self {
         self.actor_specs.push(spec);
+        self
+    }
+
+    pub(crate) fn actor_kind(mut self, kind: AcceptedKind) -> Self {
+        self.actor_kinds.push(kind);
         self
     }
 
@@ -278,6 +292,38 @@ impl ScopeBuilder {
         self.durable_messages()
     }
 
+    /// Opts in to messages from outside: those from [`ActorRef::send`](crate::actor::ActorRef::send) and from the SQL function. Default:
+    /// off. It turns durable messages on.
+    ///
+    /// The node records its kinds of actor and their requests in the store before it is [ready](Supervisor::ready), and SQL can send those
+    /// from then on. An idle scope needs no further statement, except one a minute while it has keys. `docs/sql.md` has the rights.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails if the scope has no [store](Self::store).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(scope: haulout::ScopeBuilder) -> Result<(), haulout::BoxError> {
+    /// let supervisor = scope.outside_messages().join().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "inbox", alias = "enqueue", alias = "external_messages")]
+    pub fn outside_messages(mut self) -> Self {
+        self.has_outside = true;
+        self.durable_messages()
+    }
+
+    /// Sets how long the idempotency keys of [calls](crate::CallChild::key) and [messages](crate::actor::SendToActor::key) are kept.
+    /// Default: a week. Use the same on every node, and more than the time for which your senders retry.
+    ///
+    /// It counts from the commit of a call, and from the sending of a message. A change does not affect the keys that exist. Each takes a
+    /// row of about 200 bytes, and that of a call also its reply.
+    #[doc(alias = "ttl", alias = "deduplication_window")]
+    pub fn key_retention(mut self, retention: Duration) -> Self {
+        self.key_retention = retention;
+        self
+    }
+
     /// Limits the [on-demand](Supervisor::on_demand) children of a kind on this node. Default: no limit. 0 counts as 1.
     ///
     /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
@@ -385,6 +431,9 @@ impl ScopeBuilder {
             has_messages,
             message_starts,
             actor_specs: self.actor_specs,
+            sweeps: self.has_outside || !self.actor_kinds.is_empty(),
+            key_retention: self.key_retention,
+            accepted: self.has_outside.then_some(self.actor_kinds),
             events,
             members: workers.queue(move |infos| drop(members.send_replace(infos))),
         };

@@ -14,8 +14,11 @@ use super::idle_timer::IdleTimer;
 use super::messages::Delivery;
 use super::reply_to::{Answering, ReplyTo};
 use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
+use crate::proto::store::request_keys::{Digest, RequestKey};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{ChildEvent, Command, Time};
+use crate::runtime::codec::shapes;
+use crate::runtime::rpc::keyed;
 use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::system::simulation::delivery_fault;
 
@@ -294,9 +297,10 @@ impl Received {
         self.metadata.iter()
     }
 
-    /// Returns the request as raw bytes, or `None` if it was already read or is durable. A typed request is MessagePack with field names.
+    /// Returns the request as raw bytes, or `None` if it was already read, is durable or has a [key](crate::CallChild::key). A typed request
+    /// is MessagePack with field names.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
-        let taken = self.taken.take()?;
+        let taken = self.taken.take_if(|taken| !keyed::is_keyed(&taken.request))?;
         let reply = self.answer(&taken);
         Some((to_plain(taken.request.body), reply))
     }
@@ -310,6 +314,14 @@ impl Received {
             let how = Ended::Refused(why.to_string());
             self.ctx.dispatcher().with(|calls, now| calls.reply(now, taken.back, Err(how)));
         }
+    }
+
+    /// Returns the idempotency key of a call with the digest of its request, which can be read from now on.
+    pub(crate) fn take_key(&mut self) -> Option<(RequestKey, Digest)> {
+        let request = &mut self.taken.as_mut()?.request;
+        let key = RequestKey::of_call(&keyed::unwrap(request)?);
+        let body = request.body.clone();
+        Some((key, Digest::of_typed(shapes::digest(self.name(), &body))))
     }
 
     /// Marks a request as taken. A send is acknowledged now, because it expects no reply.

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Waker;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
@@ -11,8 +12,10 @@ use tokio::sync::{Semaphore, oneshot};
 use super::state_codec::StateType;
 use super::work::Work;
 use crate::error::{LoadError, SaveError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
+use crate::proto::store::rows::Found;
 use crate::proto::{Rules, StartChild, Time};
 use crate::runtime::sync::lock;
 use crate::runtime::system::clock::Clock;
@@ -27,11 +30,12 @@ pub(crate) struct SharedStore {
     /// What the store's clock showed when the node's began, in microseconds since 1970. 0 while that is unknown.
     origin: AtomicU64,
     has_messages: bool,
+    key_retention: Duration,
 }
 
 impl SharedStore {
-    pub(crate) fn new(clock: Clock, has_messages: bool) -> Self {
-        SharedStore { clock, until_nanos: AtomicU64::new(0), origin: AtomicU64::new(0), has_messages }
+    pub(crate) fn new(clock: Clock, has_messages: bool, key_retention: Duration) -> Self {
+        SharedStore { clock, until_nanos: AtomicU64::new(0), origin: AtomicU64::new(0), has_messages, key_retention }
     }
 
     pub(crate) fn set_clock(&self, origin: u64) {
@@ -53,8 +57,18 @@ pub(crate) enum Completed {
     Save(Result<Fetched, SaveError>),
 }
 
+type Reader = oneshot::Sender<Result<Found, LoadError>>;
+
+/// The reads of a run that are in progress, by their numbers.
+#[derive(Default)]
+struct Reads {
+    last: u64,
+    open: OrdMap<u64, Reader>,
+}
+
 #[derive(Default)]
 struct Inner {
+    reads: Option<Box<Reads>>,
     pending: Option<oneshot::Sender<Completed>>,
     /// The type as which the last load deserialized the state.
     loaded_as: Option<&'static StateType>,
@@ -231,12 +245,30 @@ impl StoreUse {
         }
     }
 
+    pub(crate) fn key_retention(&self) -> Duration {
+        self.shared.key_retention
+    }
+
+    /// Registers a read, and returns its number, unless the run has ended.
+    pub(super) fn begin_read(&self, reader: Reader) -> Option<u64> {
+        let mut inner = lock(&self.inner);
+        let reads = (!self.turn.is_closed()).then(|| inner.reads.get_or_insert_default())?;
+        reads.last += 1;
+        reads.open.insert(reads.last, reader);
+        Some(reads.last)
+    }
+
+    pub(super) fn take_read(&self, number: u64) -> Option<Reader> {
+        lock(&self.inner).reads.as_mut()?.open.remove(&number)
+    }
+
     /// Ends the authority and the requests of a run that has ended, for the tasks that outlive it.
     pub(crate) fn end(&self) {
         self.revoke();
         self.turn.close();
         let pending = lock(&self.inner).pending.take();
-        drop(pending);
+        let reads = lock(&self.inner).reads.take();
+        drop((pending, reads));
         self.wake_reader();
     }
 }

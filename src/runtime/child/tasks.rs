@@ -22,6 +22,7 @@ use crate::error::{LoadError, SaveError};
 use crate::logging::{Escaped, line, target};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::rpc::RunMark;
+use crate::proto::store::rows::Found;
 use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
 use crate::runtime::observe::blocking::Threads;
 use crate::runtime::sync::{erased, panic_text};
@@ -267,6 +268,15 @@ impl Tasks {
         }
     }
 
+    /// Passes the result of a read to its run. The stop signal of one that is superseded comes first.
+    pub(crate) fn complete_read(&mut self, run: RunId, number: u64, result: Result<Found, LoadError>) {
+        let Some(reader) = self.runs.get(run).and_then(|run| run.ctx.store_use()?.take_read(number)) else { return };
+        match result {
+            Ok(_) => self.wake_batches.add(move |_| drop(reader.send(result))),
+            Err(_) => self.wake_batches.add_after_turn(move |_| drop(reader.send(result))),
+        }
+    }
+
     /// Reports a revoked run that still executes, and aborts the process if the run has asked for that.
     fn check_overrun(&mut self, now: Time, run: RunId) {
         let Some(Run { ctx, phase, .. }) = self.runs.get_mut(run) else { return };
@@ -298,6 +308,7 @@ impl Tasks {
             | ChildEvent::Load
             | ChildEvent::Save(_)
             | ChildEvent::Commit(..)
+            | ChildEvent::Read(..)
             | ChildEvent::StateUnreadable(_)
             | ChildEvent::StateRefused
             | ChildEvent::StateUnsaved => {}

@@ -85,6 +85,17 @@ pub(crate) fn are_alike(one: &Bytes, other: &Bytes) -> bool {
     are_equal(one, other, &|_| false)
 }
 
+/// Like [`are_alike`], but a mark counts too, such as that which tells `Some(None)` from `None`.
+pub(crate) fn are_identical(one: &Bytes, other: &Bytes) -> bool {
+    one.len() == other.len() && are_alike(one, other)
+}
+
+/// Returns a hash that is the same for values that [are alike](are_alike). It is stored with the keys of requests, so it never changes.
+pub(crate) fn digest(name: &str, value: &Bytes) -> u64 {
+    let of_value = fingerprint(&mut &to_plain(value.clone())[..], (ROOT, 0), &|_| false);
+    hash(of_value.unwrap_or_else(|| hash(0, value)), name.as_bytes())
+}
+
 /// Whether two readings of a saved value are equal. The order counts in the arrays that it lacks, which a default may have shuffled.
 pub(crate) fn are_read_alike(one: &Bytes, other: &Bytes, saved: Option<&Bytes>) -> bool {
     let known = || saved.map(|saved| paths(&to_plain(saved.clone()))).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! What a handle or a request of an operator may touch on the protocol loop. None of it blocks or runs user code.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::broadcast;
 
@@ -8,6 +9,7 @@ use super::Driver;
 use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::store::outside::AcceptedKind;
 use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
 use crate::runtime::observe::activity::ActivityLog;
@@ -15,6 +17,7 @@ use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
+use crate::runtime::store::send_queue::SendQueue;
 use crate::runtime::store::{PendingMessages, SavedStates, Store};
 use crate::spec::{ChildId, Kind, Spec};
 use crate::status::{Event, MemberInfo};
@@ -31,6 +34,11 @@ pub(crate) struct ScopeParts {
     pub(crate) message_starts: Vec<(ChildId, Arc<Spec>)>,
     /// The specs of the kinds of actor that have options.
     pub(crate) actor_specs: Vec<Arc<Spec>>,
+    /// Whether it has actors, or accepts messages from outside.
+    pub(crate) sweeps: bool,
+    pub(crate) key_retention: Duration,
+    /// `None` unless it accepts messages from outside.
+    pub(crate) accepted: Option<Vec<AcceptedKind>>,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,
@@ -111,6 +119,14 @@ impl<'a> LoopAccess<'a> {
 
     pub(crate) fn messages(self, scope: ScopeId) -> Option<PendingMessages> {
         self.0.stores.messages(scope)
+    }
+
+    pub(crate) fn send_queue(self, scope: ScopeId) -> Option<Arc<SendQueue>> {
+        self.0.stores.send_queue(scope)
+    }
+
+    pub(crate) fn note_sent(self, scope: ScopeId) {
+        self.0.node.write().handle_sent(self.0.clock.now(), scope);
     }
 
     pub(crate) fn state_check(self, scope: ScopeId, id: &ChildId) -> Option<CheckState> {

@@ -145,11 +145,12 @@ impl Driver {
         let new = !self.scopes.contains_key(&scope);
         let (store, has_messages) = (parts.store.take(), new && parts.has_messages);
         let message_starts = std::mem::take(&mut parts.message_starts);
+        let (accepted, sweeps, retention) = (parts.accepted.take(), parts.sweeps, parts.key_retention);
         let store_setup = store.as_ref().map(Store::setup);
         if new {
             let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
             if let Some(store) = store {
-                self.stores.add(name, store, has_messages);
+                self.stores.add(name, store, (has_messages, accepted.is_some()), retention);
             }
             self.histories.add_scope(parts.name.clone());
             self.node.write().keep_losses();
@@ -163,6 +164,10 @@ impl Driver {
         self.node.write().command(self.clock.now(), request, command);
         if has_messages {
             self.node.write().use_messages(scope, message_starts);
+            if sweeps {
+                self.node.write().use_sweeps(scope);
+            }
+            accepted.into_iter().for_each(|kinds| self.node.write().accept_outside(scope, kinds, retention));
         }
     }
 

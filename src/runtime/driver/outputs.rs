@@ -135,6 +135,7 @@ impl Driver {
                 self.tasks.complete(run, Completed::Save(result.map(|()| Fetched::default())))
             }
             Output::Committed { run, result } => self.tasks.complete(run, Completed::Save(result)),
+            Output::Found { run, number, result } => self.tasks.complete_read(run, number, result),
             Output::Knock { scope, id, start, timeout } => self.knock(Target::new(scope, id), start, timeout),
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),

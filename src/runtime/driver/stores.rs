@@ -1,6 +1,7 @@
 //! Passes the requests of the state machine to the stores of its scopes, and their results back to the loop.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
@@ -10,6 +11,7 @@ use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedStore;
 use crate::runtime::observe::histogram::{Durations, Histogram};
+use crate::runtime::store::send_queue::SendQueue;
 use crate::runtime::store::{Job, PendingMessages, SavedStates, ScopeName, Store};
 use crate::runtime::system::clock::Clock;
 
@@ -29,6 +31,7 @@ struct ScopeStore {
     store: Store,
     name: Arc<ScopeName>,
     shared: Arc<SharedStore>,
+    sends: Arc<SendQueue>,
 }
 
 /// The stores of the scopes that have one.
@@ -47,9 +50,16 @@ impl Stores {
         Stores { scopes: OrdMap::new(), clock, durations: Arc::default(), sender, results }
     }
 
-    pub(super) fn add(&mut self, name: ScopeName, store: Store, has_messages: bool) {
-        let shared = Arc::new(SharedStore::new(self.clock.clone(), has_messages));
-        self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name: Arc::new(name), shared });
+    pub(super) fn add(
+        &mut self,
+        name: ScopeName,
+        store: Store,
+        (has_messages, has_outside): (bool, bool),
+        retention: Duration,
+    ) {
+        let (shared, name) = (Arc::new(SharedStore::new(self.clock.clone(), has_messages, retention)), Arc::new(name));
+        let sends = Arc::new(SendQueue::new(store.clone(), name.clone(), has_outside));
+        self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name, shared, sends });
     }
 
     pub(super) fn remove(&mut self, scope: ScopeId) {
@@ -66,6 +76,10 @@ impl Stores {
 
     pub(super) fn saved_states(&self, scope: ScopeId) -> Option<SavedStates> {
         self.scopes.get(&scope).map(|it| it.store.saved_states(&it.name.cluster, &it.name.scope))
+    }
+
+    pub(super) fn send_queue(&self, scope: ScopeId) -> Option<Arc<SendQueue>> {
+        self.scopes.get(&scope).map(|it| it.sends.clone())
     }
 
     pub(super) fn durations(&self) -> Durations {

@@ -103,6 +103,10 @@ impl ChildRef {
         self.handle.as_ref().map(|handle| (handle.to.clone(), handle.start.clone())).map_err(Clone::clone)
     }
 
+    pub(in crate::runtime) fn access(&self) -> Result<Access, SpecError> {
+        self.handle.as_ref().map(|handle| handle.access.clone()).map_err(Clone::clone)
+    }
+
     /// Sends the child a request and waits for its reply.
     ///
     /// The call starts when it is awaited. It waits while the child starts, moves, fails over or is about to be restarted, for 5 s in total
@@ -224,6 +228,34 @@ impl<R> CallChild<R> {
     #[doc(alias = "header", alias = "traceparent", alias = "baggage")]
     pub fn metadata(mut self, name: &str, value: &str) -> Self {
         self.call.add_metadata(name, value);
+        self
+    }
+
+    /// Gives a call to an [actor](crate::actor) an idempotency key of 1 to 255 bytes. Default: none.
+    ///
+    /// The handler then runs once, however often the call is made, and each repeat gets the first reply. The key and the reply are committed
+    /// with the handler's changes, and are kept for the [retention period](crate::ScopeBuilder::key_retention), even if the actor is
+    /// deleted. A handler that fails records nothing. A key belongs to its actor, so two actors may have the same.
+    ///
+    /// haulout sends the call again by itself whenever that can help, until its time is up. It costs a read before the handler, and a
+    /// commit even if that changes nothing.
+    ///
+    /// # Errors
+    /// [`Undelivered::Refused`] if the key was used for another request, if the reply exceeds 64 KiB, or if the child is not an actor or
+    /// runs on haulout 0.1.3 or earlier. Once an attempt has been [in doubt](CallError::InDoubt), only a reply ends that: a later refusal
+    /// is reported as in doubt too. Make the call again with the same key.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
+    /// # impl haulout::Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
+    /// # async fn example(account: haulout::ChildRef, request_id: String) -> Result<(), haulout::CallError> {
+    /// let balance = account.call(Deposit { amount: 5 }).key(request_id).await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "idempotency_key", alias = "deduplicate")]
+    pub fn key(mut self, key: impl fmt::Display) -> Self {
+        self.call.set_key(&key.to_string());
         self
     }
 

@@ -43,7 +43,7 @@ const SEEK_MAX: Duration = Duration::from_secs(10);
 /// runs.
 pub(crate) struct Dispatcher {
     calls: Mutex<Calls<Caller, Waker>>,
-    pub(super) clock: Clock,
+    pub(in crate::runtime) clock: Clock,
     /// The tokio runtime of the children, or of the client.
     pub(in crate::runtime) user: Handle,
     pub(in crate::runtime) view: StateView,
@@ -63,6 +63,8 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) polls: Arc<Polls>,
     pub(in crate::runtime) handlers: HandlerLog,
     pub(in crate::runtime) tasks: TaskLog,
+    /// What the store's clock showed when this one began, as far as sends know, or 0.
+    pub(in crate::runtime) store_origin: AtomicU64,
     /// In a node, what answers the requests of operators.
     pub(super) handler: OnceLock<NodeHandler>,
     /// In a client, the destination of every request.
@@ -104,6 +106,7 @@ impl Dispatcher {
             polls: Arc::default(),
             handlers: HandlerLog::default(),
             tasks: TaskLog::default(),
+            store_origin: AtomicU64::new(0),
             handler: OnceLock::new(),
             gateway: None,
         }

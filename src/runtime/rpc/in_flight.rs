@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildHandle;
+use super::keyed;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
 use crate::proto::rpc::{self, CallNo};
 use crate::proto::{ScopeId, Time};
@@ -58,6 +59,15 @@ impl PreparedCall {
         }
     }
 
+    /// Sets or replaces the idempotency key. If it is invalid, the call fails.
+    pub(super) fn set_key(&mut self, key: &str) {
+        self.is_idempotent = true;
+        self.request = std::mem::replace(&mut self.request, Err(Undelivered::NotFound)).and_then(|mut request| {
+            keyed::unwrap(&mut request);
+            keyed::wrap(request, key)
+        });
+    }
+
     /// Queues the request.
     pub(super) fn start(self) -> Result<InFlight, CallError> {
         let (handle, within) = (self.handle?, self.within);
@@ -95,6 +105,7 @@ impl InFlight {
         let (began, _calling) = (self.began, self.child().and_then(Calling::begin));
         let result = match (self.wait().await, self.retry.take()) {
             (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
+            (Err(error), Some(retry)) if keyed::is_keyed(&retry.0) => Err(keyed::explain(error)),
             (result, _) => result,
         };
         self.count(began, &result);
@@ -155,7 +166,9 @@ impl InFlight {
         let dispatcher = self.handle.access.dispatcher.clone();
         let (mut error, mut pause, mut failures) = (CallError::from(doubt.clone()), RETRY_PAUSE_MIN, 0);
         loop {
-            failures += u32::from(matches!(error, CallError::InDoubt(InDoubt::Crashed | InDoubt::Dropped)));
+            // A request can't end the run of an actor, so with a key the cause is its store.
+            let may_be_cause = matches!(error, CallError::InDoubt(InDoubt::Crashed | InDoubt::Dropped));
+            failures += u32::from(may_be_cause && !keyed::is_keyed(&request));
             let within = until.since(dispatcher.clock.now()).saturating_sub(pause);
             if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE_MIN {
                 return Err(doubt.into());

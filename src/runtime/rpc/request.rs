@@ -46,6 +46,6 @@ pub trait Request: Serialize + DeserializeOwned + Send + 'static {
 }
 
 /// Encodes a request or a reply.
-pub(in crate::runtime) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
+pub(crate) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
     values::write(value).map(Bytes::from)
 }

@@ -15,6 +15,9 @@ use crate::error::StoreError;
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Ranges, Record, Seen};
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
+use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::request_keys::{Digest, KeyRow, RecordedCall, RequestKey};
+use crate::proto::store::row_keys;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{LEASE_RANGE, Row, SAVED_BYTES_MAX, Session, TOKEN_MAX};
 use crate::proto::{Dot, InstanceId};
@@ -221,4 +224,57 @@ pub(super) fn message<'a>(
         error: text(9)?,
         fetched: number(10)?.map(i64::cast_unsigned).zip(number(11)?.map(i64::cast_unsigned)),
     })
+}
+
+/// Returns a name as the view shows it. Text in a database has no NUL.
+pub(super) fn shown(name: &[u8]) -> String {
+    String::from_utf8_lossy(name).replace('\0', "\u{fffd}")
+}
+
+/// Returns the kind and the key of an actor as the view shows them.
+pub(super) fn kind_and_actor(of: &ChildKey, kind: &str) -> (String, String) {
+    let (id, kind) = (shown(of.id().as_bytes()), shown(kind.as_bytes()));
+    let actor = id.strip_prefix(&kind).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).to_owned();
+    (kind, actor)
+}
+
+pub(super) fn json_key(key: &[u8]) -> Result<String> {
+    row_keys::to_json(key).ok_or_else(|| corrupt("a row has an invalid key"))
+}
+
+pub(super) fn json_value(value: &[u8]) -> Result<&str> {
+    std::str::from_utf8(value).map_err(|_| corrupt("a row has an invalid value"))
+}
+
+/// Reads a row of the table `request_keys`, whose columns have the same order in both databases.
+pub(super) fn request_key<'a>(
+    bytes: impl Fn(usize) -> Result<&'a [u8]>,
+    number: impl Fn(usize) -> Result<i64>,
+) -> Result<KeyRow> {
+    let call = RecordedCall { digest: Digest(number(3)?.cast_unsigned()), reply: Bytes::copy_from_slice(bytes(4)?) };
+    let (to, key) = (key(bytes(1)?)?, RequestKey(Bytes::copy_from_slice(bytes(2)?)));
+    Ok(KeyRow { to, key, call, expires: time(number(5)?) })
+}
+
+impl RowDecoder {
+    /// Reads a row of the table `outside_messages` with its number. Its columns have the same order in both databases.
+    pub(super) fn outside<'a>(
+        &mut self,
+        bytes: impl Fn(usize) -> Result<Option<&'a [u8]>>,
+        number: impl Fn(usize) -> Result<Option<i64>>,
+    ) -> Result<(u64, OutsideRow)> {
+        let body = Bytes::copy_from_slice(bytes(5)?.unwrap_or_default());
+        let row = OutsideRow {
+            to: key(bytes(2)?.unwrap_or_default())?,
+            spec: bytes(3)?.and_then(|spec| self.spec(spec)),
+            name: String::from_utf8_lossy(bytes(4)?.unwrap_or_default()).into(),
+            due: number(6)?.map(time),
+            key: bytes(7)?.map(Bytes::copy_from_slice),
+            digest: number(8)?.map_or_else(|| Digest::of_bytes(&body), |digest| Digest(digest.cast_unsigned())),
+            deadline: number(9)?.map(time),
+            sent: number(10)?.map(time),
+            body,
+        };
+        Ok((counter(number(1)?.unwrap_or(0), "the number of a message")?, row))
+    }
 }

@@ -17,7 +17,7 @@ use crate::proto::store::messages::{
     Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageRow, OVERDUE_AFTER, TIME_MAX, to_system_time,
 };
 use crate::proto::store::{Answer, Operation};
-use crate::runtime::codec::values;
+use crate::runtime::codec::json;
 use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
 
 /// The first byte of [`PendingMessage::to_bytes`]. Users keep exports, so every later version must read this one.
@@ -38,8 +38,8 @@ pub(super) const TABLES_MISSING: &str = "to create the tables for durable messag
 /// may not use the tables for messages. A database without those tables lists no messages, and refuses changes with that error.
 #[derive(Clone, Debug)]
 pub struct PendingMessages {
-    store: Store,
-    scope: Arc<ScopeName>,
+    pub(super) store: Store,
+    pub(super) scope: Arc<ScopeName>,
 }
 
 /// A durable message or an alarm in the store.
@@ -209,7 +209,7 @@ impl PendingMessage {
 
     /// Deserializes the request, or returns `None` if it is not a `T`. `serde_json::Value` reads any that JSON can represent.
     pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
-        values::read(&self.row.content.body).ok()
+        json::read_message(&self.row.content.body).ok()
     }
 
     /// Returns the store's time when it was listed.

@@ -93,7 +93,7 @@ impl SavedStates {
         self.read(Operation::List(after.cloned().map(ChildKey::new))).await
     }
 
-    /// Deletes the saved state of a child with its alarms, and returns whether it had one.
+    /// Deletes the saved state of a child with its alarms and tables, and returns whether it had one.
     ///
     /// A run that has loaded the state is superseded: its next save fails, and it restarts without state.
     ///
@@ -116,20 +116,55 @@ impl SavedStates {
 
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.
     ///
-    /// A run that has loaded the state is superseded: its next save fails, and it restarts with this state.
+    /// A run that has loaded the state is superseded: its next save fails, and it restarts with this state. An actor keeps its tables.
     ///
     /// # Errors
     /// As for [`delete`](Self::delete), and [`StoreError::Config`] if there are more than 16 MiB.
     #[doc(alias = "import")]
     pub async fn put(&self, id: &ChildId, bytes: impl Into<Bytes>) -> Result<(), DeleteStateError> {
-        let bytes = bytes.into();
-        if bytes.len() > SAVED_BYTES_MAX {
-            return Err(super::invalid("a saved state is limited to 16 MiB").into());
+        self.replace(ChildKey::new(id.clone()), Some(SavedStates::limited(bytes.into())?)).await
+    }
+
+    pub(super) fn limited(state: Bytes) -> Result<Bytes, StoreError> {
+        if state.len() > SAVED_BYTES_MAX {
+            Err(super::invalid("a saved state is limited to 16 MiB"))
+        } else {
+            Ok(state)
         }
-        self.replace(ChildKey::new(id.clone()), Some(bytes)).await
+    }
+
+    /// Returns the next ids with a state that begin with a prefix, after this one.
+    pub(crate) async fn ids(&self, prefix: &[u8], after: Option<&[u8]>) -> Result<Vec<ChildKey>, StoreError> {
+        let Some((last, rest)) = prefix.split_last().filter(|(last, _)| (1..0xff).contains(*last)) else {
+            return Ok(Vec::new());
+        };
+        // The first are above every id that is below the prefix.
+        let after = after.map_or_else(|| [rest, &[last - 1], &[0xff; 256]].concat(), |after| [prefix, after].concat());
+        match self.run(Operation::ListIds { after: after.into(), before: [rest, &[last + 1]].concat().into() }).await? {
+            Answer::Ids(ids) => Ok(ids),
+            _ => Err(unexpected_answer()),
+        }
     }
 
     async fn replace(&self, key: ChildKey, state: Option<Bytes>) -> Result<(), DeleteStateError> {
+        let token = self.with_token(&key, async |token| {
+            let save = Save { key: key.clone(), token, number: 1, state: state.clone(), kind: None };
+            Ok(matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]))
+        });
+        let token = token.await?;
+        if state.is_none() {
+            // The state is gone, and an empty row that stays behind does no harm.
+            let _ = self.run(Operation::Forget(vec![(key, token)])).await;
+        }
+        Ok(())
+    }
+
+    /// Takes tokens until `save` says that it has succeeded with one, and returns that.
+    pub(super) async fn with_token<F: Future<Output = Result<bool, StoreError>>>(
+        &self,
+        key: &ChildKey,
+        save: impl Fn(u64) -> F,
+    ) -> Result<u64, DeleteStateError> {
         let random =
             random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         let instance = InstanceId::new(random);
@@ -149,13 +184,8 @@ impl SavedStates {
                 // The row is busy.
                 _ => continue,
             };
-            let save = Save { key: key.clone(), token, number: 1, state: state.clone(), kind: None };
-            if matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]) {
-                if state.is_none() {
-                    // The state is gone, and an empty row that stays behind does no harm.
-                    let _ = self.run(Operation::Forget(vec![(key, token)])).await;
-                }
-                return Ok(());
+            if save(token).await? {
+                return Ok(token);
             }
         }
         Err(StoreError::Timeout.into())

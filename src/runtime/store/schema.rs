@@ -16,7 +16,7 @@ use crate::error::StoreError;
 pub(super) const VERSION: u32 = 1;
 
 /// The number of the last addition that this release knows.
-pub(super) const ADDITIONS: u32 = 3;
+pub(super) const ADDITIONS: u32 = 4;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -35,6 +35,12 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
         include_str!("postgres/sql/addition-2-operators.sql")
     ),
     concat!(include_str!("postgres/sql/addition-3-commits.sql"), include_str!("postgres/sql/addition-3-claims.sql")),
+    concat!(
+        include_str!("postgres/sql/addition-4-tables.sql"),
+        include_str!("postgres/sql/addition-4-rows.sql"),
+        include_str!("postgres/sql/addition-4-outside.sql"),
+        include_str!("postgres/sql/addition-4-operators.sql")
+    ),
 ];
 
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.
@@ -73,7 +79,7 @@ pub(super) fn postgres_sql(name: &str) -> Result<String, StoreError> {
 }
 
 /// The name of the schema is the only text that reaches SQL other than as a parameter or in hexadecimal.
-pub(super) fn check_name(name: &str) -> Result<(), StoreError> {
+pub(crate) fn check_name(name: &str) -> Result<(), StoreError> {
     let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     if is_plain && (1..=63).contains(&name.len()) && !name.starts_with("pg_") {
         return Ok(());

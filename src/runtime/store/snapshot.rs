@@ -18,7 +18,7 @@ pub(super) async fn serve(mut jobs: Jobs, mut read: impl AsyncFnMut(&ScopeName, 
     let why = loop {
         let Ok(job) = timeout(IDLE_MAX, jobs.recv()).await else { break "it was not read for 5 minutes" };
         let Some((job, _)) = job else { return };
-        if !is_served(&job.operation) {
+        if !job.operation.is_listing() {
             (job.done)(Err(StoreError::ReadOnly("this store is a snapshot".into())));
         } else if let Ok(result) = timeout(job.timeout, read(&job.scope, &job.operation)).await {
             (job.done)(result);
@@ -31,11 +31,6 @@ pub(super) async fn serve(mut jobs: Jobs, mut read: impl AsyncFnMut(&ScopeName, 
     while let Some((job, _)) = jobs.recv().await {
         (job.done)(Err(StoreError::Unreachable(format!("the snapshot has ended, because {why}: start again").into())));
     }
-}
-
-fn is_served(operation: &Operation) -> bool {
-    use Operation::{Get, List, ListMessages, Scopes, Snapshot};
-    matches!(operation, Get(_) | List(_) | ListMessages { .. } | Scopes | Snapshot { .. })
 }
 
 #[cfg(test)]

@@ -7,6 +7,8 @@ mod cases;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod dumps;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod generator;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub(super) mod logs;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod messages;
@@ -14,6 +16,8 @@ mod messages;
 mod postgres;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod random;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod rows;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod snapshots;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

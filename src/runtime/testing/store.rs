@@ -11,6 +11,7 @@ use super::node::TestNode;
 use super::world::database::{Database, Outage, SaveFault};
 use super::world::journal::Journal;
 use super::world::schedule::millis;
+use crate::actor::{Table, TableKey};
 use crate::error::LoadError;
 use crate::proto::store::state_header;
 use crate::runtime::codec::values;
@@ -105,8 +106,23 @@ impl TestStore {
         state.map_err(|reason| LoadError::Deserialize { type_name: type_name::<T>(), reason })
     }
 
-    /// Returns the test's own connection, for example to [put](crate::SavedStates::put) a state from production into the store. Give
-    /// nodes [their own](super::Host::store), or faults will miss them.
+    /// Returns the committed rows of an actor's table, in the order of their keys. `id` is `KIND/key`. It takes no virtual time, and works
+    /// during faults.
+    ///
+    /// # Panics
+    /// If a row does not have the table's types, or if several scopes have such rows.
+    #[track_caller]
+    pub fn rows<K: TableKey, V: DeserializeOwned>(&self, id: impl AsRef<[u8]>, table: Table<K, V>) -> Vec<(K, V)> {
+        let mut tables = self.database.rows(child_id(id.as_ref()), table.name());
+        assert!(tables.len() <= 1, "several scopes have rows with this id: use store.handle().rows(..)");
+        match tables.pop().unwrap_or_default().iter().map(|row| table.decode(row)).collect() {
+            Ok(rows) => rows,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Returns the test's own connection, for example to [put](crate::SavedStates::put) a state from production into the store, or to
+    /// [send](crate::messages::PendingMessages::send) a message as SQL would. Give nodes [their own](super::Host::store), or faults will miss them.
     pub fn handle(&self) -> Store {
         self.handle.clone()
     }

@@ -1,12 +1,14 @@
 //! `store export`. Users keep these files, so `import` must go on reading every version of them. `docs/operating.md` has the format.
 
 use base64ct::{Base64, Encoding};
-use haulout::{ChildId, SavedStates, Store, StoreError};
+use haulout::actor::{StoredRow, StoredRows};
+use haulout::messages::{OutsideMessage, PendingMessages, StoredKey};
+use haulout::{ChildId, SavedState, SavedStates, Store, StoreError};
 use haulout_console::json;
 use serde_json::{Value, json};
 
 use super::messages::Cursor;
-use super::state_lines;
+use super::{row_lines, state_lines};
 use crate::failure::{Exit, Failure, Result};
 use crate::output::Output;
 
@@ -15,13 +17,21 @@ pub(super) const FORMAT: u64 = 1;
 pub(super) const FORMAT_WITH_MESSAGES: u64 = 2;
 /// It makes 0.1.3 ask for a later version, because that would drop the version of an edited state.
 pub(super) const FORMAT_WITH_VERSIONS: u64 = 3;
+/// It has rows, idempotency keys or messages from outside.
+pub(super) const FORMAT_WITH_ROWS: u64 = 4;
 
-fn line(kind: &str, scope: &str, id: &ChildId, bytes: &[u8]) -> Value {
-    let mut line = json!({"type": kind, "scope": scope, "base64": Base64::encode_string(bytes)});
+fn bare_line(kind: &str, scope: &str, id: &ChildId) -> Value {
+    let mut line = json!({"type": kind, "scope": scope});
     match std::str::from_utf8(id.as_bytes()) {
         Ok(id) => line["id"] = id.into(),
         Err(_) => line["id_hex"] = id.to_string().trim_start_matches("0x").into(),
     }
+    line
+}
+
+fn line(kind: &str, scope: &str, id: &ChildId, bytes: &[u8]) -> Value {
+    let mut line = bare_line(kind, scope, id);
+    line["base64"] = Base64::encode_string(bytes).into();
     line
 }
 
@@ -34,18 +44,15 @@ pub(super) async fn export(
 ) -> Result {
     let (mut format, mut count) = (FORMAT, 0);
     for scope in scopes {
-        if with_messages && !store.messages(cluster, scope).page(None, None).await.map_err(unreadable)?.is_empty() {
-            format = format.max(FORMAT_WITH_MESSAGES);
-        }
-        if format < FORMAT_WITH_VERSIONS && has_versions(&store.saved_states(cluster, scope)).await? {
-            format = FORMAT_WITH_VERSIONS;
-        }
+        format = format.max(format_of((store, cluster), scope, with_messages).await?);
     }
     out.json(&json!({"type": "begin", "format": format, "cluster": cluster, "at": json::time(json::now())}))?;
     for scope in scopes {
         count += print_states(out, scope, &store.saved_states(cluster, scope)).await?;
+        count += print_rows(out, scope, &store.rows(cluster, scope)).await?;
         if with_messages {
             count += print_messages(out, scope, Cursor::all(store.messages(cluster, scope))).await?;
+            count += print_keys_and_outside(out, scope, &store.messages(cluster, scope)).await?;
         }
         for child in store.export_children(cluster, scope).await? {
             let mut line = line("child", scope, child.id(), &child.to_bytes());
@@ -57,6 +64,23 @@ pub(super) async fn export(
     // Without this line, a file that has lost lines would look complete. 0.1.2 ignores its fields.
     out.json(&json!({"type": "end", "count": count}))?;
     Ok(Exit::Fine)
+}
+
+/// Returns the earliest format that can hold a scope.
+async fn format_of((store, cluster): (&Store, &str), scope: &str, with_messages: bool) -> Result<u64> {
+    let messages = store.messages(cluster, scope);
+    let has_messages = with_messages && !messages.page(None, None).await.map_err(unreadable)?.is_empty();
+    let has_keys =
+        with_messages && !(messages.keys(None).await?.is_empty() && messages.outside(None).await?.is_empty());
+    Ok(if has_keys || !store.rows(cluster, scope).page(None, None).await?.is_empty() {
+        FORMAT_WITH_ROWS
+    } else if has_versions(&store.saved_states(cluster, scope)).await? {
+        FORMAT_WITH_VERSIONS
+    } else if has_messages {
+        FORMAT_WITH_MESSAGES
+    } else {
+        FORMAT
+    })
 }
 
 fn unreadable(error: StoreError) -> Failure {
@@ -78,19 +102,13 @@ async fn has_versions(states: &SavedStates) -> Result<bool> {
     Ok(!page.is_empty())
 }
 
-/// Returns their number.
 async fn print_states(out: &Output, scope: &str, states: &SavedStates) -> Result<usize> {
-    let (mut page, mut count) = (states.page(None).await?, 0);
-    while let Some(last) = page.last().filter(|_| !out.is_closed()) {
-        count += page.len();
-        for state in &page {
-            let mut line = line("state", scope, state.id(), state.bytes());
-            state_lines::complete(&mut line, state);
-            out.json(&line)?;
-        }
-        page = states.page(Some(last.id())).await?;
-    }
-    Ok(count)
+    let line = |state: &SavedState| {
+        let mut line = line("state", scope, state.id(), state.bytes());
+        state_lines::complete(&mut line, state);
+        line
+    };
+    print_pages(out, async |after: Option<&SavedState>| states.page(after.map(SavedState::id)).await, line).await
 }
 
 /// Returns their number.
@@ -105,4 +123,35 @@ async fn print_messages(out: &Output, scope: &str, mut cursor: Cursor) -> Result
         count += 1;
     }
     Ok(count)
+}
+
+/// Prints all pages of a listing, and returns the number of their lines.
+async fn print_pages<T>(
+    out: &Output,
+    page: impl AsyncFn(Option<&T>) -> std::result::Result<Vec<T>, StoreError>,
+    line: impl Fn(&T) -> Value,
+) -> Result<usize> {
+    let (mut items, mut count) = (page(None).await?, 0);
+    while let Some(last) = items.last().filter(|_| !out.is_closed()) {
+        count += items.len();
+        items.iter().try_for_each(|item| out.json(&line(item)))?;
+        items = page(Some(last)).await?;
+    }
+    Ok(count)
+}
+
+async fn print_rows(out: &Output, scope: &str, rows: &StoredRows) -> Result<usize> {
+    let line = |row: &StoredRow| {
+        let mut line = bare_line("row", scope, row.actor());
+        row_lines::complete(&mut line, row);
+        line
+    };
+    print_pages(out, async |after| rows.page(None, after).await, line).await
+}
+
+async fn print_keys_and_outside(out: &Output, scope: &str, messages: &PendingMessages) -> Result<usize> {
+    let keys = async |after: Option<&StoredKey>| messages.keys(after).await;
+    let outside = async |after: Option<&OutsideMessage>| messages.outside(after).await;
+    Ok(print_pages(out, keys, |key| line("key", scope, key.to(), &key.to_bytes())).await?
+        + print_pages(out, outside, |it| line("outside_message", scope, it.to(), &it.to_bytes())).await?)
 }

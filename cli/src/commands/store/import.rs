@@ -3,14 +3,16 @@
 mod messages;
 mod progress;
 mod records;
+mod states;
 
 use std::collections::BTreeMap;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
 use base64ct::{Base64, Encoding};
-use haulout::messages::PendingMessage;
-use haulout::{ChildId, DeleteStateError, SavedStates, Store, StoredChild};
+use haulout::actor::StoredRow;
+use haulout::messages::{OutsideMessage, PendingMessage, StoredKey};
+use haulout::{ChildId, Store, StoredChild};
 use haulout_console::json::{exported_message, from_hex, id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -18,7 +20,9 @@ use tokio::task::JoinSet;
 use self::messages::ScopeMessages;
 use self::progress::Progress;
 use self::records::Records;
-use super::export::{FORMAT, FORMAT_WITH_VERSIONS};
+use self::states::{Put, put};
+use super::export::{FORMAT, FORMAT_WITH_ROWS};
+use super::row_lines;
 use super::state_lines::{ImportedState, VERSIONED};
 use crate::arguments::ImportMessages;
 use crate::failure::{Exit, Failure, Result};
@@ -36,6 +40,9 @@ pub(super) enum Entry {
     State(ChildId, ImportedState),
     Child(StoredChild),
     Message(PendingMessage),
+    Row(StoredRow),
+    Key(StoredKey),
+    Outside(OutsideMessage),
     /// The scope has changed during an export by 0.1.3, which read no snapshot.
     Changed,
 }
@@ -61,7 +68,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse(&line).map_err(in_line)?;
         match line["type"].as_str() {
-            Some("begin") if !(FORMAT..=FORMAT_WITH_VERSIONS).any(|format| line["format"] == format) => {
+            Some("begin") if !(FORMAT..=FORMAT_WITH_ROWS).any(|format| line["format"] == format) => {
                 return Err(failed(&"is of a later haulout: use that version"));
             }
             Some("begin") if line["cluster"] != cluster => {
@@ -118,7 +125,14 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
             Entry::Message(message)
         }
         (Some("state" | VERSIONED), bytes) => Entry::State(id, ImportedState::read(line, bytes)?),
-        _ => return Err("is not a state, a child or a message".into()),
+        (Some("row"), _) => Entry::Row(row_lines::read(line, id)?),
+        (Some("key"), bytes) => {
+            Entry::Key(bytes.and_then(|it| StoredKey::from_bytes(id, &it)).ok_or("has a damaged key")?)
+        }
+        (Some("outside_message"), bytes) => {
+            Entry::Outside(bytes.and_then(|it| OutsideMessage::from_bytes(id, &it)).ok_or("has a damaged message")?)
+        }
+        _ => return Err("is not a state, a child or a message, nor a row or a key".into()),
     };
     Ok((scope.into(), entry))
 }
@@ -127,33 +141,85 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
 struct Tally {
     /// Of states, of children and of messages.
     written: [usize; 3],
+    rows: usize,
+    keys: usize,
     unchanged: usize,
     /// The scope, the id, and why it was left out.
     left_out: Vec<(String, ChildId, &'static str)>,
 }
 
-enum Put {
-    /// With a reason why its type may not be able to read it.
-    Written(Option<String>),
-    Unchanged,
-    LeftOut(&'static str),
+/// The entries of a file, by their scope.
+#[derive(Default)]
+struct Sorted {
+    states: BTreeMap<(String, ChildId), ImportedState>,
+    rows: BTreeMap<(String, ChildId), Vec<StoredRow>>,
+    children: BTreeMap<String, Vec<StoredChild>>,
+    messages: BTreeMap<String, ScopeMessages>,
 }
 
-async fn put(states: SavedStates, id: &ChildId, mut state: ImportedState, overwrites: bool) -> Result<Put> {
-    if let Some(stored) = states.get(id.as_bytes()).await? {
-        state = match state.replacing(&stored) {
-            Ok(state) if state.bytes == stored.bytes() => return Ok(Put::Unchanged),
-            Ok(state) if overwrites => state,
-            Ok(_) => return Ok(Put::LeftOut("the store has another state: add --overwrite to replace it")),
-            Err(why) => return Ok(Put::LeftOut(why)),
-        };
-    }
-    Ok(match states.put(id, state.bytes).await {
-        Err(DeleteStateError::Locked) => {
-            Put::LeftOut("a node holds the lock of this exclusive child: terminate it first")
+impl Sorted {
+    fn new(entries: Vec<(String, Entry)>) -> Result<Sorted> {
+        let mut all = Sorted::default();
+        for (scope, entry) in entries {
+            let of_scope = all.messages.entry(scope.clone()).or_default();
+            match entry {
+                Entry::State(id, state) => {
+                    // The rows follow their state, so these are of an earlier export.
+                    if all.states.insert((scope.clone(), id.clone()), state).is_some() {
+                        of_scope.has_repeated_states = true;
+                        all.rows.remove(&(scope, id));
+                    }
+                }
+                Entry::Row(row) => all.rows.entry((scope, row.actor().clone())).or_default().push(row),
+                Entry::Child(child) => all.children.entry(scope).or_default().push(child),
+                Entry::Message(message) => of_scope.push(message),
+                Entry::Key(key) => of_scope.keys.push(key),
+                Entry::Outside(message) => of_scope.outside.push(message),
+                Entry::Changed => of_scope.has_changed = true,
+            }
         }
-        result => result.map(|()| Put::Written(state.doubt))?,
-    })
+        match all.rows.keys().find(|of| !all.states.contains_key(of)) {
+            Some((_, id)) => Err(Failure::usage(format_args!(
+                "nothing was imported, because the file has rows of {} and not its state: add that, and all its rows",
+                id_text(id)
+            ))),
+            None => Ok(all),
+        }
+    }
+}
+
+async fn import_states(
+    out: &Output,
+    (store, cluster): (&Store, &str),
+    all: &mut Sorted,
+    overwrites: bool,
+) -> Result<Tally> {
+    let (mut writes, mut progress, total) = (JoinSet::new(), Progress::new(out), all.states.len());
+    let mut tally = Tally::default();
+    progress.begin(total, "states");
+    loop {
+        while writes.len() < CONCURRENT_MAX
+            && let Some((of, state)) = all.states.pop_first()
+        {
+            let (rows, (scope, id)) = (all.rows.remove(&of).unwrap_or_default(), of);
+            let (to, count) = ((store.saved_states(cluster, &scope), store.rows(cluster, &scope)), rows.len());
+            writes.spawn(async move { (put(to, &id, (state, rows), overwrites).await, scope, id, count) });
+        }
+        let Some(ended) = writes.join_next().await else { return Ok(tally) };
+        let (result, scope, id, rows) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
+        match result? {
+            Put::Written(doubt) => {
+                if let Some(doubt) = doubt {
+                    out.note(format_args!("In {}, {doubt}. Check with haulout describe that it loads.", id_text(&id)));
+                }
+                (tally.written[0], tally.rows) = (tally.written[0] + 1, tally.rows + rows);
+                all.messages.entry(scope).or_default().has_new_states = true;
+            }
+            Put::Unchanged => tally.unchanged += 1 + rows,
+            Put::LeftOut(why) => tally.left_out.push((scope, id, why)),
+        }
+        progress.report(format_args!("States: {} of {total}.", total - all.states.len() - writes.len()));
+    }
 }
 
 pub(super) async fn import(
@@ -163,45 +229,13 @@ pub(super) async fn import(
     overwrites: bool,
     choice: Option<ImportMessages>,
 ) -> Result {
-    let (mut states, mut children, mut tally) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new(), Tally::default());
-    let mut messages = BTreeMap::<_, ScopeMessages>::new();
-    for (scope, entry) in entries {
-        let of_scope = messages.entry(scope.clone()).or_default();
-        match entry {
-            Entry::State(id, state) => of_scope.has_repeated_states |= states.insert((scope, id), state).is_some(),
-            Entry::Child(child) => children.entry(scope).or_default().push(child),
-            Entry::Message(message) => of_scope.push(message),
-            Entry::Changed => of_scope.has_changed = true,
-        }
-    }
-    for (scope, messages) in &mut messages {
+    let mut all = Sorted::new(entries)?;
+    for (scope, messages) in &mut all.messages {
         messages.check((store, cluster), scope, choice).await?;
     }
     // States first, because live nodes start a child as soon as it is there.
-    let (mut writes, mut progress, total) = (JoinSet::new(), Progress::new(out), states.len());
-    progress.begin(total, "states");
-    loop {
-        while writes.len() < CONCURRENT_MAX
-            && let Some(((scope, id), state)) = states.pop_first()
-        {
-            let states = store.saved_states(cluster, &scope);
-            writes.spawn(async move { (put(states, &id, state, overwrites).await, scope, id) });
-        }
-        let Some(ended) = writes.join_next().await else { break };
-        let (result, scope, id) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
-        match result? {
-            Put::Written(doubt) => {
-                if let Some(doubt) = doubt {
-                    out.note(format_args!("In {}, {doubt}. Check with haulout describe that it loads.", id_text(&id)));
-                }
-                tally.written[0] += 1;
-                messages.entry(scope).or_default().has_new_states = true;
-            }
-            Put::Unchanged => tally.unchanged += 1,
-            Put::LeftOut(why) => tally.left_out.push((scope, id, why)),
-        }
-        progress.report(format_args!("States: {} of {total}.", total - states.len() - writes.len()));
-    }
+    let mut tally = import_states(out, (store, cluster), &mut all, overwrites).await?;
+    let (Sorted { children, messages, .. }, progress) = (all, Progress::new(out));
     for (scope, messages) in messages {
         messages.import(out, store.messages(cluster, &scope), &scope, &mut tally).await?;
     }
@@ -222,15 +256,19 @@ pub(super) async fn import(
     report(out, tally)
 }
 
-fn report(out: &Output, Tally { written: [states, children, messages], unchanged, mut left_out }: Tally) -> Result {
+fn report(
+    out: &Output,
+    Tally { written: [states, children, messages], rows, keys, unchanged, mut left_out }: Tally,
+) -> Result {
     left_out.sort();
-    let of_messages = if messages > 0 { format!(", messages: {messages}") } else { String::new() };
+    let others = [("messages", messages), ("rows", rows), ("keys", keys)].into_iter().filter(|(_, count)| *count > 0);
+    let others: String = others.map(|(name, count)| format!(", {name}: {count}")).collect();
     let listed: Value =
         left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id_json(id), "reason": why})).collect();
     out.either(
-        &json!({"states": states, "children": children, "messages": messages, "unchanged": unchanged, "left_out": listed}),
+        &json!({"states": states, "children": children, "messages": messages, "rows": rows, "keys": keys, "unchanged": unchanged, "left_out": listed}),
         format_args!(
-            "Imported states: {states}, children: {children}{of_messages}. Unchanged: {unchanged}. Left out: {}.",
+            "Imported states: {states}, children: {children}{others}. Unchanged: {unchanged}. Left out: {}.",
             left_out.len()
         ),
     )?;

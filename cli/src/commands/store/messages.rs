@@ -1,11 +1,12 @@
 //! `messages`.
 
+mod send;
 mod summary;
 
 use std::collections::BTreeSet;
 use std::io;
 
-use haulout::messages::{MessageId, PendingMessage, PendingMessages};
+use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages};
 use haulout::{ChildId, StoreError};
 use haulout_console::json::{self, Lenient};
 use serde_json::json;
@@ -19,6 +20,11 @@ use crate::output::{Output, clock, row, span};
 
 /// A list that is cut ends with a summary of this many messages at most, so that it stays quick in a large store.
 const SUMMARIZED_MAX: usize = 20_000;
+
+async fn open(context: &Context, database: Database) -> Result<PendingMessages> {
+    let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+    Ok(store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?))
+}
 
 /// Reads messages by due time, with one page in memory.
 pub(super) struct Cursor {
@@ -40,8 +46,7 @@ impl Cursor {
 
     async fn open(context: &Context, filter: MessageFilter, database: Database) -> Result<Self> {
         let to = filter.child.map(|id| context.id(&id)).transpose()?;
-        let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
-        let messages = store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?);
+        let messages = open(context, database).await?;
         Ok(Cursor {
             to,
             request: filter.request,
@@ -106,6 +111,7 @@ impl Cursor {
 pub(in crate::commands) async fn run(context: &Context, command: Messages) -> Result {
     let (out, deletes) = (&context.out, matches!(command, Messages::Delete { .. }));
     match command {
+        Messages::Send(message) => send::run(context, message).await,
         Messages::List { filter, summary: true, database, .. } => {
             list_summary(out, Cursor::open(context, filter, database).await?).await
         }
@@ -183,7 +189,20 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
     } else if count == 0 && !is_quiet {
         out.text(cursor.none_found())?;
     }
+    note_outside(out, &cursor.messages).await;
     Ok(Exit::Fine)
+}
+
+/// Messages from outside have no id until a node has moved them, so they are only counted. A role may lack the right to do that.
+async fn note_outside(out: &Output, messages: &PendingMessages) {
+    let waiting = messages.outside(None).await.unwrap_or_default();
+    if let Some(since) = waiting.first().and_then(OutsideMessage::sent) {
+        out.note(format_args!(
+            "Not listed: at least {} from outside, waiting since {} UTC for a node that has opted in.",
+            waiting.len(),
+            clock(since)
+        ));
+    }
 }
 
 pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<()> {

@@ -58,3 +58,16 @@ async fn children_are_found_and_shown_exactly() {
     browser.shows("SAVED STATE Not available").await;
     assert_eq!(browser.errors, [Value::Null; 0]);
 }
+
+#[tokio::test]
+#[ignore = "needs chromium"]
+async fn the_page_of_an_actor_shows_its_first_rows_as_text() {
+    let mut cluster = Cluster::without_nodes();
+    cluster.add("node-a", "diaries").await;
+    cluster.run(r#"haulout call --actor diary/ann write '{"text": "<b>x</b>", "times": 11}'"#).await.expect(0, &[]);
+    let ((_console, urls), mut browser) =
+        (start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
+    browser.open(&format!("{}#/child?id=diary/ann", urls["url"].as_str().unwrap())).await;
+    browser.shows(r#"10 "<b>x</b>" These are the first 10."#).await;
+    assert_eq!(browser.errors, [Value::Null; 0]);
+}

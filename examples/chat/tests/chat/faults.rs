@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use haulout::actor::{Actor, ActorRef};
-use haulout::testing::{Cluster, Host, Test, seeds};
-use haulout::{BoxError, ChildContext, Supervisor};
+use haulout::testing::{Cluster, Host, seeds};
+use haulout::{BoxError, Supervisor};
 
 use crate::next_room;
-use crate::room::{Follow, Message, Post, Room};
+use crate::room::{Follow, MESSAGES, Post, Room};
 
 async fn service<R: Actor>(host: Host) -> Result<Supervisor, BoxError> {
     Ok(host.scope("chat").await?.actor::<R>().join().await?)
@@ -17,8 +17,8 @@ async fn lobby(cluster: &Cluster) -> Result<ActorRef<Room>, BoxError> {
     Ok(cluster.client("chat").await?.actor("lobby"))
 }
 
-fn post(key: u64) -> Post {
-    Post { key: key.to_string(), text: "hello".into() }
+fn post(number: u64) -> Post {
+    Post { text: number.to_string() }
 }
 
 #[test]
@@ -36,30 +36,30 @@ fn a_post_survives_a_crash_and_a_deploy() {
         cluster.start(3, service::<Room>).await?;
         let lobby = lobby(&cluster).await?;
         cluster.store().crash_after_next_save("room/lobby");
-        assert_eq!(lobby.call(post(1)).await?.number, 1);
+        assert_eq!(lobby.call(post(1)).key(1).await?.number, 1);
         cluster.deploy(service::<next_room::Room>).await?;
         assert_eq!(lobby.call(post(2)).await?.number, 2);
         let first = lobby.subscribe(Follow { after: 0 }).await?.next().await.ok_or("no message")??;
-        assert_eq!(first.key, "1");
+        assert_eq!(first.text, "1");
         assert_eq!([cluster.failures(), cluster.unhandled()].concat(), [""; 0]);
         Ok(())
     });
 }
 
-async fn each_post_is_saved_once(cluster: Cluster) -> Result<(), BoxError> {
+pub(crate) async fn each_post_is_saved_once(cluster: Cluster) -> Result<(), BoxError> {
     let (lobby, mut posted, mut acknowledged) = (lobby(&cluster).await?, 0, Vec::new());
     let posting = async {
         while acknowledged.len() < 30 && posted < 100 {
-            acknowledged.extend(lobby.call(post(posted)).await.is_ok().then_some(posted));
+            acknowledged.extend(lobby.call(post(posted)).key(posted).await.is_ok().then_some(posted));
             posted += 1;
             cluster.advance(Duration::from_millis(cluster.random(0..1_500))).await;
         }
     };
     tokio::join!(cluster.chaos(Duration::from_secs(20)), posting);
     assert_eq!(acknowledged.len(), 30, "room/lobby has failed too many posts");
-    let room: Room = cluster.store().saved("room/lobby")?.unwrap_or_default();
+    let rows = cluster.store().rows("room/lobby", MESSAGES);
     for key in 0..posted {
-        let times = room.messages.iter().filter(|message| message.key == key.to_string()).count();
+        let times = rows.iter().filter(|(_, message)| message.text == key.to_string()).count();
         assert!(times > 0 || !acknowledged.contains(&key), "room/lobby has lost post {key}");
         assert!(times < 2, "room/lobby has doubled post {key}");
     }
@@ -75,60 +75,18 @@ fn posts_survive_chaos() {
     });
 }
 
-/// A room with a loop of its own and a planted bug: it replies before it saves, or else it ignores the keys of posts.
-async fn faulty_room(ctx: ChildContext, replies_early: bool) -> Result<(), BoxError> {
-    let (mut history, mut inbox) = (ctx.load::<Room>().await?.unwrap_or_default(), ctx.inbox());
-    while let Some((Post { key, text }, reply)) = inbox.next().await.and_then(|mut received| received.read()) {
-        let message = Message { number: history.messages.len() as u64 + 1, key, text };
-        if replies_early {
-            history.messages.retain(|known| known.key != message.key);
-            history.messages.push_back(message.clone());
-            reply.send(message);
-            ctx.save(&history).await?;
-        } else {
-            history.messages.push_back(message.clone());
-            ctx.save(&history).await?;
-            reply.send(message);
-        }
-    }
-    Ok(())
-}
-
-fn find_failure(replies_early: bool) -> String {
-    let service = async move |host: Host| {
-        Ok(host.scope("chat").await?.kind_fn("room", move |ctx, _| faulty_room(ctx, replies_early)).join().await?)
-    };
-    let report = Test::new().find_failure(0..100, async |cluster| {
-        cluster.start(3, service).await?;
-        each_post_is_saved_once(cluster).await
-    });
-    report.inspect(|report| println!("{report}")).expect("a failure").failure().unwrap_or_default().into()
-}
-
 #[test]
-fn chaos_finds_a_reply_before_the_save() {
-    assert!(find_failure(true).contains("has lost"));
-}
-
-#[test]
-fn chaos_finds_a_missing_idempotency_key() {
-    assert!(find_failure(false).contains("has doubled"));
-}
-
-#[test]
-fn chaos_finds_a_room_that_refuses_every_post() {
-    async fn closed_room(ctx: ChildContext) -> Result<(), BoxError> {
-        let mut inbox = ctx.inbox();
-        while let Some(received) = inbox.next().await {
-            received.refuse("it is closed");
-        }
+fn the_messages_of_a_version_without_a_table_are_kept() {
+    seeds(1, async |cluster| {
+        let states = cluster.store().handle().saved_states(&cluster.config().cluster, "chat");
+        // MessagePack for {"messages": [{"number": 7, "key": "k", "text": "old"}]}.
+        let old = &b"\x81\xa8messages\x91\x83\xa6number\x07\xa3key\xa1k\xa4text\xa3old"[..];
+        states.put(&haulout::ChildId::new("room/lobby")?, old).await?;
+        cluster.start(1, service::<Room>).await?;
+        let lobby = lobby(&cluster).await?;
+        assert_eq!(lobby.subscribe(Follow { after: 0 }).await?.next().await.ok_or("no message")??.text, "old");
+        assert_eq!(lobby.call(post(1)).await?.number, 8);
+        assert_eq!(cluster.store().rows("room/lobby", MESSAGES).len(), 2);
         Ok(())
-    }
-    let service =
-        async |host: Host| Ok(host.scope("chat").await?.kind_fn("room", |ctx, _| closed_room(ctx)).join().await?);
-    let report = Test::new().find_failure(0..1, async |cluster| {
-        cluster.start(1, service).await?;
-        each_post_is_saved_once(cluster).await
     });
-    assert!(report.expect("a failure").failure().unwrap_or_default().contains("has failed too many posts"));
 }

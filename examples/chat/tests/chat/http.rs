@@ -21,16 +21,16 @@ pub(crate) async fn request(addr: SocketAddr, line: &str, header: &str, body: &s
     if status.contains(" 200 ") { Ok(lines) } else { Err(format!("{status}: {:?}", lines.next_line().await?).into()) }
 }
 
-/// The number and the key of a message.
+/// The number and the text of a message.
 pub(crate) type Message = (u64, String);
 
 fn parse(json: &str) -> Result<Message, BoxError> {
     let message: Value = serde_json::from_str(json)?;
-    Ok((message["number"].as_u64().ok_or("no number")?, message["key"].as_str().ok_or("no key")?.to_owned()))
+    Ok((message["number"].as_u64().ok_or("no number")?, message["text"].as_str().ok_or("no text")?.to_owned()))
 }
 
 pub(crate) async fn post(addr: SocketAddr, room: usize, key: &str) -> Result<Message, BoxError> {
-    let body = serde_json::json!({ "key": key, "text": "hello", "author": "a test" }).to_string();
+    let body = serde_json::json!({ "key": key, "text": key, "author": "a test" }).to_string();
     let mut response =
         request(addr, &format!("POST /rooms/{room}/messages"), "content-type: application/json", &body).await?;
     parse(&response.next_line().await?.ok_or("no body")?)

@@ -4,6 +4,7 @@ mod faults;
 mod http;
 #[path = "../next/room.rs"]
 mod next_room;
+mod planted;
 #[path = "../../src/room.rs"]
 mod room;
 mod tutorial;
@@ -97,7 +98,7 @@ impl Service {
         let history = self.history(room).await;
         assert!(history.iter().map(|(number, _)| *number).eq(1..=history.len() as u64), "room {room}: {history:?}");
         assert_eq!(
-            history.iter().map(|(_, key)| key).collect::<BTreeSet<_>>().len(),
+            history.iter().map(|(_, text)| text).collect::<BTreeSet<_>>().len(),
             history.len(),
             "a message is doubled"
         );

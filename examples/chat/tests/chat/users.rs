@@ -68,8 +68,7 @@ impl Users {
     }
 
     async fn write(self, writer: usize) {
-        // Few enough that no room drops a message.
-        for count in (0..800).take_while(|_| !self.records().is_over) {
+        for count in (0..5_000).take_while(|_| !self.records().is_over) {
             let room = if count % 2 == 0 { (writer + count / 2) % 4 } else { (writer * 19 + count * 7) % ROOMS };
             let key = format!("{writer}-{count}");
             loop {

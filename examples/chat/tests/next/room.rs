@@ -1,17 +1,15 @@
-//! The room of `src/room.rs`, with a field added to a request, a reply and its saved state.
+//! The room of `src/room.rs`, with a field added to a request, a row and its saved state.
 
-use std::collections::VecDeque;
-
-use haulout::actor::{Actor, ActorContext, Handle, HandleStream, Streamed, Subscriber};
+use haulout::actor::{Actor, ActorContext, Handle, HandleStream, Streamed, Subscriber, Table};
 use haulout::{BoxError, Request};
 use serde::{Deserialize, Serialize};
 
-const MESSAGES_KEPT: usize = 1_000;
+const MESSAGES: Table<u64, Message> = Table::new("messages");
+/// A follower who is further behind gets this many, and asks again. So the room is never busy for long.
+const PAGE: usize = 200;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Post {
-    /// Chosen by the sender, so that a repeated post is recognised.
-    pub(crate) key: String,
     pub(crate) text: String,
     #[serde(default)]
     author: Option<String>,
@@ -19,7 +17,6 @@ pub(crate) struct Post {
 
 impl Request for Post {
     const NAME: &'static str = "post";
-    const IDEMPOTENT: bool = true;
     type Reply = Message;
 }
 
@@ -37,17 +34,19 @@ impl Request for Follow {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Message {
     pub(crate) number: u64,
-    pub(crate) key: String,
     pub(crate) text: String,
     #[serde(default)]
     author: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Room {
-    pub(crate) messages: VecDeque<Message>,
-    #[serde(default)]
+    last: u64,
     posts: u64,
+    /// Where versions without a table kept them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    messages: Vec<Message>,
 }
 
 impl Actor for Room {
@@ -55,19 +54,22 @@ impl Actor for Room {
     type Requests = (Post, Streamed<Follow>);
 }
 
-impl Handle<Post> for Room {
-    async fn handle(
-        &mut self,
-        Post { key, text, author }: Post,
-        ctx: &mut ActorContext<Self>,
-    ) -> Result<Message, BoxError> {
-        if let Some(known) = self.messages.iter().find(|message| message.key == key) {
-            return Ok(known.clone());
+impl Room {
+    fn move_old_messages(&mut self, ctx: &ActorContext<Self>) {
+        for message in self.messages.drain(..) {
+            self.last = message.number;
+            ctx.table(MESSAGES).put(&message.number, &message);
         }
-        let message = Message { number: self.messages.back().map_or(1, |last| last.number + 1), key, text, author };
-        self.messages.push_back(message.clone());
-        self.messages.drain(..self.messages.len().saturating_sub(MESSAGES_KEPT));
+    }
+}
+
+impl Handle<Post> for Room {
+    async fn handle(&mut self, Post { text, author }: Post, ctx: &mut ActorContext<Self>) -> Result<Message, BoxError> {
+        self.move_old_messages(ctx);
+        self.last += 1;
         self.posts += 1;
+        let message = Message { number: self.last, text, author };
+        ctx.table(MESSAGES).put(&message.number, &message);
         ctx.publish::<Follow>(message.clone());
         Ok(message)
     }
@@ -78,12 +80,16 @@ impl HandleStream<Follow> for Room {
         &mut self,
         Follow { after }: Follow,
         follower: &mut Subscriber<Follow>,
-        _: &mut ActorContext<Self>,
+        ctx: &mut ActorContext<Self>,
     ) -> Result<(), BoxError> {
-        for message in self.messages.iter().filter(|message| message.number > after) {
-            follower.send(message.clone()).await?;
+        self.move_old_messages(ctx);
+        let missed = ctx.table(MESSAGES).range(after.saturating_add(1)..).limit(PAGE).await?;
+        if missed.len() < PAGE {
+            follower.keep_open();
         }
-        follower.keep_open();
+        for (_, message) in missed {
+            follower.send(message).await?;
+        }
         Ok(())
     }
 }

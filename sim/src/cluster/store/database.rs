@@ -64,7 +64,7 @@ impl Cluster {
     }
 
     /// Returns what the clock of the database shows, in microseconds since 1970.
-    pub(super) fn store_clock(&self) -> u64 {
+    pub(in crate::cluster) fn store_clock(&self) -> u64 {
         let clock = CLOCK_AT_ZERO + self.now.as_nanos() / 1_000;
         TOKEN_EPOCH + clock.saturating_add_signed(self.stores.databases.clock_offset_us)
     }
@@ -101,11 +101,9 @@ impl Cluster {
     }
 
     /// Carries out an operation on those tables, whatever the faults.
-    pub(super) fn execute_for_operator(&mut self, operation: &Operation) {
+    pub(in crate::cluster) fn execute_for_operator(&mut self, operation: &Operation) -> Option<Answer> {
         let (scope, clock, databases) = (self.scope(), self.store_clock() - TOKEN_EPOCH, &mut self.stores.databases);
-        if let Some(store) = databases.main.and_then(|id| databases.by_id.get_mut(&id)) {
-            store.execute(scope, (clock, self.options.sabotage), operation);
-        }
+        Some(databases.by_id.get_mut(&databases.main?)?.execute(scope, (clock, self.options.sabotage), operation))
     }
 
     /// Carries out a request that an instance has sent at `sent`.

@@ -8,7 +8,7 @@ use haulout::proto::store::messages::{Commit, Edit, MessageId, MessageRow, micro
 use haulout::proto::store::{Answer, Basis, Erased, Operation, Save, Saved};
 use haulout::proto::{ScopeId, Time};
 
-use crate::checker::message_log::{Books, Fetch, Transaction, index_of};
+use crate::checker::message_log::{Books, Fetch, TABLE, Transaction, index_in, index_of};
 use crate::cluster::Cluster;
 
 /// The longest time between two claims of a child.
@@ -42,7 +42,7 @@ impl Cluster {
         operation: &Operation,
         execute: impl FnOnce(&mut Self) -> Answer,
     ) -> Answer {
-        use Operation::{Claim, Commit, Erase, Forget, Load, Save};
+        use Operation::{Claim, Commit, Erase, Forget, Load, Move, Save, Sweep};
         if self.messages.sent.is_empty() || scope != self.scope() {
             return execute(self);
         }
@@ -52,11 +52,19 @@ impl Cluster {
             let token = |basis| if let Basis::Token { token, .. } = basis { Some(token) } else { None };
             self.messages.late_loads.extend(loads.iter().filter_map(|load| token(load.basis)));
         }
-        if !matches!(operation, Commit(_) | Save(_) | Erase { .. } | Forget(_) | Claim { .. }) {
+        if !matches!(
+            operation,
+            Commit(_) | Save(_) | Erase { .. } | Forget(_) | Claim { .. } | Move { .. } | Sweep { .. }
+        ) {
             return execute(self);
         }
+        let (waiting, whole) = (self.waiting_outside(), self.accounts_with_right_rows(operation));
         let (before, answer, after) = (self.read_accounts(operation), execute(self), self.read_accounts(operation));
+        let (left, still_whole) = (self.waiting_outside().len(), self.accounts_with_right_rows(operation));
         let transaction = Transaction {
+            moved: waiting[..waiting.len() - left].to_vec(),
+            with_right_rows: whole.len(),
+            wrong_rows: whole.into_iter().find(|id| !still_whole.contains(id)),
             at: self.now,
             released: self.record_answer(&before.0, operation, &answer),
             pending: [before.0, after.0],
@@ -68,7 +76,30 @@ impl Cluster {
         answer
     }
 
-    fn is_restore_hidden(&self, token: u64) -> bool {
+    /// Returns the messages from outside that are not moved yet, the oldest first.
+    fn waiting_outside(&mut self) -> Vec<usize> {
+        self.main_tables().actors.outside().values().map(|row| index_in(&row.body)).collect()
+    }
+
+    /// Returns the accounts that a request may change, and whose stored rows are those of their stored state.
+    fn accounts_with_right_rows(&mut self, operation: &Operation) -> Vec<ChildId> {
+        let mut ids = match operation {
+            Operation::Sweep { .. } | Operation::Erase { .. } => {
+                Vec::from_iter(self.messages.with_rows.iter().cloned())
+            }
+            _ => saves_of(operation).iter().map(|save| save.key.id().clone()).collect(),
+        };
+        ids.retain(|id| self.messages.with_rows.contains(id));
+        let tables = self.main_tables();
+        ids.retain(|id| {
+            let key = ChildKey::new(id.clone());
+            let books = tables.slots.get(&key).and_then(|(_, state)| Books::decode(state.as_ref()?));
+            tables.actors.of(&key, TABLE).cloned().unwrap_or_default() == books.unwrap_or_default().rows()
+        });
+        ids
+    }
+
+    pub(in crate::cluster) fn is_restore_hidden(&self, token: u64) -> bool {
         let log = &self.stores.log;
         self.messages.late_loads.contains(&token)
             || !log.restores.is_empty() && log.issues.iter().filter(|issue| issue.token == token).count() > 1
@@ -193,8 +224,10 @@ impl Cluster {
             let is_late = |row: &&MessageRow| {
                 now > row.next_at.max(from) + micros(healing + WAKE_MAX) || row.attempts > ATTEMPTS_MAX
             };
-            let late: Vec<usize> = awaited.iter().filter(is_late).map(index_of).collect();
-            if awaited.is_empty() || !late.is_empty() {
+            let mut late: Vec<usize> = awaited.iter().filter(is_late).map(index_of).collect();
+            let waiting = self.waiting_outside();
+            late.extend(waiting.iter().filter(|_| now > from + micros(healing + WAKE_MAX)));
+            if awaited.is_empty() && waiting.is_empty() || !late.is_empty() {
                 self.messages.undelivered = Some(late);
                 return others.iter().for_each(|row| self.edit_messages(row.to.id(), Edit::Delete));
             }

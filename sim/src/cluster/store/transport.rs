@@ -73,8 +73,9 @@ impl StorePath {
 }
 
 fn is_for_states(operation: &Operation) -> bool {
-    use Operation::{Claim, Commit, Erase, Forget, Load, Probe, Save};
+    use Operation::{Claim, Commit, Erase, Forget, Load, Move, Probe, ReadRows, Save, Sweep};
     matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Claim { .. })
+        || matches!(operation, ReadRows(_) | Sweep { .. } | Move { .. })
 }
 
 /// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.
@@ -188,7 +189,11 @@ impl Cluster {
         self.trace.numbered(self.now, node, "store request", request.ticket, &request.operation);
         if !matches!(
             request.operation,
-            Operation::Load { .. } | Operation::Save(_) | Operation::Commit(_) | Operation::Forget(_)
+            Operation::Load { .. }
+                | Operation::Save(_)
+                | Operation::Commit(_)
+                | Operation::Forget(_)
+                | Operation::ReadRows(_)
         ) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
         }

@@ -188,6 +188,9 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::CancelsReachFetched, include_str!("../../../regressions/alarms-are-cancelled.toml")),
     (Rule::DeletesCancelAlarms, include_str!("../../../regressions/alarms-are-cancelled.toml")),
     (Rule::LoadsVoidDeliveries, include_str!("../../../regressions/message-is-kept-across-a-load.toml")),
+    (Rule::ReadsAreFenced, include_str!("../../../regressions/rows-are-written-from-both-sides.toml")),
+    (Rule::ReadsNoticeRestores, include_str!("../../../regressions/rows-are-deleted-and-restored.toml")),
+    (Rule::KeysOutlastCopies, include_str!("../../../regressions/outside-copy-waits-through-a-rollback.toml")),
     (Rule::GracesAreLimited, include_str!("../../../regressions/on-demand-jobs-meet-a-join-and-a-leave.toml")),
     (Rule::UnwantedGracesEnd, include_str!("../../../regressions/on-demand-job-stays-when-its-new-owner-leaves.toml")),
 ];
@@ -230,6 +233,11 @@ pub(super) const QUICK: &[Rule] = &[
     Rule::ClaimsOnlyPostpone,
     Rule::WakesCoverFetched,
     Rule::MessagesPreventIdle,
+    Rule::RowsAreFenced,
+    Rule::DeletesDropTables,
+    Rule::KeysStopRepeats,
+    Rule::LateSendsAreRefused,
+    Rule::ClaimsReportOutside,
 ];
 
 #[cfg(test)]

@@ -230,7 +230,7 @@ const ON_DEMAND: &[Rule] = &[
 /// Rules for what operators do.
 const PLANS: &[Rule] = &[Rule::PlansKeepStayingChildren, Rule::DrainedNodesAreNotAwaited, Rule::RestartNeedsOwner];
 
-/// Rules for durable messages and alarms.
+/// Rules for durable messages, alarms, the rows of actors and messages from outside.
 const MESSAGES: &[Rule] = &[
     Rule::MessagesAreFenced,
     Rule::RepeatsChangeNoMessages,
@@ -256,6 +256,14 @@ const MESSAGES: &[Rule] = &[
     Rule::KindsKnockApart,
     Rule::CallersGoFirst,
     Rule::ClaimsSweep,
+    Rule::RowsAreFenced,
+    Rule::DeletesDropTables,
+    Rule::ReadsAreFenced,
+    Rule::ReadsNoticeRestores,
+    Rule::KeysStopRepeats,
+    Rule::KeysOutlastCopies,
+    Rule::LateSendsAreRefused,
+    Rule::ClaimsReportOutside,
 ];
 
 #[cfg(test)]

@@ -111,6 +111,14 @@ const MESSAGES: &[Mutant] = &[
     ("messages-arrive", Rule::ClaimsSweep, "message-is-retried-behind-the-cursor"),
     ("knocks-are-understood", Rule::KnocksNeedCapability, "message-waits-for-an-upgrade"),
     ("messages-arrive", Rule::UncalledRunsFetch, "message-to-a-child-that-starts-slowly"),
+    ("rows-match-state", Rule::RowsAreFenced, "rows-are-written-from-both-sides"),
+    ("reads-match-state", Rule::ReadsAreFenced, "rows-are-written-from-both-sides"),
+    ("rows-match-state", Rule::DeletesDropTables, "rows-are-deleted-and-restored"),
+    ("reads-match-state", Rule::ReadsNoticeRestores, "rows-are-deleted-and-restored"),
+    ("messages-count-once", Rule::KeysStopRepeats, "outside-messages-are-sent-twice"),
+    ("messages-count-once", Rule::LateSendsAreRefused, "outside-messages-are-sent-twice"),
+    ("messages-arrive", Rule::ClaimsReportOutside, "outside-messages-are-sent-twice"),
+    ("messages-count-once", Rule::KeysOutlastCopies, "outside-copy-waits-through-a-rollback"),
 ];
 
 fn is_detected(&(invariant, rule, name): &Mutant) -> bool {

@@ -145,7 +145,9 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
         let rate = 1.0 + f64::from(cluster.drift_ppm(node)) / 1e6;
         let renewals = rest.mul_f64(rate).div_duration_f64((lease / 10).min(Duration::from_secs(1)));
         let claims = if cluster.uses_messages(instance) { rest.mul_f64(rate).as_secs() as usize + 1 } else { 0 };
-        if cases.judges(false) && sent > renewals as usize + 1 + claims {
+        // Once a minute, or in two steps after a delete.
+        let sweeps = if cluster.sweeps(node, instance) { 2 + rest.mul_f64(rate).as_secs() as usize / 60 } else { 0 };
+        if cases.judges(false) && sent > renewals as usize + 1 + claims + sweeps {
             let detail = format!("it sent {sent} requests in {rest:?}, with a lease of {lease:?}");
             return Err(Violation::liveness("store-rests", cluster.now(), detail).on(node));
         }

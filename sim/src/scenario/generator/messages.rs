@@ -8,7 +8,7 @@ use super::store::{exclusive_option, pick};
 use super::{Draw, round};
 use crate::base::random::{Random, Range};
 use crate::cluster::{ACCOUNT, STORE};
-use crate::scenario::store::MESSAGES_LABEL;
+use crate::scenario::store::{MESSAGES_LABEL, OUTSIDE_LABEL};
 use crate::scenario::{AccountStep, Act, Action, MessagePlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
 /// An alarm with this delay outlasts the run.
@@ -33,13 +33,19 @@ impl Draw {
             // Both sides of a lasting partition would keep taking an account from each other.
             scenario.end.cut_off.clear();
         }
-        set_messages_label(&mut scenario, STORE_HOST, Duration::ZERO);
+        set_label(&mut scenario, STORE_HOST, (MESSAGES_LABEL, Duration::ZERO));
         if setup.faults == Faults::All {
             self.add_faults_of_messages(&mut scenario);
         }
         let mut random = self.stream("messages: users");
-        let accounts = (0..setup.ids).map(|number| account(&setup, &mut random, number)).collect();
-        scenario.events.extend(Users { setup: &setup, accounts, random }.events(self.duration));
+        let (retention, has_rows) = (self.retention(), self.retention().is_some());
+        let accounts: Vec<_> = (0..setup.ids).map(|number| account(&setup, &mut random, (number, has_rows))).collect();
+        scenario.events.extend(Users { setup: &setup, accounts: accounts.clone(), random }.events(self.duration));
+        if let Some(retention) = retention {
+            set_label(&mut scenario, STORE_HOST, (OUTSIDE_LABEL, retention));
+            let random = self.stream("messages: senders");
+            scenario.events.extend(Users { setup: &setup, accounts, random }.sends(self.duration));
+        }
         scenario.events.sort_by_key(|timed| timed.at);
         scenario
     }
@@ -55,9 +61,15 @@ impl Draw {
             ("on_demand_max", setup.max.map_or("none".into(), |max| max.to_string())),
             ("failing", setup.has_failing.to_string()),
             ("deletes", setup.has_deletes.to_string()),
+            ("key_retention", self.retention().map_or("none".into(), span::format)),
         ];
         let options = Draw::options_of(&self.messages_scenario(), "messages", &faults);
         options.into_iter().chain(own.map(|(name, value)| (name.into(), value))).collect()
+    }
+
+    /// Returns how long keys are kept, if the accounts have rows and get messages from outside.
+    fn retention(&self) -> Option<Duration> {
+        pick(&mut self.stream("messages: outside"), &[None, None, Some(5), Some(3_600)]).map(Duration::from_secs)
     }
 
     /// Nodes of 0.1.0 can't have a store.
@@ -85,7 +97,7 @@ impl Draw {
         let (mut random, during) = (self.stream("messages: faults"), Range::new(Duration::ZERO, self.duration));
         if random.chance(0.25) {
             let at = round(random.duration(during)).min(self.duration);
-            set_messages_label(scenario, "node-0", at);
+            set_label(scenario, "node-0", (MESSAGES_LABEL, at));
             scenario.events.push(Timed::new(at, Act::leave("node-0", Duration::from_millis(100))));
         }
         for _ in 0..pick(&mut random, &[0, 0, 3]) {
@@ -96,9 +108,9 @@ impl Draw {
     }
 }
 
-fn set_messages_label(scenario: &mut Scenario, host: &str, since: Duration) {
+fn set_label(scenario: &mut Scenario, host: &str, (label, time): (&str, Duration)) {
     for host in scenario.cluster.nodes.iter_mut().filter(|node| node.name == host) {
-        host.labels.insert(MESSAGES_LABEL.into(), span::format(since));
+        host.labels.insert(label.into(), span::format(time));
     }
 }
 
@@ -109,12 +121,13 @@ struct Account {
     is_on_demand: bool,
 }
 
-fn account(setup: &Setup, random: &mut Random, number: usize) -> Account {
+fn account(setup: &Setup, random: &mut Random, (number, has_rows): (usize, bool)) -> Account {
     let is_on_demand = random.chance(0.7);
     let idle = if is_on_demand { format!("idle:{} ", span::format(setup.idle_timeout)) } else { String::new() };
+    let rows = if has_rows { "rows " } else { "" };
     let spec = SpecPlan {
         kind: KINDS[usize::from(!is_on_demand)].into(),
-        args: format!("{ACCOUNT} batch:{}ms {idle}", pick(random, &[0, 0, 10, 200])),
+        args: format!("{ACCOUNT} batch:{}ms {idle}{rows}", pick(random, &[0, 0, 10, 200])),
         node_selector: random.chance(0.3).then(exclusive_option).into_iter().collect(),
         ..SpecPlan::default()
     };
@@ -143,6 +156,25 @@ impl Users<'_> {
         while at < duration {
             events.push(self.action().at(at));
             let pause = pick(&mut self.random, &[5, 100, 100, 1_500]);
+            at += round(self.random.duration(Range::millis(1, pause)));
+        }
+        events
+    }
+
+    /// Returns the messages from outside. Most are sent twice.
+    fn sends(mut self, duration: Duration) -> Vec<Timed> {
+        let (mut events, mut at) = (Vec::new(), FORMED.min(duration / 2));
+        while at < duration {
+            let Account { id, spec, is_on_demand } = pick(&mut self.random, &self.accounts);
+            let [after, within, again] = [
+                &[None, None, None, Some(700)],
+                &[None, None, Some(50), Some(2_000)],
+                &[None, Some(1), Some(300), Some(4_000)],
+            ]
+            .map(|times| pick(&mut self.random, times).map(Duration::from_millis));
+            let message = MessagePlan { spec: is_on_demand.then_some(spec), ..self.message(id, after, 1) };
+            events.push(Action::Send { message, within, again }.at(at));
+            let pause = pick(&mut self.random, &[5, 500, 4_000]);
             at += round(self.random.duration(Range::millis(1, pause)));
         }
         events

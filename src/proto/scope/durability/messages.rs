@@ -1,13 +1,15 @@
-//! Connects the claims and knocks for durable messages with the rest of the scope.
+//! Connects the claims, knocks, moves and sweeps for durable messages and actors with the rest of the scope.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Durability;
 use crate::error::{CallError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::store::{Findings, Wakes};
+use crate::proto::scope::store::{Findings, Outside, Sweeps, Wakes};
 use crate::proto::store::Answer;
+use crate::proto::store::outside::{AcceptedKind, OutsideStatus};
 use crate::spec::{ChildId, Spec};
 
 impl Durability<'_> {
@@ -16,11 +18,26 @@ impl Durability<'_> {
         self.api.hold_ready();
     }
 
+    pub(crate) fn use_sweeps(&mut self, cx: &Context) {
+        self.store.sweeps = Some(Sweeps::new(cx.now()));
+    }
+
+    pub(crate) fn accept_outside(&mut self, kinds: Vec<AcceptedKind>, retention: Duration) {
+        self.store.wakes.get_or_insert_with(Wakes::new).reports_outside = true;
+        self.store.outside = Some(Outside::new(kinds, retention));
+    }
+
+    pub(crate) fn note_outside(&mut self, cx: &Context, status: OutsideStatus) {
+        self.store.outside.iter_mut().for_each(|outside| outside.note(cx.now(), status));
+    }
+
     /// Lets this node be ready unless it lacks the tables or the rights for messages, or is about to find that out. A rollout then stops
     /// at the first node. An outage of the store does not count, because the other nodes have it too.
     pub(super) fn check_ready(&mut self, cx: &mut Context) {
         let is_out = self.store.saves.health.has_failure() || self.state.status.refusal().is_some();
-        if self.store.wakes.as_ref().is_some_and(|it| it.refusal().is_none() && (!it.awaits_clock() || is_out)) {
+        let may_be_ready = |it: &Wakes| it.refusal().is_none() && (!it.awaits_clock() || is_out);
+        let is_held = |it: &Outside| it.holds_ready(is_out || it.channel.failing(cx.now()).is_some());
+        if self.store.wakes.as_ref().is_some_and(may_be_ready) && !self.store.outside.as_ref().is_some_and(is_held) {
             self.api.release_ready(cx);
         }
     }
@@ -33,10 +50,21 @@ impl Durability<'_> {
     pub(super) fn handle_claimed(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Some(wakes) = &mut self.store.wakes else { return };
         let sent = wakes.channel.in_flight().map_or(cx.now(), |request| request.sent);
-        wakes.handle(cx, self.table, result);
+        let outside = wakes.handle(cx, self.table, result);
         if wakes.awaits_clock() {
             let findings = self.store.saves.note_blocked(cx, sent, &wakes.channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);
+        }
+        outside.into_iter().for_each(|status| self.note_outside(cx, status));
+    }
+
+    pub(super) fn handle_moved(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let moved = self.store.outside.as_mut().and_then(|outside| outside.handle(cx, self.table, result));
+        let Some((wakes, (sent, moved))) = self.store.wakes.as_mut().zip(moved) else { return };
+        wakes.note_clock(cx, self.table, sent, moved.now);
+        wakes.note_sends(cx, self.table, moved.now, &mut moved.messages.iter().map(|(to, spec, due)| (to, spec, *due)));
+        if let Some(sweeps) = self.store.sweeps.as_mut().filter(|_| !moved.messages.is_empty()) {
+            sweeps.note_write(cx.now(), None);
         }
     }
 
@@ -46,6 +74,9 @@ impl Durability<'_> {
         for (key, exchange, committed) in &findings.commits {
             wakes.note_commit(cx, self.table, now, key, exchange);
             wakes.note_own_times(now, key, committed);
+            if let Some((sweeps, rows)) = self.store.sweeps.as_mut().zip(exchange.changes.rows.as_deref()) {
+                sweeps.note_write(cx.now(), Some(rows));
+            }
         }
     }
 

@@ -198,6 +198,10 @@ impl Runner<'_> {
             ChildEvent::Load => self.request_load(cx, key, run),
             ChildEvent::Save(state) => self.request_save(cx, key, run, Action::Save(state, None)),
             ChildEvent::Commit(state, exchange) => self.request_save(cx, key, run, Action::Save(state, Some(exchange))),
+            ChildEvent::Read(number, query) => match &mut self.store {
+                Some(store) => store.reads.push(cx.now(), (run, key), number, *query),
+                None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
+            },
             ChildEvent::HasGrace(period) => self.state.graces.insert(run, period),
             ChildEvent::WorkEnded => self.end_grace(cx, run),
             _ if self.handle_preparing(cx, key, run, &event) => {}

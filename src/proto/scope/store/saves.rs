@@ -39,6 +39,8 @@ const LOAD_BYTES_TARGET: usize = 4 << 20;
 const SMALL_SAVE_BYTES_MAX: usize = 80 << 10;
 /// What each change of a message counts towards that, beside its content.
 const ROW_BYTES: usize = 256;
+/// The same for each write to a table.
+const WRITE_BYTES: usize = 64;
 /// The most fetches in one request, which bounds its answer.
 const FETCHES_MAX: usize = 256;
 
@@ -81,7 +83,9 @@ impl Action {
                 changes.sends.len() + changes.done.len() + changes.cancels.len() + failures.len() + returns.len();
             let sent =
                 changes.sends.iter().map(|it| it.content.body.len() + it.spec.as_ref().map_or(0, |it| it.args.len()));
-            sent.sum::<usize>() + rows * ROW_BYTES + fetch.as_ref().map_or(0, |_| BYTES_TARGET / FETCHES_MAX)
+            let (writes, written) = changes.rows.as_ref().map_or((0, 0), |rows| rows.size());
+            let content = sent.sum::<usize>() + written + writes * WRITE_BYTES;
+            content + rows * ROW_BYTES + fetch.as_ref().map_or(0, |_| BYTES_TARGET / FETCHES_MAX)
         };
         state.as_ref().map_or(0, Bytes::len) + exchange.as_deref().map_or(0, of_messages)
     }
@@ -260,6 +264,11 @@ impl Saves {
     /// Returns the size of a run's state, or `None` if it has not loaded, and so has nothing to save.
     pub(crate) fn state_bytes(&self, run: RunId) -> Option<usize> {
         self.users.get(&run).filter(|user| user.is_loaded).map(|user| user.bytes)
+    }
+
+    /// W4: returns the token of a run that has loaded, and the last number that the store has confirmed to it.
+    pub(super) fn fence_of(&self, run: RunId) -> Option<(u64, u64)> {
+        self.users.get(&run).filter(|user| user.is_loaded).and_then(|user| Some((user.token?, user.confirmed)))
     }
 
     pub(crate) fn is_saving(&self, run: RunId) -> bool {

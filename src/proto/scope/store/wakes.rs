@@ -17,6 +17,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{Claimed, Committed, Exchange, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
+use crate::proto::store::outside::OutsideStatus;
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, Rule, Time};
 use crate::spec::{ChildId, Spec};
@@ -68,6 +69,8 @@ impl Starts {
 pub(crate) struct Wakes {
     pub(crate) channel: Channel,
     pub(crate) starts: Starts,
+    /// Whether claims also ask for messages from outside.
+    pub(crate) reports_outside: bool,
     /// When the last claim was sent, and for what.
     claimed: Option<Time>,
     purpose: Purpose,
@@ -97,6 +100,7 @@ impl Wakes {
         Wakes {
             channel: Channel::default(),
             starts: Starts::default(),
+            reports_outside: false,
             claimed: None,
             purpose: Purpose::Clock,
             claim_at: Time::ZERO,
@@ -178,7 +182,8 @@ impl Wakes {
             None => Purpose::Usual,
         };
         let (count_max, scan) = self.begin_scan(cx);
-        let claim = Operation::Claim { count_max, counts_overdue: self.count_at <= cx.now(), scan };
+        let (counts_overdue, reports_outside) = (self.count_at <= cx.now(), self.reports_outside);
+        let claim = Operation::Claim { count_max, counts_overdue, reports_outside, scan };
         self.claimed = Some(cx.now());
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), claim);
     }
@@ -228,8 +233,13 @@ impl Wakes {
         }
     }
 
-    /// Handles the result of a claim.
-    pub(crate) fn handle(&mut self, cx: &mut Context, table: &Table, result: Result<Answer, StoreError>) {
+    /// Handles the result of a claim. Returns what it reports of the messages from outside.
+    pub(crate) fn handle(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        result: Result<Answer, StoreError>,
+    ) -> Option<OutsideStatus> {
         let result = result.and_then(|answer| match answer {
             Answer::Claimed(claimed) => Ok(claimed),
             _ => Err(unexpected()),
@@ -237,8 +247,10 @@ impl Wakes {
         if let Err(error @ StoreError::Permission(_)) = &result {
             self.note_refusal(cx, table, error);
         }
-        let Some((sent, Claimed { now, wakes, scanned, next, overdue })) = self.channel.finish(cx, result) else {
-            return self.claim_at = cx.now();
+        let Some((sent, Claimed { now, wakes, scanned, next, overdue, outside })) = self.channel.finish(cx, result)
+        else {
+            self.claim_at = cx.now();
+            return None;
         };
         self.note_clock(cx, table, sent, now);
         self.end_scan(cx, sent, scanned, now);
@@ -248,7 +260,11 @@ impl Wakes {
             }
         }
         next.into_iter().for_each(|at| self.claim_by(at));
-        let Some((messages, oldest)) = overdue else { return };
+        overdue.into_iter().for_each(|overdue| self.note_overdue(cx, table, now, overdue));
+        outside
+    }
+
+    fn note_overdue(&mut self, cx: &Context, table: &Table, now: u64, (messages, oldest): (u64, u64)) {
         let (before, late) = (self.overdue.0, Duration::from_micros(now.saturating_sub(oldest)));
         (self.overdue, self.count_at) = ((messages, late), cx.now() + COUNT_INTERVAL);
         // After a full stop, messages are overdue for a moment.
@@ -322,18 +338,8 @@ impl Wakes {
         cx.count().durable_messages_sent += changes.sends.len() as u64;
         cx.count().durable_messages_done += changes.done.len() as u64;
         cx.count().durable_messages_failed += failures.len() as u64;
-        let mut receivers = OrdMap::new();
-        for send in changes.sends.iter().filter(|send| send.to != *from) {
-            match send.due.filter(|due| *due > now) {
-                Some(due) => self.note_wake(due),
-                None => _ = receivers.insert(send.to.clone(), send.spec.clone()),
-            }
-        }
-        for (to, start) in receivers {
-            if self.knock(cx, table, &to, Knock { start, claims: 0 }).is_err() {
-                self.note_wake(now);
-            }
-        }
+        let to_others = changes.sends.iter().filter(|send| send.to != *from);
+        self.note_sends(cx, table, now, &mut to_others.map(|send| (&send.to, &send.spec, send.due.unwrap_or(now))));
         if let Some((id, error)) = failures.first().cloned()
             && self.failure_warnings.note(cx.now(), from.clone()).is_some()
         {
@@ -342,6 +348,25 @@ impl Wakes {
                 [scope = table.scope_name(), child = from.id().clone(), id, error],
                 warn!(scope = &*scope, child = %Escaped(&child), %id, error = %Escaped(&error), "a durable message has failed and will be retried; see the error")
             );
+        }
+    }
+
+    /// Wakes the receivers of messages that the store has added at its time `now`, each with its spec and its due time.
+    pub(crate) fn note_sends(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        now: u64,
+        sends: &mut dyn Iterator<Item = (&ChildKey, &Option<Arc<Spec>>, u64)>,
+    ) {
+        let mut receivers = OrdMap::new();
+        for (to, spec, due) in sends {
+            if due > now { self.note_wake(due) } else { _ = receivers.insert(to.clone(), spec.clone()) }
+        }
+        for (to, start) in receivers {
+            if self.knock(cx, table, &to, Knock { start, claims: 0 }).is_err() {
+                self.note_wake(now);
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Result, Slot, Tables, Transaction};
+use super::{Result, Slot, Tables, Transaction, first};
 use crate::proto::Rule;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
@@ -79,6 +79,9 @@ impl<T: Tables> Transaction<'_, T> {
             if self.rules.lacks(Rule::MessagesAreFenced) {
                 self.change_messages(commit)?;
             }
+            if self.rules.lacks(Rule::RowsAreFenced) {
+                self.change_rows(commit)?;
+            }
             return Ok((Saved::Superseded, false));
         };
         if self.tables.is_busy(&save.key) {
@@ -96,6 +99,9 @@ impl<T: Tables> Transaction<'_, T> {
         }
         if is_new || self.rules.lacks(Rule::RepeatsChangeNoMessages) {
             self.change_messages(commit)?;
+        }
+        if is_new {
+            self.change_rows(commit)?;
         }
         Ok((Saved::Done, is_new))
     }
@@ -140,7 +146,7 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     /// Writes a message, and lowers the wake time of its receiver. A sender's spec replaces no other, because it may be wrong.
-    fn put(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<()> {
+    pub(super) fn put(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<()> {
         self.tables.set_message(row.id, Some(row))?;
         let wake = self.tables.wake(&row.to)?.unwrap_or(Wake { at: row.next_at, claims: 0, spec: None });
         let at = if self.rules.lacks(Rule::SendsLowerWakes) { wake.at } else { wake.at.min(row.next_at) };
@@ -227,7 +233,7 @@ impl<T: Tables> Transaction<'_, T> {
             self.tables.set_wake(key, new.as_ref())?;
         }
         let fetched = Fetched { messages: Vec::new(), has_more: Some(has_due), cursor: first.unwrap_or(now).min(now) };
-        Ok(Committed { saved: Saved::Done, fetched, wake_at: at, knock_at })
+        Ok(Committed { fetched, wake_at: at, knock_at, ..Saved::Done.into() })
     }
 
     /// A8: sets the wake time of a child from its messages, after someone else has removed some.
@@ -240,12 +246,7 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     fn first_from(&mut self, key: &ChildKey, from: u64) -> Result<Option<u64>> {
-        let mut first = None;
-        self.tables.queue(key, from, &mut |row| {
-            first = Some(row.next_at);
-            false
-        })?;
-        Ok(first)
+        Ok(first(|visit| self.tables.queue(key, from, visit))?.map(|row| row.next_at))
     }
 }
 
@@ -263,7 +264,7 @@ fn retry_at(now: u64, row: &MessageRow) -> u64 {
 
 // Claims and operators.
 impl<T: Tables> Transaction<'_, T> {
-    pub(super) fn claim(&mut self, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Answer> {
+    pub(super) fn claim(&mut self, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Claimed> {
         let (now, mut wakes, mut bytes, mut passed, mut next) = (self.tables.now(), Vec::new(), 0, 0, None);
         let mut scanned = if count_max == 0 { Scanned::UpTo(scan.from.clone()) } else { Scanned::All };
         self.tables.wakes(&scan.from, &mut |(key, wake)| {
@@ -291,7 +292,7 @@ impl<T: Tables> Transaction<'_, T> {
         })?;
         let overdue = counts_overdue.then(|| self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER))));
         let overdue = overdue.transpose()?.map(|(count, oldest)| (count, oldest.unwrap_or(now)));
-        Ok(Answer::Claimed(Claimed { now, wakes, scanned, next, overdue }))
+        Ok(Claimed { now, wakes, scanned, next, overdue, outside: None })
     }
 
     pub(super) fn list_messages(&mut self, to: Option<&ChildKey>, after: Option<(u64, MessageId)>) -> Result<Answer> {

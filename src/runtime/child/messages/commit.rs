@@ -14,6 +14,7 @@ use crate::error::{MessageError, SaveError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Outgoing, to_system_time};
+use crate::proto::store::rows::RowChanges;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::saved_state::EncodedState;
 use crate::runtime::rpc::{ChildRef, Request};
@@ -168,6 +169,14 @@ impl Commit {
     /// Adds a message or an alarm that is already serialized.
     pub fn push(self, message: Message) -> Self {
         self.push_with(|| Ok(message))
+    }
+
+    /// Sets what it does to the tables of an actor.
+    pub(crate) fn with_rows(self, rows: Arc<RowChanges>) -> Self {
+        self.change(|parts, _| {
+            parts.changes.rows = Some(rows);
+            Ok(())
+        })
     }
 
     fn push_with(self, message: impl FnOnce() -> Result<Message, MessageError>) -> Self {

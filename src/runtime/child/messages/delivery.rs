@@ -10,7 +10,8 @@ use crate::proto::store::mailbox::{Generation, Mailbox};
 use crate::proto::store::messages::{MessageId, MessageRow, to_system_time};
 use crate::runtime::child::store_use::StoreUse;
 use crate::runtime::child::tasks::shortened;
-use crate::runtime::rpc::request::{self, Request};
+use crate::runtime::codec::json;
+use crate::runtime::rpc::Request;
 
 /// One attempt at a durable message or an alarm, from [`Received::read_durable`](crate::Received::read_durable).
 ///
@@ -79,7 +80,7 @@ impl Delivery {
     }
 
     pub(in super::super) fn decode<R: Request>(&self) -> Result<R, String> {
-        request::read(&self.row.content.body)
+        json::read_message(&self.row.content.body)
     }
 
     /// Returns the id to acknowledge, unless the delivery is void or belongs to another run.

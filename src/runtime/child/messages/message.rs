@@ -9,6 +9,9 @@ use crate::error::MessageError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::{Metadata, Target};
 use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, Outgoing, from_system_time};
+use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::request_keys::Digest;
+use crate::runtime::codec::shapes;
 use crate::runtime::rpc::ChildRef;
 use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::store::task_rows::Row;
@@ -76,6 +79,15 @@ impl Message {
     /// Returns how many bytes it counts towards [the limit of a commit](crate::messages::COMMIT_BYTES_MAX).
     pub fn size(&self) -> usize {
         self.content.body.len() + self.spec.as_ref().map_or(0, |spec| spec.args.len())
+    }
+
+    /// Returns it as a message from outside, without a key. Its metadata does not count for its digest.
+    pub(in crate::runtime) fn into_outside(self, metadata: &Metadata) -> Result<OutsideRow, MessageError> {
+        let digest = Digest::of_typed(shapes::digest("", &self.content.body));
+        let whole = if metadata.iter().next().is_some() { self.with_metadata(metadata)? } else { self };
+        let Message { to, spec, due, content: Content { name, body, .. } } = whole;
+        let to = ChildKey::new(to.ok_or(MessageError::OtherScope)?.id().clone());
+        Ok(OutsideRow { to, spec, name, body, due, key: None, digest, deadline: None, sent: None })
     }
 
     pub(super) fn sent_by(self, sender: &Target) -> Result<Outgoing, MessageError> {

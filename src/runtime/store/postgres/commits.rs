@@ -1,23 +1,68 @@
-//! Saves that change and fetch messages. Their SQL is in `sql/addition-3-commits.sql`, and for older schemas in
-//! `sql/addition-2-commits.sql`.
+//! Saves that change and fetch messages, or write rows. Their SQL is in `sql/addition-3-commits.sql` and `sql/addition-4-rows.sql`, and for
+//! older schemas in `sql/addition-2-commits.sql`.
 
 use std::collections::BTreeMap;
 
 use tokio_postgres::Row;
 
+use super::install::Addition;
 use super::messages::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
-use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed};
+use super::rows;
+use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed, numbered};
+use crate::error::StoreError;
 use crate::proto::store::messages::{Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageRow};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Saved};
 use crate::runtime::store::columns::{self, ordered};
+use crate::runtime::store::splitting::Splitting;
 
 // The verdicts of commits that are done.
 const NEW: i64 = 1;
 const REPEATED: i64 = 2;
 
+/// The classes of SQLSTATE that an index, a constraint or a trigger of the user raises for a value.
+const DATA_ERRORS: [&str; 5] = ["22", "23", "27", "54", "P0"];
+
 pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
-    let rows = send(caller, commits).await?;
+    let Some(mut splitting) = Splitting::new(commits) else { return commit_together(caller, commits).await };
+    while let Some(part) = splitting.next_part() {
+        let result = commit_together(caller, &part).await;
+        let is_for_data =
+            matches!(&result, Err(StoreError::Database(text)) if DATA_ERRORS.iter().any(|it| text.starts_with(it)));
+        splitting.handle(result, is_for_data)?;
+    }
+    splitting.finish()
+}
+
+async fn commit_together(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
+    let columns = SaveColumns::of(commits);
+    let with_messages = async { read_results(caller, commits, send(caller, commits, &columns).await?).await };
+    if commits.iter().any(|it| it.touches_own() || !it.exchange.changes.sends.is_empty()) {
+        return with_messages.await;
+    }
+    let without = async {
+        let rows = rows::commit_with(caller, "commit_saves", &columns.arguments(), commits).await?;
+        let row = rows.first().ok_or_else(malformed)?;
+        let results = array(row, 1, commits.len())?.into_iter().map(|verdict| saved(verdict).map(Committed::from));
+        Ok(Answer::Committed { now: columns::time(get(row, 0)?), results: results.collect::<Result<_>>()? })
+    };
+    if rows::has_any(commits) {
+        without.await
+    } else {
+        caller.by_addition(Addition::Rows, without, with_messages).await
+    }
+}
+
+fn saved(verdict: i64) -> Result<Saved> {
+    match verdict {
+        NEW | REPEATED => Ok(Saved::Done),
+        BUSY => Ok(Saved::Busy),
+        SUPERSEDED => Ok(Saved::Superseded),
+        _ => Err(malformed()),
+    }
+}
+
+async fn read_results(caller: &Caller<'_>, commits: &[Commit], rows: Vec<Row>) -> Result<Answer> {
     let (first, inline) = rows.split_first().ok_or_else(malformed)?;
     let verdicts: Vec<i64> = array(first, AFTER_MESSAGE + 1, commits.len())?;
     let numbers =
@@ -39,36 +84,54 @@ pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<An
     }
     let result = |(at, commit): (usize, &Commit)| {
         let has_more = match verdicts[at] {
-            BUSY => return Ok(Saved::Busy.into()),
-            SUPERSEDED => return Ok(Saved::Superseded.into()),
             NEW if commit.exchange.fetch.is_some() => with_more.contains(&Some(at as i64 + 1)),
             NEW => has_due.get(at) == Some(&true),
             REPEATED => true,
-            _ => return Err(malformed()),
+            other => return saved(other).map(Committed::from),
         };
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
         messages.sort_by_key(|row| (row.due, row.id));
         let fetched = Fetched { messages, has_more: commit.touches_own().then_some(has_more), cursor: cursor(at) };
-        Ok(Committed { saved: Saved::Done, fetched, wake_at: time(&times, at), knock_at: time(&knocks, at) })
+        Ok(Committed { fetched, wake_at: time(&times, at), knock_at: time(&knocks, at), ..Saved::Done.into() })
     };
     let results = commits.iter().enumerate().map(result).collect::<Result<_>>()?;
     Ok(Answer::Committed { now: columns::time(get(first, AFTER_MESSAGE)?), results })
 }
 
-/// Returns the items of all commits, each with the position of its commit from 1.
-fn numbered<'a, I: IntoIterator>(commits: &'a [Commit], items: impl Fn(&'a Commit) -> I) -> (Vec<i64>, Vec<I::Item>) {
-    (1..).zip(commits).flat_map(|(at, commit)| items(commit).into_iter().map(move |item| (at, item))).unzip()
+/// The arguments with which every function for commits begins.
+struct SaveColumns<'a> {
+    ids: Vec<&'a [u8]>,
+    tokens: Vec<i64>,
+    numbers: Vec<i64>,
+    confirmed: Vec<i64>,
+    keeps: Vec<bool>,
+    states: Vec<Option<&'a [u8]>>,
+    kinds: Vec<Option<&'a [u8]>>,
 }
 
-async fn send(caller: &Caller<'_>, commits: &[Commit]) -> Result<Vec<Row>> {
-    let (each, own_specs) = (|| commits.iter(), specs(commits.iter().map(|it| &it.spec))?);
-    let (tokens, numbers, confirmed): (Vec<_>, Vec<_>, Vec<_>) =
-        each().map(|it| (ordered(it.save.token), ordered(it.save.number), ordered(it.confirmed))).collect();
-    let (keeps, touches, fetches): (Vec<_>, Vec<_>, Vec<_>) =
-        each().map(|it| (it.exchange.keeps_state, it.touches_own(), it.exchange.fetch.is_some())).collect();
-    let (own, states) = (ids(each().map(|it| &it.save.key)), Vec::from_iter(each().map(|it| it.save.state.as_deref())));
-    let kinds =
-        Vec::from_iter(each().map(|it| Some(it.save.state.as_ref().and(it.save.kind.as_ref())?.as_str().as_bytes())));
+impl<'a> SaveColumns<'a> {
+    fn of(commits: &'a [Commit]) -> Self {
+        let saves = || commits.iter().map(|it| &it.save);
+        SaveColumns {
+            ids: ids(saves().map(|it| &it.key)),
+            tokens: saves().map(|it| ordered(it.token)).collect(),
+            numbers: saves().map(|it| ordered(it.number)).collect(),
+            confirmed: commits.iter().map(|it| ordered(it.confirmed)).collect(),
+            keeps: commits.iter().map(|it| it.exchange.keeps_state).collect(),
+            states: saves().map(|it| it.state.as_deref()).collect(),
+            kinds: saves().map(|it| Some(it.state.as_ref().and(it.kind.as_ref())?.as_str().as_bytes())).collect(),
+        }
+    }
+
+    fn arguments(&self) -> [&dyn Parameter; 7] {
+        [&self.ids, &self.tokens, &self.numbers, &self.confirmed, &self.keeps, &self.states, &self.kinds]
+    }
+}
+
+async fn send(caller: &Caller<'_>, commits: &[Commit], saves: &SaveColumns<'_>) -> Result<Vec<Row>> {
+    let (each, own, own_specs) = (|| commits.iter(), &saves.ids, specs(commits.iter().map(|it| &it.spec))?);
+    let (touches, fetches): (Vec<_>, Vec<_>) =
+        each().map(|it| (it.touches_own(), it.exchange.fetch.is_some())).collect();
     let held = message_ids(each().flat_map(|it| &it.exchange.fetch).flatten());
 
     let (done_of, done) = numbered(commits, |it| message_ids(&it.exchange.changes.done));
@@ -88,13 +151,16 @@ async fn send(caller: &Caller<'_>, commits: &[Commit]) -> Result<Vec<Row>> {
     let (returned_of, returned) = numbered(commits, |it| message_ids(&it.exchange.returns));
 
     let arguments: [&[&dyn Parameter]; 5] = [
-        &[&own, &tokens, &numbers, &confirmed, &keeps, &states, &kinds],
+        &saves.arguments(),
         &[&touches, &fetches, &own_specs, &held, &(FETCH_MAX as i64), &(FETCH_BYTES_TARGET as i64)],
         &[&done_of, &done, &cancel_of, &cancel_targets, &cancel_names, &failed_of, &failed, &errors],
         &[&sent_of, &sent, &targets, &alarms, &names, &bodies, &dues, &specs],
         &[&cursors, &returned_of, &returned],
     ];
     let all = arguments.concat();
+    if rows::has_any(commits) {
+        return rows::commit_with(caller, "commit_from", &all, commits).await;
+    }
     call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await
 }
 

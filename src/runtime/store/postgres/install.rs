@@ -31,6 +31,7 @@ pub(super) enum Addition {
     Kinds = 1,
     Messages = 2,
     Cursors = 3,
+    Rows = 4,
 }
 
 impl Schema {
@@ -153,7 +154,7 @@ async fn has_addition(client: &Client, name: &str, number: u32) -> Result<bool> 
 }
 
 /// Asking before a table is read keeps errors out of the server's log.
-async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
+pub(super) async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
     let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                   WHERE n.nspname = $1 AND c.relname = $2";
     Ok(!select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await.map_err(classify)?.is_empty())

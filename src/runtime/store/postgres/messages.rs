@@ -12,6 +12,7 @@ use crate::proto::store::messages::{
     Claimed, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, SCANNED_MAX,
     Scan, Scanned, Wake, WakeGroup, micros,
 };
+use crate::proto::store::outside::OutsideStatus;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
@@ -23,13 +24,7 @@ pub(super) const AFTER_MESSAGE: usize = 12;
 
 /// Calls a function for messages. If only those are missing, the error says how to add them.
 pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
-    match caller.call(function, arguments).await {
-        Err(StoreError::Replaced) => {
-            caller.call("enter", &[]).await?;
-            Err(StoreError::Permission(TABLES_MISSING.into()))
-        }
-        result => result.inspect(|_| caller.schema.note_usable(Addition::Messages)),
-    }
+    caller.needing((Addition::Messages, TABLES_MISSING), caller.call(function, arguments)).await
 }
 
 /// Calls a function of the third addition, or else the older one, which takes the first of the arguments.
@@ -87,14 +82,35 @@ fn scanned(caller: &Caller<'_>, row: &Row) -> Result<Scanned> {
     Ok(Scanned::UpTo((columns::time(at), ChildId::new(get::<&[u8]>(row, 9)?).ok())))
 }
 
-pub(super) async fn claim(caller: &Caller<'_>, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Answer> {
+fn outside_status(row: &Row) -> Result<Option<OutsideStatus>> {
+    if row.len() <= 10 {
+        return Ok(None);
+    }
+    Ok(Some(match (get::<Option<bool>>(row, 10)?, get::<Option<bool>>(row, 11)?) {
+        (None, _) => OutsideStatus::Closed,
+        (_, None) => OutsideStatus::Empty,
+        _ => OutsideStatus::Waiting,
+    }))
+}
+
+pub(super) async fn claim(
+    caller: &Caller<'_>,
+    count_max: usize,
+    (counts_overdue, reports_outside): (bool, bool),
+    scan: &Scan,
+) -> Result<Answer> {
     let [after, overdue_max] = [micros(OVERDUE_AFTER), if counts_overdue { OVERDUE_MAX } else { 0 }].map(ordered);
     let [count_max, bytes_target, scanned_max] = [count_max, FETCH_BYTES_TARGET, SCANNED_MAX].map(|it| it as i64);
     let (at, id) = (ordered(scan.from.0), scan.from.1.as_ref().map_or(&[][..], ChildId::as_bytes));
     let groups = Vec::from_iter(scan.groups.iter().map(group_column));
     let arguments: [&dyn Parameter; 9] =
         [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max];
-    let rows = call_newest(caller, ("claim_wakes_from", &arguments), ("claim_wakes", 4)).await?;
+    let plain = call_newest(caller, ("claim_wakes_from", &arguments), ("claim_wakes", 4));
+    // Each claim tries, because nothing else would notice that an administrator has restored the tables or the rights.
+    let rows = match if reports_outside { Some(caller.call("claim_with_outside", &arguments).await) } else { None } {
+        None | Some(Err(StoreError::Replaced | StoreError::Permission(_))) => plain.await?,
+        Some(rows) => rows?,
+    };
     let row = rows.first().ok_or_else(malformed)?;
     let (targets, mut decoder) = (get::<Vec<&[u8]>>(row, 4)?, RowDecoder::default());
     let (times, claims) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
@@ -108,6 +124,7 @@ pub(super) async fn claim(caller: &Caller<'_>, count_max: usize, counts_overdue:
         scanned: scanned(caller, row)?,
         next: get::<Option<i64>>(row, 1)?.map(columns::time),
         overdue: counts_overdue.then_some((columns::counter(get(row, 2)?, "a count")?, columns::time(get(row, 3)?))),
+        outside: reports_outside.then_some(outside_status(row)?.unwrap_or(OutsideStatus::Closed)),
     }))
 }
 

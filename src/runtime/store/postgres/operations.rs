@@ -1,7 +1,7 @@
 //! Passes each operation to the module that has its statements.
 
 use super::statement::Caller;
-use super::{children, commits, messages, sessions, states};
+use super::{children, commits, messages, outside, rows, sessions, states};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 
@@ -23,11 +23,23 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
-        Operation::Claim { count_max, counts_overdue, scan } => {
-            messages::claim(caller, *count_max, *counts_overdue, scan).await
+        Operation::Claim { count_max, counts_overdue, reports_outside, scan } => {
+            messages::claim(caller, *count_max, (*counts_overdue, *reports_outside), scan).await
         }
         Operation::ListMessages { to, after } => messages::list(caller, to.as_ref(), *after).await,
         Operation::EditMessages(edit) => messages::edit(caller, edit).await,
         Operation::Scopes => children::scopes(caller).await,
+        Operation::ListIds { after, before } => rows::list_ids(caller, after, before).await,
+        Operation::ReadRows(reads) => rows::read(caller, reads).await,
+        Operation::Sweep { scans } => rows::sweep(caller, *scans).await,
+        Operation::ListRows { of, after, count_max } => {
+            rows::list(caller, of.as_ref(), after.as_deref(), *count_max).await
+        }
+        Operation::ListKeys(after) => rows::list_keys(caller, after.as_ref()).await,
+        Operation::PutKeys(keys) => rows::put_keys(caller, keys).await,
+        Operation::Accept(kinds) => outside::accept(caller, kinds).await,
+        Operation::Send { messages, admission } => outside::send(caller, messages, admission).await,
+        Operation::Move { retention } => outside::move_all(caller, *retention).await,
+        Operation::ListOutside(after) => outside::list(caller, *after).await,
     }
 }

@@ -7,9 +7,9 @@ use tokio::time::timeout;
 use super::children;
 use super::connect::{Connection, Connector, ON_PRIMARY};
 use super::errors::classify;
-use super::install::{Schema, install, select};
+use super::install::{Schema, has_table, install};
 use super::operations::execute;
-use super::statement::{Caller, Parameter, REPEATS_MAX};
+use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
@@ -17,6 +17,7 @@ use crate::runtime::store::ScopeName;
 use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::saved_states::TIMEOUT;
 use crate::runtime::store::snapshot::{IDLE_MAX, serve};
+use crate::runtime::store::stored_rows::ROWS_MISSING;
 use crate::runtime::store::worker::{Jobs, Opened};
 
 struct Transaction {
@@ -24,6 +25,8 @@ struct Transaction {
     schema: Schema,
     /// Whether the tables for messages exist. Trying them would abort the transaction before the cause is known.
     has_messages: bool,
+    /// The same for those of the fourth addition.
+    has_rows: bool,
 }
 
 pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: Jobs) {
@@ -53,11 +56,10 @@ impl Transaction {
         );
         client.batch_execute(&begin).await.map_err(classify)?;
         // The first query fixes the snapshot.
-        let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-                      WHERE n.nspname = $1 AND c.relname = 'durable_messages'";
-        let has_messages = !select(client, exists, &[schema.name.typed()]).await.map_err(classify)?.is_empty();
+        let has_messages = has_table(client, name, "durable_messages").await?;
+        let has_rows = has_table(client, name, "table_rows").await?;
         client.batch_execute("SAVEPOINT reading").await.map_err(classify)?;
-        Ok(Transaction { connection, schema, has_messages })
+        Ok(Transaction { connection, schema, has_messages, has_rows })
     }
 
     async fn read(&self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
@@ -70,6 +72,9 @@ impl Transaction {
         };
         let result = match operation {
             Operation::ListMessages { .. } if !self.has_messages => Err(StoreError::Permission(TABLES_MISSING.into())),
+            Operation::ListRows { .. } | Operation::ListKeys(_) | Operation::ListOutside(_) if !self.has_rows => {
+                Err(StoreError::Permission(ROWS_MISSING.into()))
+            }
             // Repairing the checksum would lock a row that nodes need.
             Operation::Snapshot { unless } => children::read_all(&caller, *unless).await.map(|(answer, _)| answer),
             _ => execute(&caller, operation).await,

@@ -12,6 +12,7 @@ use super::install::{Addition, Schema};
 use crate::error::StoreError;
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::Commit;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{corrupt, dot_columns};
 use crate::runtime::store::{ScopeName, schema};
@@ -22,6 +23,9 @@ pub(super) const OVER: i64 = -2;
 pub(super) const SUPERSEDED: i64 = -3;
 pub(super) const LOCKED: i64 = -4;
 pub(super) const OTHER_KIND: i64 = -5;
+
+/// How many arguments every function begins with.
+pub(super) const COMMON_ARGUMENTS: usize = 4;
 
 /// The usual [`Caller::repeats_max`].
 pub(super) const REPEATS_MAX: usize = 2;
@@ -48,7 +52,8 @@ parameters! {
     BOOL: bool;
     INT4: i32;
     INT8: i64, Option<i64>;
-    TEXT: String;
+    TEXT: String, &str;
+    TEXT_ARRAY: Vec<&str>, Vec<Option<&str>>, Vec<String>;
     BYTEA: &[u8];
     BOOL_ARRAY: Vec<bool>;
     INT8_ARRAY: Vec<i64>, Vec<Option<i64>>;
@@ -70,13 +75,36 @@ pub(super) struct Caller<'a> {
 
 impl Caller<'_> {
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
+        self.select("*", function, (arguments, &[])).await
+    }
+
+    /// Selects `columns` from the result of a function. They may refer to its arguments from `$1` on, and to `more` after those.
+    pub(super) async fn select(
+        &self,
+        columns: &str,
+        function: &str,
+        (arguments, more): (&[&dyn Parameter], &[&dyn Parameter]),
+    ) -> Result<Vec<Row>> {
         let (cluster, scope) = (self.scope.cluster.as_bytes(), self.scope.scope.as_bytes());
-        let common: [&dyn Parameter; 4] = [&self.schema.id, &schema::VERSION.cast_signed(), &cluster, &scope];
-        let arguments: Vec<_> = common.iter().chain(arguments).map(|argument| argument.typed()).collect();
-        let mut sql = format!("{ON_PRIMARY} SELECT * FROM \"{}\".{function}($1", self.schema.name);
-        (2..=arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
+        let common: [&dyn Parameter; COMMON_ARGUMENTS] =
+            [&self.schema.id, &schema::VERSION.cast_signed(), &cluster, &scope];
+        let all: Vec<_> = common.iter().chain(arguments).chain(more).map(|argument| argument.typed()).collect();
+        let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}($1", self.schema.name);
+        (2..=common.len() + arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
         sql.push(')');
-        self.read_committed(|| self.client.query_typed(&sql, &arguments)).await
+        self.read_committed(|| self.client.query_typed(&sql, &all)).await
+    }
+
+    /// Awaits a call that needs an addition. If only that is missing, the error is a refusal with this text, which says how to add it.
+    pub(super) async fn needing<T>(
+        &self,
+        (addition, missing): (Addition, &str),
+        call: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        match call.await {
+            Err(StoreError::Replaced) => self.call("enter", &[]).await.and(Err(StoreError::Permission(missing.into()))),
+            result => result.inspect(|_| self.schema.note_usable(addition)),
+        }
     }
 
     /// Calls a function that returns one row.
@@ -184,4 +212,12 @@ pub(super) fn ids<'a>(keys: impl Iterator<Item = &'a ChildKey>) -> Vec<&'a [u8]>
 /// Returns the writers and the serial numbers.
 pub(super) fn dots(dots: impl Iterator<Item = Option<Dot>>) -> (Vec<Option<i64>>, Vec<Option<i64>>) {
     dots.map(dot_columns).unzip()
+}
+
+/// Returns the items of all commits, each with the position of its commit from 1.
+pub(super) fn numbered<'a, I: IntoIterator>(
+    commits: &'a [Commit],
+    items: impl Fn(&'a Commit) -> I,
+) -> (Vec<i64>, Vec<I::Item>) {
+    (1..).zip(commits).flat_map(|(at, commit)| items(commit).into_iter().map(move |item| (at, item))).unzip()
 }

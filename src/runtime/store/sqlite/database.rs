@@ -10,8 +10,10 @@ use super::tables::ScopeTables;
 use crate::error::StoreError;
 use crate::proto::Rules;
 use crate::proto::store::messages::Edit;
+use crate::proto::store::outside::Admission;
 use crate::proto::store::transactions::{self, Header, Result, Tables};
 use crate::proto::store::{Answer, Operation, Snapshot};
+use crate::runtime::store::splitting::Splitting;
 use crate::runtime::store::{ScopeName, columns, invalid, schema};
 
 /// The migration at index `n` leads from version `n` to the next.
@@ -19,7 +21,7 @@ const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("1.sql")];
 
 /// The addition at index `n` has the number `n + 1`. The third has only functions, which SQLite does not need.
 const ADDITIONS: [&str; schema::ADDITIONS as usize] =
-    [include_str!("addition-1.sql"), include_str!("addition-2.sql"), ""];
+    [include_str!("addition-1.sql"), include_str!("addition-2.sql"), "", include_str!("addition-4.sql")];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";
@@ -70,7 +72,7 @@ impl Database {
     pub(super) fn open(location: &Location) -> Result<Database> {
         let mut connection = location.connect()?;
         connection.busy_timeout(Duration::ZERO).map_err(classify)?;
-        connection.set_prepared_statement_cache_capacity(80);
+        connection.set_prepared_statement_cache_capacity(100);
         let file = match location {
             Location::File(path) => file_id(path).map(|id| (path.clone(), id)),
             Location::Memory => None,
@@ -113,8 +115,20 @@ impl Database {
         version.is_ok_and(|version| self.data_version.replace(version).is_some_and(|last| last != version))
     }
 
-    /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that nothing was done.
+    /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that it has to be repeated.
     pub(super) fn execute(&mut self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
+        let splitting = if let Operation::Commit(commits) = operation { Splitting::new(commits) } else { None };
+        let Some(mut splitting) = splitting else { return self.execute_whole(scope, operation) };
+        while let Some(part) = splitting.next_part() {
+            let result = self.execute_whole(scope, &Operation::Commit(part));
+            // The errors of locks, of a full disk and of a damaged file have other variants.
+            let is_for_data = matches!(&result, Err(StoreError::Database(text)) if !text.contains("I/O error"));
+            splitting.handle(result, is_for_data)?;
+        }
+        splitting.finish()
+    }
+
+    fn execute_whole(&mut self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
         let behavior = if is_read(operation) { TransactionBehavior::Deferred } else { TransactionBehavior::Immediate };
         let creates_scope = matches!(
             operation,
@@ -122,6 +136,9 @@ impl Database {
                 | Operation::Write { .. }
                 | Operation::Load { .. }
                 | Operation::EditMessages(Edit::Put(_))
+                | Operation::PutKeys(_)
+                | Operation::Accept(_)
+                | Operation::Send { admission: Admission::Any, .. }
         );
         let (answer, is_miscounted) = self.transaction(scope, (behavior, creates_scope), |tables| {
             let answer = transactions::execute(tables, Rules::default(), operation)?;
@@ -165,11 +182,8 @@ impl Database {
 
 /// Whether the operation needs no write lock.
 pub(super) fn is_read(operation: &Operation) -> bool {
-    use Operation::{Get, Identify, Inspect, List, ListMessages, Read, Scopes, Snapshot};
-    matches!(
-        operation,
-        Identify | Read(_) | Inspect(_) | Snapshot { .. } | Get(_) | List(_) | ListMessages { .. } | Scopes
-    )
+    use Operation::{Identify, Inspect, Read, ReadRows};
+    operation.is_listing() || matches!(operation, Identify | Read(_) | Inspect(_) | ReadRows(_))
 }
 
 /// Returns the id of the store, if this release supports its schema.

@@ -1,6 +1,7 @@
 //! The statements that read and write the tables of one scope in SQLite.
 
 mod messages;
+mod rows;
 
 use bytes::Bytes;
 use rusqlite::types::FromSql;
@@ -300,6 +301,11 @@ impl Tables for ScopeTables<'_> {
         self.execute("INSERT INTO haulout_states VALUES (?, x'', x'')", [NO_SCOPE])?;
         self.execute("DELETE FROM haulout_states WHERE scope = ?", [NO_SCOPE])?;
         self.execute("DELETE FROM haulout_slots WHERE scope = ?", [NO_SCOPE])
+    }
+
+    fn ids_between(&mut self, after: &[u8], before: &[u8]) -> Result<Vec<ChildKey>> {
+        let sql = "SELECT id FROM haulout_states WHERE scope = ? AND id > ? AND id < ? ORDER BY id LIMIT ?";
+        self.all(sql, (self.scope, after, before, LISTED_MAX as i64), |row| columns::key(bytes(row, 0)?).map(Some))
     }
 
     fn scope_names(&mut self) -> Result<Vec<String>> {

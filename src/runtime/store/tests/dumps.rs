@@ -3,6 +3,7 @@
 use super::messages::{CLAIM, message, setting_alarm};
 use super::support::*;
 use crate::InstanceId;
+use crate::messages::OutsideMessage;
 use crate::proto::crdt::Record;
 use crate::proto::store::messages::Outgoing;
 use crate::proto::store::{Answer, Change, Grant, Operation, Row, Save, Saved, Session};
@@ -31,6 +32,26 @@ async fn the_data_of_the_dumps_can_be_written() {
     let mut changes = setting_alarm("sender");
     changes.sends.push(Outgoing { due: Some(1), ..message("account") });
     scope.commit("sender", scope.load("sender", 1).await.0, 1, changes).await;
+    let shop = Scope::of(&scope.store, "shop", "orders");
+    shop.accept().await;
+    shop.put_row("order/1", "[1]").await;
+    send_with_key(&shop).await;
+    shop.move_outside().await;
+    send_with_key(&shop).await;
+}
+
+async fn send_with_key(scope: &Scope) {
+    let message = OutsideMessage::json("order", "1", "paid", "[2]").unwrap().with_key("k").unwrap();
+    scope.store.messages("shop", "orders").send(message).await.unwrap();
+}
+
+/// The message that waits repeats the one that was moved.
+async fn check_rows(scope: &Scope) {
+    assert_eq!(scope.lines("order/1", 2).await, ["[1]"]);
+    let moved = scope.move_outside().await;
+    assert_eq!((moved.messages.len(), moved.repeats, moved.conflicts.len()), (0, 1, 0));
+    assert_eq!(scope.store.messages("shop", "orders").page(None, None).await.unwrap()[0].decode(), Some([2]));
+    send_with_key(scope).await;
 }
 
 async fn the_dump_of_each_version_opens_whole(place: Place) {
@@ -44,6 +65,9 @@ async fn the_dump_of_each_version_opens_whole(place: Place) {
             check_messages(&scope).await;
         } else {
             assert_eq!(scope.messages().await, []);
+        }
+        if additions >= 4 {
+            check_rows(&Scope::of(&scope.store, "shop", "orders")).await;
         }
     }
 }

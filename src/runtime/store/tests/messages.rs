@@ -2,7 +2,7 @@
 
 mod concurrent;
 #[cfg(feature = "postgres")]
-mod plans;
+pub(super) mod plans;
 mod random;
 
 use super::support::*;
@@ -17,6 +17,7 @@ super::for_each_back_end!(the_largest_commit_is_stored_whole, a_claim_passes_ove
 pub(super) const CLAIM: Operation = Operation::Claim {
     count_max: 10,
     counts_overdue: true,
+    reports_outside: false,
     scan: Scan { from: (0, None), groups: Vec::new(), is_inverted: false },
 };
 
@@ -75,7 +76,7 @@ async fn a_claim_passes_over_a_backlog_in_bounded_steps(place: Place) {
     place.sql(&fill).await;
     let claim = async |from| {
         let scan = Scan { from, groups: vec![WakeGroup { kind: None, is_repeat: true }], is_inverted: false };
-        match scope.run(Operation::Claim { count_max: 10, counts_overdue: false, scan }).await {
+        match scope.run(Operation::Claim { count_max: 10, counts_overdue: false, reports_outside: false, scan }).await {
             Ok(Answer::Claimed(claimed)) => (Vec::from_iter(claimed.wakes.into_iter().map(|it| it.0)), claimed.scanned),
             other => panic!("{other:?}"),
         }

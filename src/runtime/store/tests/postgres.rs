@@ -13,23 +13,23 @@ use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, admin, client, required};
 use crate::{ChildSpec, Config, Node};
 
-const GRANTS: &str = "GRANT USAGE ON SCHEMA NAME TO NAME; \
+pub(super) const GRANTS: &str = "GRANT USAGE ON SCHEMA NAME TO NAME; \
                       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA NAME TO NAME; \
                       GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA NAME TO NAME";
 
 /// Runs SQL in which `NAME` is the schema, and the role with the same name.
-async fn administer(place: &Place, sql: &str) {
+pub(super) async fn administer(place: &Place, sql: &str) {
     place.sql(&sql.replace("NAME", &place.schema())).await;
 }
 
 /// Creates a role with the documented rights on what exists now, and returns its URL.
-async fn service(place: &Place) -> String {
+pub(super) async fn service(place: &Place) -> String {
     administer(place, &format!("CREATE ROLE NAME LOGIN PASSWORD 'test-password'; {GRANTS}")).await;
     place.url().replace("//haulout:", &format!("//{}:", place.schema()))
 }
 
 /// Returns a connection whose open transaction has run this SQL.
-async fn holding(place: &Place, sql: &str) -> Client {
+pub(super) async fn holding(place: &Place, sql: &str) -> Client {
     let client = admin().await;
     client.batch_execute(&place.expand(&format!("BEGIN; {sql}"))).await.unwrap();
     client
@@ -156,7 +156,7 @@ async fn a_commit_skips_a_locked_slot_and_sends_nothing() {
 async fn adding_takes_no_lock_that_nodes_need() {
     let place = Place::postgres(PRIMARY);
     place.restore("1").await;
-    let locks = "LOCK @counter, @scopes, @children, @seen, @sessions, @slots; LOCK @store IN EXCLUSIVE MODE";
+    let locks = "LOCK @counter, @scopes, @children, @seen, @sessions; LOCK @store, @slots IN EXCLUSIVE MODE";
     let blocker = holding(&place, locks).await;
     let scope = place.connect().await;
     blocker.batch_execute("COMMIT").await.unwrap();

@@ -89,14 +89,21 @@ impl Place {
 
     /// Runs SQL as an administrator. See [`Place::expand`].
     pub(crate) async fn sql(&self, sql: &str) {
+        self.try_sql(sql).await.unwrap();
+    }
+
+    /// The same, for SQL that may fail.
+    pub(crate) async fn try_sql(&self, sql: &str) -> Result<(), String> {
         match self {
             #[cfg(feature = "sqlite")]
             Place::Sqlite(directory) => {
                 let connection = rusqlite::Connection::open(directory.0.join("store.db")).unwrap();
-                connection.execute_batch(&self.expand(sql)).unwrap();
+                connection.execute_batch(&self.expand(sql)).map_err(|error| error.to_string())
             }
             #[cfg(feature = "postgres")]
-            Place::Postgres { .. } => admin().await.batch_execute(&self.expand(sql)).await.unwrap(),
+            Place::Postgres { .. } => {
+                admin().await.batch_execute(&self.expand(sql)).await.map_err(|it| format!("{it:?}"))
+            }
         }
     }
 

@@ -86,7 +86,9 @@ impl Database {
         let (now, mut count) = (self.clock(now), 0);
         for (store, scopes) in lock(&self.clusters).values_mut() {
             for name in scopes.iter() {
-                count += store.scope(ScopeId::of(name)).messages.rows().values().filter(|row| row.due <= now).count();
+                let tables = store.scope(ScopeId::of(name));
+                count += tables.messages.rows().values().filter(|row| row.due <= now).count();
+                count += tables.actors.outside().len();
             }
         }
         count
@@ -118,6 +120,17 @@ impl Database {
             states.extend(scopes.iter().filter_map(|name| store.scope(ScopeId::of(name)).slots.get(&key)?.1.clone()));
         }
         states
+    }
+
+    /// Returns the rows of an actor's table, for each scope in which that has any.
+    pub(crate) fn rows(&self, id: ChildId, table: &str) -> Vec<Vec<(Bytes, Bytes)>> {
+        let (key, mut all) = (ChildKey::new(id), Vec::new());
+        for (store, scopes) in lock(&self.clusters).values_mut() {
+            let of_scope =
+                |name: &str| Some(Vec::from_iter(store.scope(ScopeId::of(name)).actors.of(&key, table)?.clone()));
+            all.extend(scopes.iter().map(|name| &**name).filter_map(of_scope).filter(|rows| !rows.is_empty()));
+        }
+        all
     }
 
     /// A request that has been sent is carried out even if it times out, or its process ends.
@@ -228,6 +241,10 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
             Some(child),
             format_args!("{child} could not handle message {id}: {error}"),
         );
+    }
+    for (name, table) in commit.exchange.changes.rows.iter().flat_map(|rows| &rows.tables) {
+        let (cleared, count) = (if table.clears { ", after clearing it" } else { "" }, table.rows.len());
+        note(format!("wrote {count} rows of the table {name}{cleared}"));
     }
     for (id, Outgoing { to, due, content, .. }) in commit.sends() {
         match (Part::of(due.unwrap_or(0), content), &content.alarm) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haulout::messages::{MessageId, PendingMessage, PendingMessages};
+use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages, StoredKey};
 use haulout::{ChildId, Store, StoreError};
 
 use super::{Progress, Tally};
@@ -16,6 +16,8 @@ use crate::output::Output;
 pub(super) struct ScopeMessages {
     /// After `check`, only those that are to be added.
     new: BTreeMap<MessageId, PendingMessage>,
+    pub(super) outside: Vec<OutsideMessage>,
+    pub(super) keys: Vec<StoredKey>,
     /// How many of them the store has.
     unchanged: usize,
     /// How many other messages the store has, and which of those are alarms.
@@ -58,12 +60,14 @@ impl ScopeMessages {
         }
         if skips {
             self.new.clear();
+            self.outside.clear();
         }
+        self.compare_outside(&messages).await.map_err(unusable)?;
         if let Some(id) = self.new.keys().next() {
             // The store lacks this message, so nothing changes. Unlike a listing, it fails without the tables or the right to write.
             messages.retry([*id]).await.map_err(unusable)?;
         }
-        let (count, remedy) = (self.new.len(), "--messages add or --messages skip");
+        let (count, remedy) = (self.new.len() + self.outside.len(), "--messages add or --messages skip");
         if choice.is_some() {
             Ok(())
         } else if self.has_changed || self.has_repeated_states && count > 0 {
@@ -94,15 +98,35 @@ impl ScopeMessages {
         Ok(())
     }
 
+    async fn compare_outside(&mut self, messages: &PendingMessages) -> std::result::Result<(), StoreError> {
+        let (mut page, mut stored) = (Vec::new(), BTreeSet::new());
+        while !self.outside.is_empty() {
+            page = messages.outside(page.last()).await?;
+            if page.is_empty() {
+                break;
+            }
+            stored.extend(page.iter().map(|it| (it.to().clone(), it.to_bytes())));
+        }
+        self.unchanged += self.outside.extract_if(.., |it| stored.contains(&(it.to().clone(), it.to_bytes()))).count();
+        Ok(())
+    }
+
     /// Adds them. The tally must have the states that were left out, and no children yet.
     pub(super) async fn import(
-        self,
+        mut self,
         out: &Output,
         messages: PendingMessages,
         scope: &str,
         tally: &mut Tally,
     ) -> Result<()> {
         let conflicts: BTreeSet<_> = tally.left_out.iter().filter(|it| it.0 == scope).map(|it| it.1.clone()).collect();
+        // They go with the state, which may lack the effect of their requests, or may have it already.
+        self.keys.retain(|key| !conflicts.contains(key.to()));
+        self.outside.retain(|message| !conflicts.contains(message.to()));
+        let (keys, outside) = (self.keys.len(), self.outside.len());
+        let new_keys = messages.put_keys(self.keys).await?;
+        messages.put_outside(self.outside).await?;
+        (tally.keys, tally.unchanged) = (tally.keys + new_keys, tally.unchanged + keys - new_keys);
         let mut added = Vec::new();
         for message in self.new.into_values() {
             let mut leave_out = |why| tally.left_out.push((scope.into(), message.to().clone(), why));
@@ -117,7 +141,7 @@ impl ScopeMessages {
         let count = added.len();
         Progress::new(out).begin(count, format_args!("messages of {scope}"));
         let written = messages.put(added).await?;
-        tally.written[2] += written;
+        tally.written[2] += written + outside;
         tally.unchanged += self.unchanged + count.saturating_sub(written);
         if self.has_new_states && self.others > 0 {
             out.note(format_args!(

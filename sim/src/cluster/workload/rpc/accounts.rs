@@ -2,6 +2,8 @@
 
 mod account;
 mod handlers;
+mod outside;
+mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,9 +17,11 @@ use haulout::proto::{ChildEvent, InstanceId, Output, RunId, Time};
 use super::{Due, WORK};
 use crate::NodeIdx;
 use crate::checker::message_log::Books;
+use crate::children::word;
 use crate::cluster::{Cluster, Scheduled};
 use crate::scenario::{AccountStep, MessagePlan};
 use account::Account;
+use rows::Rows;
 
 /// A child of the main scope whose arguments begin with this is an account.
 pub(crate) const ACCOUNT: &str = "account";
@@ -27,6 +31,9 @@ pub(crate) const ACCOUNT: &str = "account";
 pub(in crate::cluster) struct Accounts {
     /// From when the new processes of each node know durable messages.
     since: BTreeMap<String, Time>,
+    /// The retention of the keys of messages from outside, and the nodes that sweep, each with whether it opts in to those.
+    retention: Duration,
+    outside: BTreeMap<String, bool>,
     /// The instances that started before that, and so behave like 0.1.2.
     pub(super) older: BTreeSet<InstanceId>,
     users: BTreeSet<InstanceId>,
@@ -76,6 +83,7 @@ impl Cluster {
             let scope = self.scope();
             self.accounts.users.insert(instance);
             self.with_node(at, |node, _| node.use_messages(scope, Vec::new()));
+            self.begin_outside(at);
         }
     }
 
@@ -86,9 +94,10 @@ impl Cluster {
             && run.scope == self.scope()
             && run.spec.args.starts_with(ACCOUNT.as_bytes())
         {
-            self.accounts
-                .runs
-                .insert(entry, Account::new(id, Mailbox::new(self.options.sabotage, &run.spec, run.epoch)));
+            let rows = word(&run.spec, "rows").map(|_| Rows::default());
+            self.messages.with_rows.extend(rows.as_ref().map(|_| run.id.clone()));
+            let mailbox = Mailbox::new(self.options.sabotage, &run.spec, run.epoch);
+            self.accounts.runs.insert(entry, Account::new(id, mailbox, rows));
         }
     }
 
@@ -134,6 +143,7 @@ impl Cluster {
         let (account, state) = (self.accounts.runs.get_mut(&entry)?, process.rpc_state.as_mut()?);
         let (reader, run) = (state.runs.get(to)?, account.run);
         let mut send = |event: Option<ChildEvent>| event.map(|event| process.node.handle_child(local, run, event));
+        send(account.rows.as_mut().and_then(Rows::poll_read));
         send(account.poll_request(now, reader.stops));
         if account.mailbox.has_last_report() {
             send(account.poll_fetch());
@@ -172,6 +182,7 @@ impl Cluster {
             Output::Loaded { run, .. } | Output::Saved { run, .. } | Output::Committed { run, .. } => {
                 self.entry_of(at, *run)
             }
+            Output::Found { .. } => return self.check_read(at, output),
             _ => None,
         };
         let mut next = self.now;

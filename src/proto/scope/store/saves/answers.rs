@@ -192,9 +192,11 @@ impl Saves {
         result: Committed,
         findings: &mut Findings,
     ) {
-        let Committed { saved, fetched, .. } = result;
-        if saved == Saved::Done {
-            let result = Committed { fetched: Fetched { messages: Vec::new(), ..fetched }, ..result };
+        let Committed { saved, fetched, rejection, .. } = result;
+        if let Some(error) = rejection {
+            return self.fail(cx, &pending, error, findings);
+        } else if saved == Saved::Done {
+            let result = Committed { fetched: Fetched { messages: Vec::new(), ..fetched }, rejection: None, ..result };
             findings.commits.extend(pending.action.exchange().map(|it| (pending.key.clone(), it.clone(), result)));
             self.health.note_saved(cx.now());
         }

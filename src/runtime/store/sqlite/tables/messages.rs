@@ -9,7 +9,7 @@ use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX,
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 
-fn optional<'a>(row: &'a Row<'_>, column: usize) -> Result<Option<&'a [u8]>> {
+pub(super) fn optional<'a>(row: &'a Row<'_>, column: usize) -> Result<Option<&'a [u8]>> {
     row.get_ref(column).map_err(classify)?.as_bytes_or_null().map_err(columns::corrupt)
 }
 

@@ -45,8 +45,13 @@ const FILL: &str = "
       '', '', n, n FROM generate_series(2, ROWS) n, CAST(lpad(n::text, 480) AS bytea) id ON CONFLICT DO NOTHING;
     INSERT INTO @wakes SELECT 1, target, due FROM @durable_messages ON CONFLICT DO NOTHING";
 
+/// Returns the statement that calls a function for the scope.
+pub(in crate::runtime::store::tests) fn calling((function, arguments): (&str, &str)) -> String {
+    format!("SELECT @{function}(id, 1, 'shop', 'bank', {arguments}) FROM @store")
+}
+
 /// Returns how many rows and pages each call reads, and rolls them back.
-async fn reads(place: &Place, client: &Client) -> Vec<i64> {
+pub(in crate::runtime::store::tests) async fn reads(place: &Place, client: &Client, calls: &[String]) -> Vec<i64> {
     let sql = format!(
         "SELECT sum(pg_stat_get_xact_tuples_returned(oid) + pg_stat_get_xact_blocks_fetched(oid))::bigint \
          FROM pg_class WHERE relnamespace = '{}'::regnamespace",
@@ -54,10 +59,9 @@ async fn reads(place: &Place, client: &Client) -> Vec<i64> {
     );
     let (total, mut reads) = (async || client.query_one(&sql, &[]).await.unwrap().get::<_, i64>(0), Vec::new());
     client.batch_execute("BEGIN").await.unwrap();
-    for (function, arguments) in CALLS {
-        let (before, call) =
-            (total().await, format!("SELECT @{function}(id, 1, 'shop', 'bank', {arguments}) FROM @store"));
-        client.batch_execute(&place.expand(&call)).await.unwrap();
+    for call in calls {
+        let before = total().await;
+        client.batch_execute(&place.expand(call)).await.unwrap();
         reads.push(total().await - before);
     }
     client.batch_execute("ROLLBACK").await.unwrap();
@@ -78,9 +82,9 @@ async fn plans_for_empty_tables_read_little_of_large_ones() {
             run(&FILL.replace("ROWS", rows)).await;
             run("VACUUM ANALYZE @durable_messages, @wakes").await;
         }
-        reads(&place, &client).await;
+        reads(&place, &client, &CALLS.map(calling)).await;
         run(&FILL.replace("ROWS", "6000")).await;
-        let reads = reads(&place, &client).await;
+        let reads = reads(&place, &client, &CALLS.map(calling)).await;
         assert!(reads.iter().all(|count| (1..250).contains(count)), "{analyzed:?}: {reads:?}");
     }
 }

@@ -4,21 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chacha20::ChaCha8Rng;
-use rand_core::{Rng, SeedableRng};
+use rand_core::SeedableRng;
 
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::{
     Commit, Content, Edit, Exchange, FETCH_MAX, Listed, MessageId, MessageRow, Outgoing, Scan, Scanned, WakeGroup,
 };
-use crate::proto::store::{Answer, Load, Operation, Save, Saved, TOKEN_EPOCH};
+use crate::proto::store::{Answer, Load, Operation, Saved, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};
-use crate::runtime::store::tests::random::{FLOOR, IDS};
+use crate::runtime::store::tests::generator::*;
+use crate::runtime::store::tests::random::FLOOR;
 use crate::runtime::store::tests::support::*;
 use crate::runtime::store::variable;
-use crate::spec::Spec;
-
-const SECOND: u64 = 1_000_000;
 
 #[cfg(feature = "sqlite")]
 #[tokio::test]
@@ -33,18 +31,7 @@ async fn sqlite_answers_like_the_store_in_memory() {
 #[ignore = "needs .ci/postgres"]
 async fn postgres_answers_like_the_store_in_memory() {
     for (first_seed, server) in [(0, "HAULOUT_TEST_POSTGRES"), (1 << 20, "HAULOUT_TEST_PGBOUNCER")] {
-        let (place, admin) = (Place::postgres(server), crate::runtime::store::postgres::tests::admin().await);
-        let (store, mut shown) = (place.connect().await.store, 0);
-        let clock = "CREATE SEQUENCE @clock; \
-                     CREATE OR REPLACE FUNCTION @clock_micros() RETURNS bigint LANGUAGE sql AS 'SELECT last_value FROM @clock'";
-        place.sql(clock).await;
-        compare(first_seed, async |name, now, operation| {
-            if std::mem::replace(&mut shown, now) != now {
-                admin.batch_execute(&place.expand(&format!("SELECT setval('@clock', {now})"))).await.unwrap();
-            }
-            Scope::of(&store, "shop", name).run(operation.clone()).await.unwrap()
-        })
-        .await;
+        compare(first_seed, postgres_with_clock(server).await).await;
     }
 }
 
@@ -103,59 +90,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
     cases.filter_map(|(holds, case)| holds.then_some(case)).collect()
 }
 
-struct Generator {
-    rng: ChaCha8Rng,
-    now: u64,
-    /// The last commits, to repeat them.
-    last: Vec<Commit>,
-}
-
 impl Generator {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.rng.next_u64() % limit
-    }
-
-    fn pick<T: Clone>(&mut self, all: &[T]) -> T {
-        all[self.below(all.len() as u64) as usize].clone()
-    }
-
-    fn maybe<T>(&mut self, one_in: u64, make: impl FnOnce(&mut Self) -> T) -> Option<T> {
-        (self.below(one_in) == 0).then(|| make(self))
-    }
-
-    fn key(&mut self) -> ChildKey {
-        key(self.pick(&IDS))
-    }
-
-    fn each<T>(&mut self, mut make: impl FnMut(&mut Self, ChildKey) -> T) -> Vec<T> {
-        let keys = BTreeSet::from_iter((0..self.pick(&[1, 1, 2, 6])).map(|_| self.key()));
-        keys.into_iter().map(|key| make(self, key)).collect()
-    }
-
-    fn name(&mut self) -> Arc<str> {
-        self.pick(&["a", "a\0", "'{é,\"}"]).into()
-    }
-
-    fn time(&mut self) -> u64 {
-        self.pick(&[
-            0,
-            self.now - 30 * SECOND,
-            self.now,
-            self.now + 1,
-            self.now + SECOND / 2,
-            self.now + SECOND,
-            self.now + 40 * SECOND,
-        ])
-    }
-
-    fn spec(&mut self) -> Option<Arc<Spec>> {
-        // The length of a long kind takes two bytes.
-        let kinds =
-            ["kind".into(), "kin".into(), "k".repeat(130), "k".repeat(129) + "x"].map(|name: String| kind(&name));
-        let spec = self.maybe(2, |it| record(dot(1, 1), it.pick(&IDS)).value.spec)?;
-        Some(Arc::new(Spec { kind: self.pick(&kinds), ..Spec::clone(&spec) }))
-    }
-
     fn content(&mut self, alarm: Option<Arc<str>>) -> Content {
         let len = self.maybe(10, |it| it.pick(&[32_768, 65_536])).unwrap_or(self.below(3) as usize);
         Content { alarm, name: self.name(), body: vec![b'a' + self.below(26) as u8; len].into() }
@@ -177,6 +112,7 @@ impl Generator {
                 Operation::Load { instance: InstanceId::new(1), floor: FLOOR, loads }
             }
             3..7 => Operation::Claim {
+                reports_outside: self.below(2) == 0,
                 count_max: self.pick(&[0, 2, 9]),
                 counts_overdue: self.below(2) == 0,
                 scan: self.scan(scope),
@@ -226,13 +162,6 @@ impl Generator {
         let (to, content, next_at) = (self.key(), self.content(alarm), due.max(self.time()));
         let (attempts, error) = (self.pick(&[0, 1, 11, 70]), self.maybe(2, Self::name));
         (MessageRow { id, to, content, due, next_at, attempts, error, fetched: None }, self.spec())
-    }
-
-    fn save(&mut self, scope: &MemoryScope, key: ChildKey) -> Save {
-        let (token, number) = scope.slots.get(&key).map_or((FLOOR, 0), |(slot, _)| (slot.token, slot.number));
-        let state = (self.below(6) > 0).then(|| vec![self.below(256) as u8].into());
-        let kind = self.maybe(2, |it| kind(&it.name()));
-        Save { key, token: token - u64::from(self.below(20) == 0), number: number + 2, state, kind }
     }
 
     fn commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {

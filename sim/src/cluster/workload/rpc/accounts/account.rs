@@ -7,6 +7,7 @@ use haulout::proto::store::messages::{Changes, Fetched, MessageId};
 use haulout::proto::{ChildEvent, RunId, Time};
 use haulout::{LoadError, SaveError};
 
+use super::rows::Rows;
 use crate::checker::message_log::Books;
 
 /// The delay before a failed load is repeated.
@@ -63,6 +64,8 @@ pub(super) struct Account {
     pub(super) books: Books,
     pub(super) draft: Draft,
     pub(super) token: Option<u64>,
+    /// `None` unless it keeps a table.
+    pub(super) rows: Option<Rows>,
     /// When its current handler returns.
     pub(super) busy_until: Time,
     phase: Phase,
@@ -75,13 +78,14 @@ pub(super) struct Account {
 }
 
 impl Account {
-    pub(super) fn new(run: RunId, mailbox: Mailbox) -> Self {
+    pub(super) fn new(run: RunId, mailbox: Mailbox, rows: Option<Rows>) -> Self {
         Account {
             run,
             mailbox,
             books: Books::default(),
             draft: Draft::default(),
             token: None,
+            rows,
             busy_until: Time::ZERO,
             phase: Phase::LoadsAt(Time::ZERO),
             is_fetching: false,
@@ -125,6 +129,7 @@ impl Account {
         } else if matches!(self.phase, Phase::LoadsAt(at) if at <= now && !is_stopping) {
             self.phase = Phase::Loading;
             self.mailbox.begin_load();
+            self.rows.iter_mut().for_each(Rows::begin_load);
             return Some(ChildEvent::Load);
         }
         let Queued { state, changes } = self.queued.take()?;
@@ -149,7 +154,8 @@ impl Account {
             return Err(SaveError::NotLoaded);
         }
         let (generation, deletes) = (self.mailbox.check_save()?, intent == Intent::Delete);
-        let is_open = !(credits.is_empty() && changes.sends.is_empty() && changes.cancels.is_empty());
+        changes.rows = self.rows.as_mut().and_then(|rows| rows.commit((!deletes).then_some(&self.books)));
+        let is_open = !(credits.is_empty() && changes.is_empty());
         if is_open {
             self.mailbox.open_commit()?;
         }
@@ -181,6 +187,7 @@ impl Account {
             Ok((token, books)) => {
                 self.mailbox.end_load(true);
                 self.saved = None;
+                self.rows.iter_mut().for_each(|rows| rows.end_load(&books));
                 (self.token, self.books, self.phase) = (Some(token), books, Phase::Ready);
                 self.draft.due = (!self.kept.is_empty()).then_some(now);
                 std::mem::take(&mut self.kept).into_iter().for_each(|credit| self.apply(credit));
@@ -199,6 +206,7 @@ impl Account {
         if std::mem::take(&mut self.is_fetching) || self.phase == Phase::Ended {
             return;
         }
+        self.rows.iter_mut().filter(|_| is_saved).for_each(Rows::confirm);
         match is_saved {
             true => self.phase = Phase::Ready,
             false => (self.phase, self.draft) = (Phase::LoadsAt(now), Draft::default()),

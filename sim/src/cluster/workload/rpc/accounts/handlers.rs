@@ -10,6 +10,7 @@ use haulout::proto::store::messages::{Content, MessageRow, Outgoing, micros};
 use haulout::{ChildId, Spec};
 
 use super::account::{Account, Credit, Intent};
+use super::rows::Rows;
 use crate::checker::message_log::{Delivery, Fate, Sent, index_of};
 use crate::children::{SimulatedRun, word};
 use crate::cluster::Cluster;
@@ -54,6 +55,7 @@ impl Cluster {
         let intent = steps.iter().map(|step| self.take_step(entry, step)).find(|intent| *intent != Intent::Save);
         let batch = word(&self.journal.runs()[entry].spec, "batch:").and_then(|text| span::parse(text).ok());
         let due = self.now + batch.unwrap_or_default();
+        self.account(entry).rows.iter_mut().for_each(Rows::want_read);
         let draft = &mut self.account(entry).draft;
         draft.intent = intent.unwrap_or_default();
         if draft.due.is_none() {

@@ -1,0 +1,61 @@
+//! Imports the saved state of one child, with its rows.
+
+use haulout::actor::{StoredRow, StoredRows};
+use haulout::{ChildId, DeleteStateError, SavedStates};
+
+use crate::commands::store::state_lines::ImportedState;
+use crate::failure::Result;
+
+pub(super) enum Put {
+    /// With a reason why it may not work as it did.
+    Written(Option<String>),
+    Unchanged,
+    LeftOut(&'static str),
+}
+
+/// An actor's rows are replaced only if the file has any for it, because an earlier release exports none.
+pub(super) async fn put(
+    (states, tables): (SavedStates, StoredRows),
+    id: &ChildId,
+    (mut state, mut rows): (ImportedState, Vec<StoredRow>),
+    overwrites: bool,
+) -> Result<Put> {
+    rows.sort_by(|one, other| (one.table(), one.sort_key()).cmp(&(other.table(), other.sort_key())));
+    rows.dedup();
+    if let Some(stored) = states.get(id.as_bytes()).await? {
+        state = match state.replacing(&stored) {
+            Ok(state)
+                if state.bytes == stored.bytes() && (rows.is_empty() || has_exactly(&tables, id, &rows).await?) =>
+            {
+                return Ok(Put::Unchanged);
+            }
+            Ok(state) if overwrites => state,
+            Ok(state) if state.bytes == stored.bytes() => {
+                return Ok(Put::LeftOut("the store has other rows: add --overwrite to replace them"));
+            }
+            Ok(_) => return Ok(Put::LeftOut("the store has another state: add --overwrite to replace it")),
+            Err(why) => return Ok(Put::LeftOut(why)),
+        };
+        if rows.is_empty() && !tables.first_of_each(id, 1).await?.is_empty() {
+            state.doubt.get_or_insert("the stored rows are kept, because the file has none".into());
+        }
+    }
+    let result =
+        if rows.is_empty() { states.put(id, state.bytes).await } else { tables.put(id, state.bytes, &rows).await };
+    Ok(match result {
+        Err(DeleteStateError::Locked) => {
+            Put::LeftOut("a node holds the lock of this exclusive child: terminate it first")
+        }
+        result => result.map(|()| Put::Written(state.doubt))?,
+    })
+}
+
+/// Whether the stored rows of an actor are these, which are in order.
+async fn has_exactly(tables: &StoredRows, id: &ChildId, mut rows: &[StoredRow]) -> Result<bool> {
+    let mut page = tables.page(Some(id), None).await?;
+    while let Some(last) = page.last() {
+        let Some(rest) = rows.strip_prefix(&page[..]) else { return Ok(false) };
+        (rows, page) = (rest, tables.page(Some(id), Some(last)).await?);
+    }
+    Ok(rows.is_empty())
+}

@@ -1,0 +1,36 @@
+//! The shop's books: a line for each payment, and their sum.
+
+use haulout::actor::{Actor, ActorContext, Handle, Table};
+use haulout::{BoxError, Request};
+use serde::{Deserialize, Serialize};
+
+const LINES: Table<u64, Book> = Table::new("lines");
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Books {
+    lines: u64,
+    cents: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Book {
+    pub cents: u64,
+}
+
+impl Request for Book {
+    const NAME: &'static str = "book";
+    type Reply = ();
+}
+
+impl Actor for Books {
+    const KIND: &'static str = "books";
+    type Requests = (Book,);
+}
+
+impl Handle<Book> for Books {
+    async fn handle(&mut self, line: Book, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        (self.lines, self.cents) = (self.lines + 1, self.cents + line.cents);
+        ctx.table(LINES).put(&self.lines, &line);
+        Ok(())
+    }
+}

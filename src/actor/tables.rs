@@ -1,0 +1,241 @@
+//! The tables of an actor: typed, ordered rows beside its state (W1 to W8).
+
+mod keys;
+mod rows;
+mod uncommitted;
+
+use std::any::type_name;
+use std::borrow::Borrow;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::RangeBounds;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+use crate::StoreError;
+use crate::for_actors::json;
+use crate::for_actors::rows::{KEY_BYTES_MAX, Range, VALUE_BYTES_MAX};
+pub use keys::TableKey;
+use keys::{Prefixed, encode};
+pub use rows::Rows;
+pub(super) use uncommitted::{Draft, Tables};
+
+/// The name and the types of a table. Each actor has its own rows in it, in the order of their keys. Use it through
+/// [`ActorContext::table`](super::ActorContext::table).
+///
+/// Rows stay in the store until they are read, so an actor starts as fast with a million as with none. They are committed and undone with
+/// the handler's other changes. SQL can read them in the view `actor_rows`: see `docs/tables.md`.
+///
+/// A value is stored as JSON, so its type may change in any way that still reads the old JSON. A [key](TableKey) may take 1 KiB and a value
+/// 1 MiB. One handler may make 10,000 puts, deletes and clears, with 16 MiB in all.
+///
+/// # Example
+/// ```
+/// # use haulout::actor::{Actor, ActorContext, Handle};
+/// # use haulout::{BoxError, Request};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Room { count: u64 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Post { text: String }
+/// # impl Request for Post { const NAME: &'static str = "post"; type Reply = Vec<(u64, String)>; }
+/// # impl Actor for Room { const KIND: &'static str = "room"; type Requests = (Post,); }
+/// use haulout::actor::Table;
+///
+/// const LINES: Table<u64, String> = Table::new("lines");
+///
+/// impl Handle<Post> for Room {
+///     async fn handle(&mut self, post: Post, ctx: &mut ActorContext<Self>) -> Result<Vec<(u64, String)>, BoxError> {
+///         self.count += 1;
+///         ctx.table(LINES).put(&self.count, &post.text);
+///         Ok(ctx.table(LINES).range(..).rev().limit(50).await?)
+///     }
+/// }
+/// ```
+#[doc(alias = "collection", alias = "storage")]
+pub struct Table<K, V> {
+    name: &'static str,
+    types: PhantomData<fn() -> (K, V)>,
+}
+
+impl<K, V> Table<K, V> {
+    /// Names a table. The name must not change, or the rows stay behind under the old one.
+    ///
+    /// # Panics
+    /// Unless the name has 1 to 255 bytes and no NUL. In a constant, that is a compile error.
+    pub const fn new(name: &'static str) -> Self {
+        assert!(matches!(name.len(), 1..=255), "the name of a table must have 1 to 255 bytes");
+        let mut rest = name.as_bytes();
+        while let [first, others @ ..] = rest {
+            assert!(*first != 0, "the name of a table must not contain a NUL");
+            rest = others;
+        }
+        Table { name, types: PhantomData }
+    }
+
+    /// Returns its name.
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(crate) fn decode(&self, (key, value): &(Bytes, Bytes)) -> Result<(K, V), TableError>
+    where
+        K: TableKey,
+        V: DeserializeOwned,
+    {
+        let other_type = || unreadable(self.name, key, type_name::<K>(), "its key has another type".into());
+        Ok((keys::decode(key).ok_or_else(other_type)?, read_value(self.name, key, value)?))
+    }
+}
+
+/// The error returned when a handler cannot read rows. A handler that returns it is undone, as after any error.
+///
+/// A failure of the store is not among them. A read is repeated for the length of the lease, and then the actor restarts as it does
+/// after a failed commit.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TableError {
+    /// A stored key or value does not have the table's type. The row is kept.
+    #[error(
+        "cannot deserialize the row {key} of the table {table} as {type_name}: {reason}; it is kept, so deploy a version that reads it"
+    )]
+    Deserialize {
+        /// The name of the table.
+        table: &'static str,
+        /// The key, as JSON.
+        key: String,
+        /// The name of the requested type.
+        type_name: &'static str,
+        /// What went wrong.
+        reason: String,
+    },
+    /// The rows of a range take more than 16 MiB, counting 64 bytes more for each.
+    #[error("a range of the table {table} has more than 16 MiB: read it in pages, with a limit")]
+    TooLarge {
+        /// The name of the table.
+        table: &'static str,
+    },
+    /// The database lacks the tables for rows, or the role lacks the rights on them. The handler fails, whatever it returns.
+    #[error("cannot read rows: {0}")]
+    Forbidden(StoreError),
+}
+
+/// The rows of this actor in one [`Table`], from [`ActorContext::table`](super::ActorContext::table).
+///
+/// Writes cost no statement of their own, and reads see them. A write that is refused makes the handler fail, whatever that returns. A read
+/// costs a statement for each 1,000 rows or 1 MiB, shared with other actors, unless the key was just written.
+#[must_use = "nothing happens until it is read or written"]
+pub struct TableRef<'a, K, V> {
+    tables: &'a Tables,
+    table: Table<K, V>,
+}
+
+impl<'a, K, V> TableRef<'a, K, V> {
+    pub(super) fn new(tables: &'a Tables, table: Table<K, V>) -> Self {
+        TableRef { tables, table }
+    }
+}
+
+impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
+    /// Returns the value of a key, or `None` if it has none.
+    ///
+    /// # Errors
+    /// [`TableError`] if the stored value is not a `V`.
+    pub fn get<Q: TableKey + ?Sized>(
+        &self,
+        key: &Q,
+    ) -> impl Future<Output = Result<Option<V>, TableError>> + Send + use<'a, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let (tables, table, range) = (self.tables, self.table.name, Range::only(encode(key)));
+        async move {
+            tables.read(table, range, 1).await?.pop().map(|(key, value)| read_value(table, &key, &value)).transpose()
+        }
+    }
+
+    /// Inserts or replaces a row.
+    ///
+    /// The handler fails if a limit is exceeded, or if the value would not come back equal from JSON: if it contains a NaN, an infinity,
+    /// `Some(None)` or a NUL character, or a map whose keys are neither text nor numbers.
+    #[doc(alias = "insert")]
+    pub fn put<Q: TableKey + ?Sized>(&self, key: &Q, value: &V)
+    where
+        K: Borrow<Q>,
+    {
+        self.tables.write(self.table.name, checked(encode(key), json::write_exact(value)));
+    }
+
+    /// Removes the row with a key, if there is one.
+    #[doc(alias = "remove")]
+    pub fn delete<Q: TableKey + ?Sized>(&self, key: &Q)
+    where
+        K: Borrow<Q>,
+    {
+        let key = encode(key);
+        if key.len() <= KEY_BYTES_MAX {
+            self.tables.write(self.table.name, Ok((key, None)));
+        }
+    }
+
+    /// Removes all rows. It counts as one write however many there are, because they are hidden at once and removed in the background.
+    pub fn clear(&self) {
+        self.tables.clear(self.table.name);
+    }
+
+    /// Returns the rows whose keys are in a range, such as `..`, `7..` or `1..=5`. One that ends before it begins is empty.
+    #[doc(alias = "scan", alias = "list")]
+    pub fn range(&self, keys: impl RangeBounds<K>) -> Rows<'a, K, V> {
+        Rows::new(self.tables, self.table, keys::range(keys.start_bound().map(encode), keys.end_bound().map(encode)))
+    }
+
+    /// Returns the rows of a table with tuples as keys whose first part is this one.
+    pub fn with_prefix<Q: TableKey + ?Sized>(&self, first: &Q) -> Rows<'a, K, V>
+    where
+        K: Prefixed<First: Borrow<Q>>,
+    {
+        Rows::new(self.tables, self.table, keys::prefixed(encode(first)))
+    }
+}
+
+/// Returns a row to write, or the end of a sentence that says why it is refused.
+fn checked(key: Bytes, value: Result<Vec<u8>, String>) -> Result<(Bytes, Option<Bytes>), String> {
+    match value? {
+        _ if key.len() > KEY_BYTES_MAX => {
+            Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()))
+        }
+        value if value.len() > VALUE_BYTES_MAX => {
+            Err(format!("its value has {} bytes, and the limit is {VALUE_BYTES_MAX}", value.len()))
+        }
+        value => Ok((key, Some(value.into()))),
+    }
+}
+
+fn read_value<V: DeserializeOwned>(table: &'static str, key: &[u8], value: &[u8]) -> Result<V, TableError> {
+    json::read(value).map_err(|reason| unreadable(table, key, type_name::<V>(), reason))
+}
+
+fn unreadable(table: &'static str, key: &[u8], type_name: &'static str, reason: String) -> TableError {
+    let key = crate::for_actors::row_keys::to_json(key).unwrap_or_default();
+    TableError::Deserialize { table, key, type_name, reason }
+}
+
+impl<K, V> Clone for Table<K, V> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<K, V> Copy for Table<K, V> {}
+
+impl<K, V> fmt::Debug for Table<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Table").field(&self.name).finish()
+    }
+}
+
+impl<K, V> fmt::Debug for TableRef<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TableRef").field(&self.table.name).finish()
+    }
+}

@@ -1,0 +1,153 @@
+//! Opts in to messages from outside, and moves them to the durable messages (O1, O2).
+//!
+//! A sender's transaction notifies nobody. So each claim reports whether messages wait, and a node that has found some polls for more.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::error::StoreError;
+use crate::logging::{Escaped, line};
+use crate::proto::Time;
+use crate::proto::base::log_throttle::LogThrottle;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::Table;
+use crate::proto::store::messages::micros;
+use crate::proto::store::outside::{AcceptedKind, Moved, OutsideStatus};
+use crate::proto::store::{Answer, Operation};
+
+/// After a message, the node polls at this interval for this long.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+const POLL_TIME: Duration = Duration::from_millis(1_200);
+/// A move of this many messages is followed by the next at once.
+const BACKLOG: usize = 32;
+/// The wait after the store has refused the opt-in.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+/// How often a warning is logged at most, and for how many actors.
+const WARN_INTERVAL: Duration = Duration::from_secs(30);
+const WARNED_ACTORS_MAX: usize = 8;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Outside {
+    pub(crate) channel: Channel,
+    kinds: Arc<[AcceptedKind]>,
+    retention: Duration,
+    /// When to opt in, unless the store has that.
+    accept_at: Option<Time>,
+    is_refused: bool,
+    move_at: Option<Time>,
+    polls_until: Time,
+    refusal_warnings: LogThrottle<()>,
+    conflict_warnings: LogThrottle<ChildKey>,
+}
+
+impl Outside {
+    pub(crate) fn new(kinds: Vec<AcceptedKind>, retention: Duration) -> Self {
+        Outside {
+            channel: Channel::default(),
+            kinds: kinds.into(),
+            retention,
+            accept_at: Some(Time::ZERO),
+            is_refused: false,
+            move_at: None,
+            polls_until: Time::ZERO,
+            refusal_warnings: LogThrottle::new(WARN_INTERVAL, 1),
+            conflict_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_ACTORS_MAX),
+        }
+    }
+
+    /// Whether the node has to stay not ready, because senders would be refused. An outage of the store does not count.
+    pub(crate) fn holds_ready(&self, is_store_out: bool) -> bool {
+        self.accept_at.is_some() && (self.is_refused || !is_store_out)
+    }
+
+    /// Acts on what a claim has reported, or on a message that this node has sent.
+    pub(crate) fn note(&mut self, now: Time, status: OutsideStatus) {
+        match status {
+            OutsideStatus::Closed => _ = self.accept_at.get_or_insert(now),
+            OutsideStatus::Waiting => self.move_at = Some(now),
+            OutsideStatus::Empty => {}
+        }
+    }
+
+    /// `may_move` says whether this node can reach children.
+    pub(crate) fn deadline(&self, may_move: bool) -> Option<Time> {
+        self.channel.deadline(self.accept_at.or(self.move_at.filter(|_| may_move)))
+    }
+
+    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_move: bool) {
+        if self.channel.is_busy() || self.deadline(may_move).is_none_or(|due| due > cx.now()) {
+            return;
+        }
+        let operation = match self.accept_at {
+            Some(_) => Operation::Accept(self.kinds.clone()),
+            None => {
+                self.move_at = None;
+                Operation::Move { retention: micros(self.retention) }
+            }
+        };
+        self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), operation);
+    }
+
+    /// Handles the result of a request. Returns that of a move, with when it was sent. The next claim brings one again that has failed.
+    pub(crate) fn handle(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        result: Result<Answer, StoreError>,
+    ) -> Option<(Time, Moved)> {
+        let result = result.and_then(|answer| match answer {
+            Answer::Done => Ok(None),
+            Answer::Moved(moved) => Ok(Some(moved)),
+            _ => Err(unexpected()),
+        });
+        if let Err(error @ StoreError::Permission(_)) = &result {
+            self.note_refusal(cx, table, error);
+        }
+        let (sent, moved) = self.channel.finish(cx, result)?;
+        let Some(moved) = moved else {
+            (self.accept_at, self.is_refused) = (None, false);
+            return None;
+        };
+        let count = moved.messages.len() + moved.repeats;
+        if count > 0 || moved.is_busy {
+            self.polls_until = cx.now() + POLL_TIME;
+        }
+        let next = if count >= BACKLOG { cx.now() } else { sent + POLL_INTERVAL };
+        self.move_at = self.move_at.or((cx.now() < self.polls_until).then_some(next));
+        self.report(cx, table, &moved);
+        Some((sent, moved))
+    }
+
+    fn note_refusal(&mut self, cx: &Context, table: &Table, error: &StoreError) {
+        self.is_refused = true;
+        self.accept_at = self.accept_at.map(|_| cx.now() + REFUSAL_PAUSE);
+        if self.refusal_warnings.note(cx.now(), ()).is_some() {
+            line!(
+                SCOPE,
+                [scope = table.scope_name(), error = error.clone()],
+                error!(
+                    scope = &*scope, %error,
+                    "messages from outside can't use their tables, and a node that starts stays not ready; run the SQL of \
+                     Store::schema_sql, and GRANT the rights on all tables and functions again"
+                )
+            );
+        }
+    }
+
+    fn report(&mut self, cx: &mut Context, table: &Table, Moved { messages, repeats, conflicts, .. }: &Moved) {
+        cx.count().outside_messages_moved += messages.len() as u64;
+        cx.count().outside_messages_repeated += *repeats as u64;
+        cx.count().outside_messages_conflicting += conflicts.len() as u64;
+        for (to, key) in conflicts.iter().filter(|(to, _)| self.conflict_warnings.note(cx.now(), to.clone()).is_some())
+        {
+            line!(
+                SCOPE,
+                [scope = table.scope_name(), child = to.id().clone(), key = String::from_utf8_lossy(key).into_owned()],
+                warn!(scope = &*scope, child = %Escaped(&child), key = %Escaped(&key), "a message from outside is dropped, because an earlier one with another request had its key; give each request a key of its own")
+            );
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Batches what this node's runs read of their tables and recorded calls, and repeats it until the store answers (W4, W5).
+//!
+//! Reads have requests of their own, so they wait for no commit, not even one of their own run.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::{Channel, Findings, REQUEST_TIMEOUT, Saves, unexpected};
+use crate::error::{LoadError, StoreError};
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::rows::{Found, Query, RowRead};
+use crate::proto::store::{Answer, Operation};
+use crate::proto::{Output, RunId, ScopeId, Time};
+
+/// The most reads in one request.
+const BATCH_MAX: usize = 256;
+
+#[derive(Debug)]
+struct Pending {
+    run: RunId,
+    key: ChildKey,
+    number: u64,
+    query: Query,
+    asked: Time,
+}
+
+impl Pending {
+    fn answer(&self, cx: &mut Context, result: Result<Found, LoadError>) {
+        cx.output(Output::Found { run: self.run, number: self.number, result });
+    }
+
+    fn fits(&self, found: &Option<Found>) -> bool {
+        !matches!(
+            (&self.query, found),
+            (Query::Call(_), Some(Found::Rows { .. })) | (Query::Rows { .. }, Some(Found::Call(_)))
+        )
+    }
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Reads {
+    /// How long a read is repeated.
+    timeout: Duration,
+    queue: VecDeque<Pending>,
+    /// Two, so that one slow range does not hold up all other reads.
+    lanes: [(Channel, Vec<Pending>); 2],
+}
+
+impl Reads {
+    pub(super) fn new(timeout: Duration) -> Self {
+        Reads { timeout, ..Reads::default() }
+    }
+
+    pub(crate) fn push(&mut self, now: Time, (run, key): (RunId, &ChildKey), number: u64, query: Query) {
+        self.queue.push_back(Pending { run, key: key.clone(), number, query, asked: now });
+    }
+
+    pub(crate) fn channels(&self) -> impl Iterator<Item = &Channel> {
+        self.lanes.iter().map(|(channel, _)| channel)
+    }
+
+    pub(crate) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
+        self.lanes.iter_mut().map(|(channel, _)| channel)
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.channels().filter_map(|channel| channel.deadline(self.queue.front().map(|_| Time::ZERO))).min()
+    }
+
+    /// Sends a batch on each free lane.
+    pub(crate) fn send(&mut self, cx: &mut Context, scope: ScopeId, saves: &Saves) {
+        for (channel, batch) in &mut self.lanes {
+            let mut reads = Vec::new();
+            while channel.is_ready(cx.now())
+                && reads.len() < BATCH_MAX
+                && let Some(pending) = self.queue.pop_front()
+            {
+                let Some((token, confirmed)) = saves.fence_of(pending.run) else {
+                    pending.answer(cx, Err(LoadError::Superseded));
+                    continue;
+                };
+                reads.push(RowRead { key: pending.key.clone(), token, confirmed, query: pending.query.clone() });
+                batch.push(pending);
+            }
+            if !reads.is_empty() {
+                channel.send(cx, scope, channel.stretched(REQUEST_TIMEOUT), Operation::ReadRows(reads));
+            }
+        }
+    }
+
+    /// Handles the result of a request, and answers the runs.
+    pub(crate) fn handle(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) -> Findings {
+        let mut findings = Findings::default();
+        let Some((channel, batch)) = self.lanes.iter_mut().find(|it| it.0.awaits(ticket)) else { return findings };
+        let batch = std::mem::take(batch);
+        let result = result.and_then(|answer| match answer {
+            Answer::Found(all) if all.len() == batch.len() && batch.iter().zip(&all).all(|(it, to)| it.fits(to)) => {
+                Ok(all)
+            }
+            _ => Err(unexpected()),
+        });
+        // The store works, and only an administrator can help.
+        if let Err(error @ StoreError::Permission(_)) = result {
+            channel.abandon();
+            batch.iter().for_each(|pending| pending.answer(cx, Err(error.clone().into())));
+        } else if let Some((_, all)) = channel.finish(cx, result) {
+            for (pending, found) in batch.into_iter().zip(all) {
+                findings.superseded.extend(found.is_none().then(|| pending.key.clone()));
+                pending.answer(cx, found.ok_or(LoadError::Superseded));
+            }
+        } else {
+            let (now, error) = (cx.now(), channel.error(cx.now()));
+            let (since, timeout) = (channel.failing(now).map_or(now, |(since, _)| since), self.timeout);
+            batch.into_iter().rev().for_each(|pending| self.queue.push_front(pending));
+            self.fail_where(cx, &error, |asked| now.since(since.max(asked)) >= timeout);
+        }
+        findings
+    }
+
+    /// Fails the queued reads for whose time of arrival `is_due` holds.
+    pub(crate) fn fail_where(&mut self, cx: &mut Context, error: &StoreError, is_due: impl Fn(Time) -> bool) {
+        while self.queue.front().is_some_and(|first| is_due(first.asked))
+            && let Some(pending) = self.queue.pop_front()
+        {
+            pending.answer(cx, Err(error.clone().into()));
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Removes the rows of dropped tables and the expired keys of requests, in bounded steps (W6, O5).
+//!
+//! Sweeps may be lost or repeated, and any node may make them. A node makes one after its start. It makes no more while the scope has
+//! neither tables nor keys.
+
+use std::time::Duration;
+
+use super::{Channel, REQUEST_TIMEOUT};
+use crate::error::StoreError;
+use crate::proto::context::Context;
+use crate::proto::store::rows::{RowChanges, Swept};
+use crate::proto::store::{Answer, Operation};
+use crate::proto::{ScopeId, Time};
+
+/// The first sweep leaves the store to the loads of a node that has just started.
+const FIRST_AFTER: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The wait after a commit that has hidden rows, so that several share a sweep.
+const GATHER_TIME: Duration = Duration::from_secs(5);
+/// The pause between two steps, which leaves most of the database's time to others.
+const STEP_PAUSE: Duration = Duration::from_millis(100);
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Sweeps {
+    pub(crate) channel: Channel,
+    due: Option<Time>,
+    scan_at: Time,
+}
+
+impl Sweeps {
+    pub(crate) fn new(now: Time) -> Self {
+        Sweeps { channel: Channel::default(), due: Some(now + FIRST_AFTER), scan_at: now }
+    }
+
+    fn sweep_by(&mut self, at: Time) {
+        self.due = Some(self.due.map_or(at, |due| due.min(at)));
+    }
+
+    /// Notes that this node has committed these changes, or with `None` the keys of messages.
+    pub(crate) fn note_write(&mut self, now: Time, changes: Option<&RowChanges>) {
+        self.sweep_by(now + if changes.is_some_and(RowChanges::hides_rows) { GATHER_TIME } else { INTERVAL });
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.channel.deadline(self.due)
+    }
+
+    pub(crate) fn send(&mut self, cx: &mut Context, scope: ScopeId) {
+        if self.channel.is_ready(cx.now()) && self.due.take_if(|due| *due <= cx.now()).is_some() {
+            let scans = self.scan_at <= cx.now();
+            self.scan_at = if scans { cx.now() + INTERVAL } else { self.scan_at };
+            self.channel.send(cx, scope, REQUEST_TIMEOUT * 5, Operation::Sweep { scans });
+        }
+    }
+
+    /// Nothing waits for a sweep, so its failure does not count as one of the store.
+    pub(crate) fn handle(&mut self, cx: &Context, result: Result<Answer, StoreError>) {
+        self.channel.abandon();
+        match result {
+            Ok(Answer::Swept(Swept { has_more: true, .. })) => self.sweep_by(cx.now() + STEP_PAUSE),
+            // A scope that uses neither needs no rights.
+            Ok(Answer::Swept(Swept { is_needed: false, .. })) | Err(StoreError::Permission(_)) => {}
+            _ => self.sweep_by(self.scan_at.max(cx.now() + GATHER_TIME)),
+        }
+    }
+}

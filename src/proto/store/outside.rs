@@ -1,0 +1,102 @@
+//! Messages from outside as the store sees them: they wait in a table of their own, until a node moves them to the others (O1 to O3).
+//!
+//! All times are those of the store's clock, in microseconds since 1970.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::request_keys::Digest;
+use crate::proto::crdt::ChildKey;
+use crate::spec::Spec;
+
+/// O6: how a body in JSON begins. MessagePack never uses the first byte, so nodes up to 0.1.3 fail to read it, whatever its type is.
+pub const JSON_PREFIX: &[u8] = b"\xc1\x00j";
+/// The most messages in one move.
+pub const MOVED_MAX: usize = 1_000;
+/// A move ends at this size of their bodies.
+pub const MOVED_BYTES_TARGET: usize = 4 << 20;
+/// The position in the id of a moved message. No commit has that many.
+pub const MOVED_POSITION: u32 = u32::MAX;
+
+/// A message that is not moved yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutsideRow {
+    /// The receiver.
+    pub to: ChildKey,
+    /// The spec with which to start it.
+    pub spec: Option<Arc<Spec>>,
+    /// The name of the request.
+    pub name: Arc<str>,
+    /// The encoded request.
+    pub body: Bytes,
+    /// When it is due, or `None` for the time of the move.
+    pub due: Option<u64>,
+    /// Its idempotency key.
+    pub key: Option<Bytes>,
+    /// That of the body.
+    pub digest: Digest,
+    /// O3: the last time at which it may be sent, if its key is generated. The key is needed no longer than that.
+    pub deadline: Option<u64>,
+    /// When it was sent. The store fills that in, except in an import.
+    pub sent: Option<u64>,
+}
+
+/// A kind of actor that a node has opted in with.
+#[derive(Clone, Debug)]
+pub struct AcceptedKind {
+    /// The spec with which messages start its actors.
+    pub spec: Arc<Spec>,
+    /// The names of its requests.
+    pub requests: Vec<Arc<str>>,
+}
+
+/// What a send needs of its scope.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// Nothing: the sender has opted in itself, or imports.
+    Any,
+    /// Some node has opted in.
+    OptedIn,
+    /// A node has opted in with this kind and the message's request. The message gets that node's spec.
+    Known(Arc<str>),
+}
+
+/// The result of sending one message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sent {
+    /// It is committed.
+    Done,
+    /// Its deadline has passed.
+    Late,
+    /// No node has opted in.
+    NotOptedIn,
+    /// None has done so with that kind and request.
+    Unknown,
+}
+
+/// What a claim reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutsideStatus {
+    /// The store knows of no node that has opted in, as after the restore of an older backup.
+    Closed,
+    /// No message waits.
+    Empty,
+    /// Some do.
+    Waiting,
+}
+
+/// The answer to a move.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Moved {
+    /// The time.
+    pub now: u64,
+    /// The receiver, its spec and the due time of each new message, in the order in which they were sent.
+    pub messages: Vec<(ChildKey, Option<Arc<Spec>>, u64)>,
+    /// How many were dropped, because their key was known.
+    pub repeats: usize,
+    /// O5: the receivers and the keys of those among them whose request was another than the first.
+    pub conflicts: Vec<(ChildKey, Bytes)>,
+    /// Whether nothing was done, because another node is moving.
+    pub is_busy: bool,
+}

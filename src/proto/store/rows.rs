@@ -1,0 +1,207 @@
+//! The tables of actors as the store sees them: their limits, and the parts of the operations on them (W1 to W8).
+//!
+//! A key is in the encoding of [`row_keys`](super::row_keys), and a value is JSON.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::request_keys::{RecordedCall, RequestKey};
+use crate::proto::crdt::ChildKey;
+
+/// The largest key of a row, in bytes of its encoding.
+pub const KEY_BYTES_MAX: usize = 1 << 10;
+/// The largest value of a row, in bytes of JSON.
+pub const VALUE_BYTES_MAX: usize = 1 << 20;
+/// The most puts, deletes and clears in one commit.
+pub const COMMIT_WRITES_MAX: usize = 10_000;
+/// The most bytes of keys and values in one commit.
+pub const COMMIT_ROW_BYTES_MAX: usize = 16 << 20;
+
+/// The most rows on one page of a range.
+pub const PAGE_ROWS_MAX: usize = 1_000;
+/// A page ends at this size of its values.
+pub const PAGE_BYTES_TARGET: usize = 1 << 20;
+
+/// W6: the most rows, and the most keys of requests, that one sweep removes.
+pub const SWEPT_MAX: usize = 5_000;
+
+/// What a commit does to one table.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableChanges {
+    /// Whether it first removes all rows.
+    pub clears: bool,
+    /// The rows to write, or with `None` to delete.
+    pub rows: BTreeMap<Bytes, Option<Bytes>>,
+}
+
+/// What a commit does to the tables of its actor, and the calls that it records.
+#[derive(Clone, Debug, Default)]
+pub struct RowChanges {
+    /// The kind of the actor, with which its id begins.
+    pub kind: Arc<str>,
+    /// Whether it first removes all tables.
+    pub drops_all: bool,
+    /// By the name of the table. They need a saved state, so a commit that deletes the state has none.
+    pub tables: BTreeMap<Arc<str>, TableChanges>,
+    /// O4: the calls with a key that it has handled.
+    pub calls: BTreeMap<RequestKey, RecordedCall>,
+    /// How long those are kept, in microseconds.
+    pub retention: u64,
+}
+
+impl TableChanges {
+    /// Adds later changes to the rows with keys in a range.
+    pub fn extend(&mut self, later: &TableChanges, Range { from, to, .. }: &Range) {
+        if later.clears {
+            *self = TableChanges { clears: true, rows: BTreeMap::new() };
+        }
+        let rows = later.rows.range(from.clone()..to.max(from).clone());
+        self.rows.extend(rows.map(|(key, value)| (key.clone(), value.clone())));
+    }
+}
+
+impl RowChanges {
+    /// Adds the changes of a later handler.
+    pub fn extend(&mut self, later: &RowChanges) {
+        if later.drops_all {
+            (self.drops_all, self.tables) = (true, BTreeMap::new());
+        }
+        for (name, table) in &later.tables {
+            self.kind.clone_from(&later.kind);
+            self.tables.entry(name.clone()).or_default().extend(table, &Range::all());
+        }
+        self.calls.extend(later.calls.iter().map(|(key, call)| (key.clone(), call.clone())));
+        self.retention = self.retention.max(later.retention);
+    }
+
+    /// Whether it leaves rows to sweep.
+    pub fn hides_rows(&self) -> bool {
+        self.drops_all || self.tables.values().any(|table| table.clears)
+    }
+
+    /// Returns the number of its writes, and their bytes.
+    pub fn size(&self) -> (usize, usize) {
+        let rows = self.tables.values().flat_map(|table| &table.rows);
+        let sizes = rows.map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        let clears = self.tables.values().filter(|table| table.clears).count();
+        let sizes = sizes.chain(self.calls.values().map(|call| call.reply.len()));
+        sizes.fold((clears, 0), |(count, bytes), size| (count + 1, bytes + size))
+    }
+}
+
+/// The keys from one on, up to but without another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Range {
+    /// The lowest key.
+    pub from: Bytes,
+    /// The key after the highest.
+    pub to: Bytes,
+    /// Whether the highest comes first.
+    pub is_reversed: bool,
+}
+
+impl Range {
+    /// Returns the range of all keys. None begins with the byte 255.
+    pub fn all() -> Range {
+        Range { from: Bytes::new(), to: Bytes::from_static(&[0xff]), is_reversed: false }
+    }
+
+    /// Returns the range with only this key.
+    pub fn only(key: Bytes) -> Range {
+        Range { to: successor(&key), from: key, is_reversed: false }
+    }
+
+    /// Leaves out a key and all that come before it, in the order of the range.
+    pub fn continue_after(&mut self, key: &Bytes) {
+        if self.is_reversed { self.to = key.clone() } else { self.from = successor(key) }
+    }
+}
+
+/// Returns the lowest bytes that are above a key.
+pub fn successor(key: &[u8]) -> Bytes {
+    [key, &[0]].concat().into()
+}
+
+/// What a run asks of its tables or its recorded calls.
+#[derive(Clone, Debug)]
+pub enum Query {
+    /// One page of a range.
+    Rows {
+        /// The name of the table.
+        table: Arc<str>,
+        /// The keys.
+        range: Range,
+        /// The most rows, from 1 to [`PAGE_ROWS_MAX`].
+        count_max: usize,
+    },
+    /// The call with this key, unless its record has expired.
+    Call(RequestKey),
+}
+
+/// W4: a query with what fences it.
+#[derive(Clone, Debug)]
+pub struct RowRead {
+    /// The actor.
+    pub key: ChildKey,
+    /// The token of the run.
+    pub token: u64,
+    /// The last number of this run that the store has confirmed.
+    pub confirmed: u64,
+    /// What it asks.
+    pub query: Query,
+}
+
+/// The result of a query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Found {
+    /// The keys and values, in the order of the range.
+    Rows {
+        /// It is empty although there are more, if the answer had no room.
+        rows: Vec<(Bytes, Bytes)>,
+        /// Whether the page has reached one of its limits, so that more may follow.
+        has_more: bool,
+    },
+    /// The call, if there is one.
+    Call(Option<RecordedCall>),
+}
+
+impl Found {
+    /// Returns a page of a query for `count_max` rows.
+    pub fn page(rows: Vec<(Bytes, Bytes)>, count_max: usize) -> Found {
+        let bytes: usize = rows.iter().map(|(_, value)| value.len()).sum();
+        Found::Rows { has_more: rows.len() >= count_max || bytes >= PAGE_BYTES_TARGET, rows }
+    }
+}
+
+/// Identifies a row, in the order in which operators list them: by the bytes of the actor's id, the table's name and the key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowPosition {
+    /// The actor.
+    pub of: ChildKey,
+    /// The name of the table.
+    pub table: Arc<str>,
+    /// The key.
+    pub key: Bytes,
+}
+
+/// A row as an operator gets it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedRow {
+    /// Which it is.
+    pub position: RowPosition,
+    /// The kind of its actor.
+    pub kind: Arc<str>,
+    /// Its value.
+    pub value: Bytes,
+}
+
+/// The answer to a sweep.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Swept {
+    /// Whether another sweep may find more right now.
+    pub has_more: bool,
+    /// Whether the scope has any table or any key of a request, so that a later one may.
+    pub is_needed: bool,
+}

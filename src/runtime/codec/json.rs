@@ -1,0 +1,101 @@
+//! JSON, for what the user's SQL reads and writes: the values of rows, and the bodies of messages from outside.
+//!
+//! Both need a store, and each store turns the feature `json` on. So the default build has no parser.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use super::{shapes, values};
+use crate::proto::store::outside::JSON_PREFIX;
+
+#[cfg(feature = "json")]
+mod parser {
+    use super::{DeserializeOwned, Serialize};
+
+    pub(crate) fn read<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
+        serde_json::from_slice(json).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn write<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
+        serde_json::to_vec(value).map_err(|error| error.to_string())
+    }
+}
+
+#[cfg(not(feature = "json"))]
+mod parser {
+    const OFF: &str = "haulout was built without its feature `json`";
+
+    pub(crate) fn read<T>(_: &[u8]) -> Result<T, String> {
+        Err(OFF.into())
+    }
+
+    pub(crate) fn write<T: ?Sized>(_: &T) -> Result<Vec<u8>, String> {
+        Err(OFF.into())
+    }
+}
+
+pub(crate) use parser::{read, write};
+
+/// W7: encodes a value, unless it would not come back equal or PostgreSQL would refuse it.
+pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
+    const EXAMPLES: &str = "JSON has no NaN, no infinity, and no Some(None)";
+    let json = write(value)?;
+    if has_nul(&json) {
+        return Err("it contains a NUL character, which PostgreSQL's jsonb refuses".into());
+    }
+    let again: T = read(&json).map_err(|why| format!("it would not be read back ({why}); {EXAMPLES}"))?;
+    let [before, after] = [values::write(value)?, values::write(&again)?].map(Bytes::from);
+    if shapes::are_identical(&before, &after) {
+        Ok(json)
+    } else {
+        Err(format!("it would come back changed; {EXAMPLES}"))
+    }
+}
+
+/// Whether text is JSON that both databases take.
+pub(crate) fn is_storable(json: &[u8]) -> bool {
+    !has_nul(json) && read::<IgnoredAny>(json).is_ok()
+}
+
+fn has_nul(mut json: &[u8]) -> bool {
+    while let Some(at) = json.iter().position(|byte| *byte == b'\\') {
+        if json[at..].starts_with(b"\\u0000") {
+            return true;
+        }
+        json = json.get(at + 2..).unwrap_or_default();
+    }
+    false
+}
+
+/// Decodes the body of a durable message, in whichever encoding it has.
+pub(crate) fn read_message<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    match body.strip_prefix(JSON_PREFIX) {
+        // This is the default of the SQL function, and serde reads a struct without braces only from `null`.
+        Some(json @ b"{}") => read(json).or_else(|why| read(b"null").map_err(|_| why)),
+        Some(json) => read(json),
+        None => values::read(body),
+    }
+}
+
+#[cfg(all(test, feature = "json"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_that_would_change_or_that_jsonb_lacks_is_refused() {
+        assert!(write_exact(&f64::NAN).is_err() && write_exact(&Some(f64::INFINITY)).is_err());
+        assert!(write_exact(&Some(None::<u8>)).is_err() && write_exact(&Some(())).is_err());
+        assert!(write_exact(&"a\\\0".to_owned()).unwrap_err().contains("NUL"));
+        assert_eq!(write_exact(&"\\u0000".to_owned()).unwrap(), br#""\\u0000""#);
+        assert!(write_exact(&(0.1 + 0.2, 1e-310, -0.0, f32::MAX, u128::MAX, Some(Some(1)))).is_ok());
+    }
+
+    #[test]
+    fn the_default_body_fits_a_request_without_fields() {
+        #[derive(serde::Deserialize)]
+        struct Ping;
+        assert!(read_message::<Ping>(b"\xc1\x00j{}").is_ok() && read_message::<u8>(b"\xc1\x00j{}").is_err());
+        assert!(values::read::<IgnoredAny>(b"\xc1\x00j{}").is_err(), "an older node must not read it");
+    }
+}

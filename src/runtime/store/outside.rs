@@ -1,0 +1,283 @@
+//! An operator's access to messages from outside and to idempotency keys: sending, listing, exporting and importing them without a node.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+
+use super::PendingMessages;
+use super::saved_states::{TIMEOUT, unexpected_answer};
+use super::stored_rows::unless_missing;
+use crate::error::{MessageError, SendError, StoreError};
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::{MESSAGE_BYTES_MAX, TIME_MAX, from_system_time, to_system_time};
+use crate::proto::store::outside::{Admission, JSON_PREFIX, OutsideRow, Sent};
+use crate::proto::store::request_keys::{Digest, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey};
+use crate::proto::store::{Answer, Operation};
+use crate::runtime::codec::json;
+use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
+
+/// The first byte of both encodings. Users keep exports, so every later version must read this one.
+const FORMAT: u8 = 1;
+/// That of a message: the spec, the name, the request, the due time, the key, the digest, the deadline and the time of sending.
+type ExportedMessage<'a> =
+    (u8, Option<Arc<Spec>>, &'a str, &'a [u8], Option<u64>, Option<&'a [u8]>, u64, Option<u64>, Option<u64>);
+/// That of a key: the key, the digest, the reply and the expiry.
+type ExportedKey<'a> = (u8, &'a [u8], u64, &'a [u8], u64);
+/// How many one transaction imports. With the largest bodies, that is 16 MiB.
+const BATCH_MAX: usize = 256;
+
+/// A message from outside that no node has moved to the [pending messages](PendingMessages::page) yet. That takes up to a second while a
+/// node has [opted in](crate::ScopeBuilder::outside_messages).
+///
+/// # Example
+/// ```no_run
+/// # async fn example(store: haulout::Store) -> Result<(), haulout::BoxError> {
+/// use haulout::messages::OutsideMessage;
+///
+/// let paid = OutsideMessage::json("order", "42", "paid", r#"{"cents": 500}"#)?.with_key("evt_1")?;
+/// store.messages("shop", "orders").send(paid).await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct OutsideMessage {
+    row: OutsideRow,
+    /// Its place in a listing.
+    number: u64,
+    /// The kind that it is for, unless it was stored before.
+    kind: Option<Arc<str>>,
+}
+
+/// An idempotency key in the store, of a call or of a message from outside. It is for exports.
+#[derive(Clone)]
+pub struct StoredKey(KeyRow);
+
+/// Checks the length of an idempotency key.
+pub(crate) fn checked_key(key: &str) -> Result<Bytes, MessageError> {
+    let is_valid = (1..=NAME_BYTES_MAX).contains(&key.len());
+    is_valid.then(|| Bytes::copy_from_slice(key.as_bytes())).ok_or(MessageError::Key { len: key.len() })
+}
+
+/// Returns why a message was not stored.
+pub(crate) fn refusal(sent: Sent) -> Result<(), SendError> {
+    match sent {
+        Sent::Done => Ok(()),
+        Sent::NotOptedIn => Err(SendError::NotOptedIn),
+        Sent::Unknown => {
+            Err(SendError::NotSent("no node has opted in with that kind and request: check their names".into()))
+        }
+        Sent::Late => Err(SendError::NotSent("the store's clock has passed its deadline: send it again".into())),
+    }
+}
+
+/// Whether an error shows that nothing was stored, and that a retry would not help.
+pub(crate) fn is_refusal(error: &StoreError) -> bool {
+    use StoreError::{Config, NewerSchema, Permission, Replaced};
+    matches!(error, Config(_) | NewerSchema { .. } | Permission(_) | Replaced)
+}
+
+impl PendingMessages {
+    /// Sends a message as the SQL function does, and returns when it is durable. It makes one attempt.
+    ///
+    /// # Errors
+    /// [`SendError`]. A message that is in doubt can be sent again safely if it has a key.
+    pub async fn send(&self, message: OutsideMessage) -> Result<(), SendError> {
+        let admission = message.kind.map_or(Admission::OptedIn, Admission::Known);
+        match self.run(Operation::Send { messages: vec![message.row], admission }).await {
+            Ok(Answer::Sent { results, .. }) if results.len() == 1 => refusal(results[0]),
+            Err(error) if is_refusal(&error) => Err(SendError::NotSent(error.to_string().into())),
+            other => Err(SendError::InDoubt(other.err().unwrap_or_else(unexpected_answer).to_string().into())),
+        }
+    }
+
+    /// Returns the next messages from outside that are not moved yet, the oldest first: from the beginning, or after this one.
+    ///
+    /// A page has up to 1,000, and ends early after 4 MiB. An empty one is the last.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`].
+    pub async fn outside(&self, after: Option<&OutsideMessage>) -> Result<Vec<OutsideMessage>, StoreError> {
+        match unless_missing(self.run(Operation::ListOutside(after.map_or(0, |it| it.number))).await)? {
+            Some(Answer::Outside(rows)) => {
+                Ok(rows.into_iter().map(|(number, row)| OutsideMessage { row, number, kind: None }).collect())
+            }
+            Some(_) => Err(unexpected_answer()),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Adds exported messages from outside, in this order. Import the [keys](Self::put_keys) first.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`]. Some may have been added, and those without a key would be added again.
+    pub async fn put_outside(&self, messages: Vec<OutsideMessage>) -> Result<(), StoreError> {
+        for batch in messages.chunks(BATCH_MAX) {
+            let messages = batch.iter().map(|it| it.row.clone()).collect();
+            self.run(Operation::Send { messages, admission: Admission::Any }).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the next idempotency keys, by the bytes of their actor's id: from the beginning, or after this one. Some may have expired.
+    ///
+    /// A page has up to 1,000, and ends early after 8 MiB. An empty one is the last.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`].
+    pub async fn keys(&self, after: Option<&StoredKey>) -> Result<Vec<StoredKey>, StoreError> {
+        match unless_missing(self.run(Operation::ListKeys(after.map(|it| (it.0.to.clone(), it.0.key.clone())))).await)?
+        {
+            Some(Answer::Keys(rows)) => Ok(rows.into_iter().map(StoredKey).collect()),
+            Some(_) => Err(unexpected_answer()),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Adds exported keys, and returns how many were new. It replaces none.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`]. Some may have been added, and it is safe to try again.
+    pub async fn put_keys(&self, keys: Vec<StoredKey>) -> Result<usize, StoreError> {
+        let mut total = 0;
+        for batch in keys.chunks(BATCH_MAX) {
+            let answer = self.run(Operation::PutKeys(batch.iter().map(|it| it.0.clone()).collect())).await?;
+            total += if let Answer::Edited(count) = answer { count } else { return Err(unexpected_answer()) };
+        }
+        Ok(total)
+    }
+
+    async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
+        self.store.run(&self.scope, operation, TIMEOUT).await
+    }
+}
+
+impl OutsideMessage {
+    /// Creates a message to the actor of a kind with the key `actor`. `body` is the request with this name, as JSON.
+    ///
+    /// # Errors
+    /// [`MessageError`] if the id or the name is too long, or if the body is not JSON or exceeds 65,533 bytes.
+    pub fn json(kind: &str, actor: &str, request: &str, body: &str) -> Result<OutsideMessage, MessageError> {
+        let (to, stored) = (ChildKey::new(ChildId::new(format!("{kind}/{actor}"))?), json_body(body.as_bytes())?);
+        if !(1..=NAME_BYTES_MAX).contains(&request.len()) || kind.is_empty() {
+            return Err(MessageError::Name { len: if kind.is_empty() { 0 } else { request.len() } });
+        }
+        json::read::<serde::de::IgnoredAny>(body.as_bytes())
+            .map_err(|why| MessageError::Unwritable(format!("it is not JSON: {why}").into()))?;
+        let (digest, (spec, due, key, deadline, sent)) = (Digest::of_bytes(&stored), Default::default());
+        let row = OutsideRow { to, spec, name: request.into(), body: stored, due, key, digest, deadline, sent };
+        Ok(OutsideMessage { row, number: 0, kind: Some(kind.into()) })
+    }
+
+    /// Sets its idempotency key, like [`SendToActor::key`](crate::actor::SendToActor::key).
+    ///
+    /// # Errors
+    /// [`MessageError::Key`] unless it has 1 to 255 bytes.
+    pub fn with_key(mut self, key: &str) -> Result<OutsideMessage, MessageError> {
+        self.row.key = Some(checked_key(key)?);
+        Ok(self)
+    }
+
+    /// Sets its due time. Default: at once.
+    #[must_use]
+    pub fn at(mut self, due: SystemTime) -> OutsideMessage {
+        self.row.due = Some(from_system_time(due));
+        self
+    }
+
+    /// Returns its receiver.
+    pub fn to(&self) -> &ChildId {
+        self.row.to.id()
+    }
+
+    /// Returns the [name](crate::Request::NAME) of its request.
+    pub fn name(&self) -> &str {
+        &self.row.name
+    }
+
+    /// Returns when it was sent by the store's clock, or `None` if it was not.
+    pub fn sent(&self) -> Option<SystemTime> {
+        self.row.sent.map(to_system_time)
+    }
+
+    /// Deserializes the request, or returns `None` if it is not a `T`. `serde_json::Value` reads any that JSON can represent.
+    pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
+        json::read_message(&self.row.body).ok()
+    }
+
+    /// Encodes everything but the receiver's id. Later versions of haulout can read it.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let OutsideRow { spec, name, body, due, key, digest, deadline, sent, .. } = &self.row;
+        let exported: ExportedMessage<'_> =
+            (FORMAT, spec.clone(), name, body, *due, key.as_deref(), digest.0, *deadline, *sent);
+        postcard::to_stdvec(&exported).unwrap_or_default()
+    }
+
+    /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
+    pub fn from_bytes(to: ChildId, bytes: &[u8]) -> Option<OutsideMessage> {
+        let ((FORMAT, spec, name, body, due, key, digest, deadline, sent), []) =
+            postcard::take_from_bytes::<ExportedMessage<'_>>(bytes).ok()?
+        else {
+            return None;
+        };
+        let (to, body, key) = (ChildKey::new(to), Bytes::copy_from_slice(body), key.map(Bytes::copy_from_slice));
+        let row = OutsideRow { to, spec, name: name.into(), body, due, key, digest: Digest(digest), deadline, sent };
+        is_valid(&row).then_some(OutsideMessage { row, number: 0, kind: None })
+    }
+}
+
+/// Returns the stored form of a request in JSON.
+pub(crate) fn json_body(json: &[u8]) -> Result<Bytes, MessageError> {
+    let (len, max) = (json.len(), MESSAGE_BYTES_MAX - JSON_PREFIX.len());
+    if len > max { Err(MessageError::TooLarge { len, max }) } else { Ok([JSON_PREFIX, json].concat().into()) }
+}
+
+/// Whether a message from a file or from the network is within the limits.
+pub(crate) fn is_valid(row: &OutsideRow) -> bool {
+    let mut names = row.key.iter().map(Bytes::len).chain([row.name.len()]);
+    names.all(|len| (1..=NAME_BYTES_MAX).contains(&len))
+        && row.body.len() <= MESSAGE_BYTES_MAX
+        && [row.due, row.deadline, row.sent].into_iter().flatten().all(|time| time <= TIME_MAX)
+        && row.spec.as_ref().is_none_or(|spec| !spec.is_too_large())
+}
+
+impl StoredKey {
+    /// Returns the actor to which it belongs.
+    pub fn to(&self) -> &ChildId {
+        self.0.to.id()
+    }
+
+    /// Encodes everything but that id. Later versions of haulout can read it.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let KeyRow { key, call, expires, .. } = &self.0;
+        postcard::to_stdvec::<ExportedKey<'_>>(&(FORMAT, &key.0, call.digest.0, &call.reply, *expires))
+            .unwrap_or_default()
+    }
+
+    /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
+    pub fn from_bytes(to: ChildId, bytes: &[u8]) -> Option<StoredKey> {
+        let ((FORMAT, key, digest, reply, expires), []) = postcard::take_from_bytes::<ExportedKey<'_>>(bytes).ok()?
+        else {
+            return None;
+        };
+        let is_valid =
+            (2..=NAME_BYTES_MAX + 1).contains(&key.len()) && reply.len() <= REPLY_BYTES_MAX && expires <= TIME_MAX;
+        let call = RecordedCall { digest: Digest(digest), reply: Bytes::copy_from_slice(reply) };
+        is_valid.then(|| {
+            StoredKey(KeyRow { to: ChildKey::new(to), key: RequestKey(Bytes::copy_from_slice(key)), call, expires })
+        })
+    }
+}
+
+impl fmt::Debug for OutsideMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OutsideMessage").field("to", self.to()).field("name", &self.name()).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for StoredKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoredKey").field("to", self.to()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,80 @@
+//! Messages from outside. Their SQL is in `sql/addition-4-outside.sql`.
+
+use bytes::Bytes;
+use tokio_postgres::Row;
+use tokio_postgres::types::FromSql;
+
+use super::messages::specs;
+use super::rows::{call, call_one};
+use super::statement::{Caller, Parameter, array, get, ids, malformed};
+use crate::proto::store::Answer;
+use crate::proto::store::outside::{AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent};
+use crate::proto::store::transactions::Result;
+use crate::runtime::store::columns::{self, RowDecoder, ordered};
+
+pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Result<Answer> {
+    let (mut kinds, mut requests, mut specs) = (vec![&[][..]], vec![&[][..]], vec![None]);
+    for AcceptedKind { spec, requests: names } in accepted {
+        for name in names {
+            kinds.push(spec.kind.as_str().as_bytes());
+            requests.push(name.as_bytes());
+            specs.push(Some(columns::spec_column(spec)?));
+        }
+    }
+    call(caller, "accept_requests", &[&kinds, &requests, &specs]).await.map(|_| Answer::Done)
+}
+
+pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &Admission) -> Result<Answer> {
+    let kind = if let Admission::Known(kind) = admission { kind.as_bytes() } else { &[] };
+    let (targets, specs) = (ids(rows.iter().map(|it| &it.to)), specs(rows.iter().map(|it| &it.spec))?);
+    let (names, bodies, keys, digests): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = rows
+        .iter()
+        .map(|it| (it.name.as_bytes(), &it.body[..], it.key.as_deref(), it.digest.0.cast_signed()))
+        .collect();
+    let (dues, deadlines, sent): (Vec<_>, Vec<_>, Vec<_>) =
+        rows.iter().map(|it| (it.due.map(ordered), it.deadline.map(ordered), it.sent.map(ordered))).collect();
+    let needs_opt_in = *admission != Admission::Any;
+    let arguments: [&dyn Parameter; 11] =
+        [&needs_opt_in, &kind, &targets, &specs, &names, &bodies, &dues, &keys, &digests, &deadlines, &sent];
+    let row = call_one(caller, "append_outside", &arguments).await?;
+    let results = array(&row, 1, rows.len())?.into_iter().map(|verdict: i64| match verdict {
+        1 => Ok(Sent::Done),
+        -1 => Ok(Sent::Late),
+        -2 => Ok(Sent::NotOptedIn),
+        -3 => Ok(Sent::Unknown),
+        _ => Err(malformed()),
+    });
+    Ok(Answer::Sent { now: columns::time(get(&row, 0)?), results: results.collect::<Result<_>>()? })
+}
+
+/// Reads an array that is NULL if it is empty.
+fn items<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<std::vec::IntoIter<T>> {
+    Ok(get::<Option<Vec<T>>>(row, column)?.unwrap_or_default().into_iter())
+}
+
+pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answer> {
+    let row =
+        call_one(caller, "move_outside", &[&ordered(retention), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)])
+            .await?;
+    let (repeats, mut decoder) = (get::<Option<i64>>(&row, 0)?, RowDecoder::default());
+    let messages = items(&row, 1)?.zip(items::<Option<&[u8]>>(&row, 2)?).zip(items(&row, 3)?);
+    let messages = messages
+        .map(|((to, spec), due)| Ok((columns::key(to)?, spec.and_then(|it| decoder.spec(it)), columns::time(due))));
+    let conflicts =
+        items(&row, 4)?.zip(items(&row, 5)?).map(|(to, key)| Ok((columns::key(to)?, Bytes::copy_from_slice(key))));
+    Ok(Answer::Moved(Moved {
+        now: columns::time(get(&row, 6)?),
+        messages: messages.collect::<Result<_>>()?,
+        repeats: columns::tries(repeats.unwrap_or(0)) as usize,
+        conflicts: conflicts.collect::<Result<_>>()?,
+        is_busy: repeats.is_none(),
+    }))
+}
+
+pub(super) async fn list(caller: &Caller<'_>, after: u64) -> Result<Answer> {
+    let rows =
+        call(caller, "list_outside", &[&ordered(after), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)]).await?;
+    let mut decoder = RowDecoder::default();
+    let listed = |row: &Row| decoder.outside(|at| get(row, at), |at| get(row, at));
+    rows.iter().map(listed).collect::<Result<_>>().map(Answer::Outside)
+}

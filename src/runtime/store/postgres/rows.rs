@@ -1,0 +1,176 @@
+//! The rows of actors and the keys of requests. Their SQL is in `sql/addition-4-rows.sql` and `sql/addition-4-operators.sql`.
+
+use std::fmt::Write;
+
+use bytes::Bytes;
+use tokio_postgres::Row;
+
+use super::install::Addition;
+use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed, numbered};
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::{Commit, micros};
+use crate::proto::store::request_keys::{Digest, EXPIRY_MARGIN, KeyRow, RecordedCall, RequestKey};
+use crate::proto::store::rows::{
+    Found, ListedRow, PAGE_BYTES_TARGET, Query, RowChanges, RowPosition, RowRead, SWEPT_MAX, Swept,
+};
+use crate::proto::store::transactions::Result;
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
+use crate::runtime::store::columns::{self, ordered};
+use crate::runtime::store::stored_rows::ROWS_MISSING;
+
+const NEEDED: (Addition, &str) = (Addition::Rows, ROWS_MISSING);
+
+/// Calls a function of the fourth addition.
+pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
+    caller.needing(NEEDED, caller.call(function, arguments)).await
+}
+
+/// Calls one that returns one row.
+pub(super) async fn call_one(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Row> {
+    call(caller, function, arguments).await?.pop().ok_or_else(malformed)
+}
+
+pub(super) fn has_any(commits: &[Commit]) -> bool {
+    commits.iter().any(|commit| changes(commit).is_some())
+}
+
+fn changes(commit: &Commit) -> Option<&RowChanges> {
+    commit.exchange.changes.rows.as_deref()
+}
+
+/// Calls a function for commits, and writes their rows in the same statement.
+pub(super) async fn commit_with(
+    caller: &Caller<'_>,
+    function: &str,
+    arguments: &[&dyn Parameter],
+    commits: &[Commit],
+) -> Result<Vec<Row>> {
+    if !has_any(commits) {
+        return caller.call(function, arguments).await;
+    }
+    let labels = Vec::from([&caller.scope.cluster, &caller.scope.scope].map(|name| columns::shown(name.as_bytes())));
+    let (drop_of, drop_names) = numbered(commits, |it| {
+        let cleared = changes(it).into_iter().flat_map(|it| &it.tables).filter(|(_, table)| table.clears);
+        cleared.map(|(name, _)| Some(&**name)).chain(changes(it).filter(|it| it.drops_all).map(|_| None))
+    });
+    let (table_of, tables) = numbered(commits, |commit| {
+        let all = changes(commit).into_iter().flat_map(|it| it.tables.iter().map(move |table| (it, table)));
+        all.filter(|(_, (_, table))| !table.rows.is_empty()).map(move |(it, table)| (&commit.save.key, &it.kind, table))
+    });
+    let names = Vec::from_iter(tables.iter().map(|(_, _, (name, _))| &***name));
+    let (kinds, actors): (Vec<_>, Vec<_>) =
+        tables.iter().map(|(of, kind, _)| columns::kind_and_actor(of, kind)).unzip();
+    let (mut row_tables, mut keys, mut json_keys, mut values) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for (at, (_, _, (_, table))) in (1i64..).zip(&tables) {
+        for (key, value) in &table.rows {
+            row_tables.push(at);
+            keys.push(&key[..]);
+            json_keys.push(columns::json_key(key)?);
+            values.push(value.as_deref().map(columns::json_value).transpose()?);
+        }
+    }
+    let (call_of, calls) = numbered(commits, |it| {
+        changes(it).into_iter().flat_map(|it| it.calls.iter().map(move |(key, call)| (key, call, it.retention)))
+    });
+    let (call_keys, digests, replies, retentions): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = calls
+        .into_iter()
+        .map(|(key, call, retention)| (&key.0[..], call.digest.0.cast_signed(), &call.reply[..], ordered(retention)))
+        .collect();
+    let more: [&[&dyn Parameter]; 3] = [
+        &[&labels, &drop_of, &drop_names, &table_of, &names, &kinds, &actors],
+        &[&row_tables, &keys, &json_keys, &values],
+        &[&call_of, &call_keys, &digests, &replies, &retentions],
+    ];
+    // Only the first row of the result has verdicts, and the function is strict.
+    let (more, mut list) =
+        (more.concat(), format!("*, \"{}\".write_rows(_now,_verdicts,$3,$4,$5,$6,$7", caller.schema.name));
+    (1..=more.len()).for_each(|n| _ = write!(list, ",${}", COMMON_ARGUMENTS + arguments.len() + n));
+    list.push(')');
+    caller.needing(NEEDED, caller.select(&list, function, (arguments, &more))).await
+}
+
+pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answer> {
+    let (tokens, confirmed): (Vec<_>, Vec<_>) =
+        reads.iter().map(|it| (ordered(it.token), ordered(it.confirmed))).unzip();
+    let queries = reads.iter().map(|read| match &read.query {
+        Query::Call(key) => (None, &key.0[..], &[][..], false, 0),
+        Query::Rows { table, range, count_max } => {
+            (Some(&**table), &range.from[..], &range.to[..], range.is_reversed, *count_max as i64)
+        }
+    });
+    let (tables, froms, tos, reversed, counts): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<i64>) = queries.collect();
+    let (ids, [page, answer]) =
+        (ids(reads.iter().map(|it| &it.key)), [PAGE_BYTES_TARGET, ANSWER_BYTES_TARGET].map(|it| it as i64));
+    let arguments: [&dyn Parameter; 10] =
+        [&ids, &tokens, &confirmed, &tables, &froms, &tos, &reversed, &counts, &page, &answer];
+    let rows = call(caller, "read_rows", &arguments).await?;
+    if rows.len() != reads.len() {
+        return Err(malformed());
+    }
+    reads.iter().zip(&rows).map(|(read, row)| found(&read.query, row)).collect::<Result<_>>().map(Answer::Found)
+}
+
+fn found(query: &Query, row: &Row) -> Result<Option<Found>> {
+    Ok(Some(match (get(row, 0)?, query) {
+        (SUPERSEDED, _) => return Ok(None),
+        (BUSY, _) => Found::Rows { rows: Vec::new(), has_more: true },
+        (_, Query::Call(_)) => {
+            Found::Call(get::<Option<i64>>(row, 3)?.zip(get(row, 4)?).map(|(digest, reply)| recorded(digest, reply)))
+        }
+        (_, Query::Rows { count_max, .. }) => {
+            let (keys, values) = (get::<Option<Vec<&[u8]>>>(row, 1)?, get::<Option<Vec<&str>>>(row, 2)?);
+            let rows = keys.into_iter().flatten().zip(values.into_iter().flatten());
+            let copied =
+                |(key, value): (&[u8], &str)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes()));
+            Found::page(rows.map(copied).collect(), *count_max)
+        }
+    }))
+}
+
+fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
+    RecordedCall { digest: Digest(digest.cast_unsigned()), reply: Bytes::copy_from_slice(reply) }
+}
+
+pub(super) async fn sweep(caller: &Caller<'_>, scans: bool) -> Result<Answer> {
+    let row = call_one(caller, "sweep", &[&scans, &(SWEPT_MAX as i64), &ordered(micros(EXPIRY_MARGIN))]).await?;
+    Ok(Answer::Swept(Swept { has_more: get(&row, 0)?, is_needed: get(&row, 1)? }))
+}
+
+pub(super) async fn list_ids(caller: &Caller<'_>, after: &[u8], before: &[u8]) -> Result<Answer> {
+    let rows = call(caller, "list_ids", &[&after, &before, &(LISTED_MAX as i64)]).await?;
+    rows.iter().map(|row| columns::key(get(row, 0)?)).collect::<Result<_>>().map(Answer::Ids)
+}
+
+pub(super) async fn list(
+    caller: &Caller<'_>,
+    of: Option<&ChildKey>,
+    after: Option<&RowPosition>,
+    count_max: usize,
+) -> Result<Answer> {
+    let of = of.map_or(&[][..], |of| of.id().as_bytes());
+    let (id, table, key) = after.map_or((of, "", &[][..]), |it| (it.of.id().as_bytes(), &it.table, &it.key));
+    let arguments: [&dyn Parameter; 6] = [&of, &id, &table, &key, &(count_max as i64), &(ANSWER_BYTES_TARGET as i64)];
+    let listed = |row: &Row| {
+        let (of, key) = (columns::key(get(row, 0)?)?, Bytes::copy_from_slice(get(row, 3)?));
+        let position = RowPosition { of, table: get::<&str>(row, 2)?.into(), key };
+        Ok(ListedRow { position, kind: get::<&str>(row, 1)?.into(), value: get::<String>(row, 4)?.into() })
+    };
+    call(caller, "list_rows", &arguments).await?.iter().map(listed).collect::<Result<_>>().map(Answer::Rows)
+}
+
+pub(super) async fn list_keys(caller: &Caller<'_>, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
+    let (id, key) = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
+    let rows = call(caller, "list_keys", &[&id, &key, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)]).await?;
+    let listed = |row: &Row| columns::request_key(|at| get(row, at), |at| get(row, at));
+    rows.iter().map(listed).collect::<Result<_>>().map(Answer::Keys)
+}
+
+pub(super) async fn put_keys(caller: &Caller<'_>, rows: &[KeyRow]) -> Result<Answer> {
+    let (keys, digests, replies, expires): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = rows
+        .iter()
+        .map(|it| (&it.key.0[..], it.call.digest.0.cast_signed(), &it.call.reply[..], ordered(it.expires)))
+        .collect();
+    let row = call_one(caller, "put_keys", &[&ids(rows.iter().map(|it| &it.to)), &keys, &digests, &replies, &expires])
+        .await?;
+    usize::try_from(get::<i64>(&row, 0)?).map(Answer::Edited).map_err(|_| malformed())
+}

@@ -1,0 +1,170 @@
+//! The statements for the rows of actors, the keys of requests and the messages from outside.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rusqlite::{Row, params};
+
+use super::messages::optional;
+use super::{ScopeTables, bytes, classify, get, unless_missing};
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::request_keys::{KeyRow, RequestKey};
+use crate::proto::store::rows::Range;
+use crate::proto::store::transactions::{OutsideTables, Result, RowTables, TableHead, TableId, Visit};
+use crate::runtime::store::columns::{self, RowDecoder, ordered};
+use crate::spec::Spec;
+
+fn table_id(row: &Row<'_>) -> Result<TableId> {
+    columns::counter(get(row, 0)?, "the id of a table")
+}
+
+fn request_key(row: &Row<'_>) -> Result<KeyRow> {
+    columns::request_key(|at| bytes(row, at), |at| get(row, at))
+}
+
+impl ScopeTables<'_> {
+    /// Returns the number of deleted rows.
+    fn delete(&self, sql: &str, params: impl rusqlite::Params) -> Result<usize> {
+        self.connection.prepare_cached(sql).and_then(|mut it| it.execute(params)).map_err(classify)
+    }
+}
+
+impl RowTables for ScopeTables<'_> {
+    fn table(&mut self, of: &ChildKey, name: &str) -> Result<Option<TableId>> {
+        let sql = "SELECT id FROM haulout_actor_tables WHERE scope = ? AND owner = ? AND name = ?";
+        self.one(sql, (self.scope, of.id().as_bytes(), name), table_id)
+    }
+
+    fn create_table(&mut self, of: &ChildKey, kind: &Arc<str>, name: &Arc<str>) -> Result<TableId> {
+        let sql = "INSERT INTO haulout_actor_tables (scope, owner, name, kind, actor) VALUES (?, ?, ?, ?, ?)";
+        let (kind, actor) = columns::kind_and_actor(of, kind);
+        self.execute(sql, (self.scope, of.id().as_bytes(), &**name, kind, actor))?;
+        Ok(self.connection.last_insert_rowid().cast_unsigned())
+    }
+
+    fn drop_tables(&mut self, of: &ChildKey, name: Option<&str>) -> Result<()> {
+        let sql =
+            "UPDATE haulout_actor_tables SET owner = NULL WHERE scope = ? AND owner = ? AND name = coalesce(?, name)";
+        unless_missing(self.execute(sql, (self.scope, of.id().as_bytes(), name)))
+    }
+
+    fn tables_from(&mut self, (id, name): (&[u8], &str), visit: Visit<'_, TableHead>) -> Result<()> {
+        let sql = "SELECT id, owner, kind, name FROM haulout_actor_tables WHERE scope = ? AND (owner, name) >= (?, ?) ORDER BY owner, name";
+        let head = |row: &Row<'_>| {
+            let (id, of) = (table_id(row)?, columns::key(bytes(row, 1)?)?);
+            Ok(visit(TableHead { id, of, kind: get(row, 2)?, name: get(row, 3)? }).then_some(()))
+        };
+        self.all(sql, (self.scope, id, name), head).map(drop)
+    }
+
+    fn set_table_row(&mut self, (table, name): (TableId, &str), key: &Bytes, value: Option<&Bytes>) -> Result<()> {
+        let Some(value) = value else {
+            return self
+                .execute("DELETE FROM haulout_table_rows WHERE table_id = ? AND key = ?", (ordered(table), &key[..]));
+        };
+        let sql = "INSERT INTO haulout_table_rows VALUES (?, ?, ?, ?, ?) ON CONFLICT (table_id, key) DO UPDATE SET value = excluded.value";
+        self.execute(sql, (ordered(table), &key[..], name, columns::json_key(key)?, columns::json_value(value)?))
+    }
+
+    fn scan(&mut self, table: TableId, range: &Range, visit: Visit<'_, (Bytes, Bytes)>) -> Result<()> {
+        let sql = match range.is_reversed {
+            false => {
+                "SELECT key, value FROM haulout_table_rows WHERE table_id = ? AND key >= ? AND key < ? ORDER BY key"
+            }
+            true => {
+                "SELECT key, value FROM haulout_table_rows WHERE table_id = ? AND key >= ? AND key < ? ORDER BY key DESC"
+            }
+        };
+        let copied = |row: &Row<'_>, column| bytes(row, column).map(Bytes::copy_from_slice);
+        let each = |row: &Row<'_>| Ok(visit((copied(row, 0)?, copied(row, 1)?)).then_some(()));
+        self.all(sql, (ordered(table), &range.from[..], &range.to[..]), each).map(drop)
+    }
+
+    fn remove_dropped(&mut self, count_max: usize) -> Result<bool> {
+        let dropped = "SELECT id FROM haulout_actor_tables WHERE scope = ? AND owner IS NULL LIMIT ?";
+        let (dropped, mut room) =
+            (self.all(dropped, [self.scope, count_max as i64], |row| table_id(row).map(Some))?, count_max);
+        for id in dropped.iter().map(|id| ordered(*id)) {
+            let rows = "DELETE FROM haulout_table_rows WHERE rowid IN (SELECT rowid FROM haulout_table_rows WHERE table_id = ? LIMIT ?)";
+            room -= self.delete(rows, [id, room as i64])?;
+            if room == 0 {
+                break;
+            }
+            self.execute("DELETE FROM haulout_actor_tables WHERE id = ?", [id])?;
+        }
+        Ok(!dropped.is_empty())
+    }
+
+    fn request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<Option<KeyRow>> {
+        let sql = "SELECT * FROM haulout_request_keys WHERE scope = ? AND target = ? AND key = ?";
+        self.one(sql, (self.scope, to.id().as_bytes(), &key.0[..]), request_key)
+    }
+
+    fn set_request_key(&mut self, KeyRow { to, key, call, expires }: &KeyRow) -> Result<()> {
+        let row = (
+            self.scope,
+            to.id().as_bytes(),
+            &key.0[..],
+            call.digest.0.cast_signed(),
+            &call.reply[..],
+            ordered(*expires),
+        );
+        self.execute("INSERT OR REPLACE INTO haulout_request_keys VALUES (?, ?, ?, ?, ?, ?)", row)
+    }
+
+    fn request_keys(&mut self, (id, key): (&[u8], &[u8]), visit: Visit<'_, KeyRow>) -> Result<()> {
+        let sql = "SELECT * FROM haulout_request_keys WHERE scope = ? AND (target, key) > (?, ?) ORDER BY target, key";
+        self.all(sql, (self.scope, id, key), |row| Ok(visit(request_key(row)?).then_some(()))).map(drop)
+    }
+
+    fn remove_request_keys(&mut self, before: u64, count_max: usize) -> Result<usize> {
+        let sql = "DELETE FROM haulout_request_keys \
+                   WHERE rowid IN (SELECT rowid FROM haulout_request_keys WHERE scope = ? AND expires < ? ORDER BY expires LIMIT ?)";
+        self.delete(sql, [self.scope, ordered(before), count_max as i64])
+    }
+}
+
+impl OutsideTables for ScopeTables<'_> {
+    fn accepted(&mut self, kind: &str, request: &str) -> Result<Option<Option<Arc<Spec>>>> {
+        let sql = "SELECT spec FROM haulout_accepted_requests WHERE scope = ? AND kind = ? AND request = ?";
+        let spec = |row: &Row<'_>| Ok(optional(row, 0)?.and_then(|spec| RowDecoder::default().spec(spec)));
+        unless_missing(self.one(sql, (self.scope, kind.as_bytes(), request.as_bytes()), spec))
+    }
+
+    fn set_accepted(&mut self, kind: &str, request: &str, spec: Option<&Arc<Spec>>) -> Result<()> {
+        let spec = spec.map(|spec| columns::spec_column(spec)).transpose()?;
+        let row = (self.scope, kind.as_bytes(), request.as_bytes(), spec);
+        self.execute("INSERT OR REPLACE INTO haulout_accepted_requests VALUES (?, ?, ?, ?)", row)
+    }
+
+    fn append_outside(&mut self, row: &OutsideRow) -> Result<()> {
+        let ((scope, to), spec) = (self.of(&row.to), row.spec.as_deref().map(columns::spec_column).transpose()?);
+        let ([due, deadline, sent], digest) =
+            ([row.due, row.deadline, row.sent].map(|it| it.map(ordered)), row.digest.0.cast_signed());
+        let values = params![
+            scope,
+            to,
+            spec,
+            row.name.as_bytes(),
+            &row.body[..],
+            due,
+            row.key.as_deref(),
+            digest,
+            deadline,
+            sent
+        ];
+        self.execute("INSERT INTO haulout_outside_messages VALUES (?, NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
+    }
+
+    fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()> {
+        let sql = "SELECT * FROM haulout_outside_messages WHERE scope = ? AND number > ? ORDER BY number";
+        let mut decoder = RowDecoder::default();
+        let each = |row: &Row<'_>| Ok(visit(decoder.outside(|at| optional(row, at), |at| get(row, at))?).then_some(()));
+        self.all(sql, [self.scope, ordered(after)], each).map(drop)
+    }
+
+    fn remove_outside(&mut self, number: u64) -> Result<()> {
+        self.execute("DELETE FROM haulout_outside_messages WHERE number = ?", [ordered(number)])
+    }
+}

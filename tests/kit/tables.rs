@@ -1,0 +1,7 @@
+//! Tables, calls with a key and messages from outside, through a clerk that does what its requests say.
+
+mod clerk;
+mod keys;
+mod limits;
+mod model;
+mod outside;

@@ -1,0 +1,125 @@
+//! An actor whose handler carries out the steps in its request on two tables.
+
+use std::time::Duration;
+
+use haulout::actor::{Actor, ActorContext, ActorOptions, ActorRef, Handle, Table};
+use haulout::testing::{Cluster, Host};
+use haulout::{BoxError, Request, Supervisor};
+use serde::{Deserialize, Serialize};
+
+use crate::{millis, secs};
+
+pub(crate) type Key = (i8, String);
+pub(crate) type Row = (Key, u64);
+
+pub(crate) const TABLES: [Table<Key, u64>; 2] = [Table::new("first"), Table::new("second")];
+pub(crate) const TEXTS: Table<u32, String> = Table::new("texts");
+const NUMBERS: Table<u8, f64> = Table::new("numbers");
+pub(crate) const RETENTION: Duration = secs(86_400);
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Clerk {
+    pub(crate) notes: Vec<u64>,
+}
+
+impl Actor for Clerk {
+    const KIND: &'static str = "clerk";
+    type Requests = (Do,);
+}
+
+/// The first number is that of a table. Each read adds its rows to the reply.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Step {
+    Put(usize, Key, u64),
+    Remove(usize, Key),
+    Clear(usize),
+    Get(usize, Key),
+    /// From a key on, up to but without another, and whether it is reversed.
+    Range(usize, Key, Key, bool, usize),
+    Prefix(usize, i8),
+    /// Puts texts of this length under these keys, or removes them.
+    Texts(std::ops::Range<u32>, Option<usize>),
+    /// Reads up to this many texts. The reply has their keys.
+    ReadTexts(usize),
+    /// Reads the first table as if it had texts.
+    Misread,
+    PutNan,
+    Note(u64),
+    Sleep(u64),
+    Fail,
+    Delete,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Do(pub(crate) Vec<Step>);
+
+impl Request for Do {
+    const NAME: &'static str = "do";
+    /// The notes, and the result of each read.
+    type Reply = (Vec<u64>, Vec<Vec<Row>>);
+}
+
+pub(crate) fn steps(all: impl IntoIterator<Item = Step>) -> Do {
+    Do(all.into_iter().collect())
+}
+
+pub(crate) fn note(number: u64) -> Do {
+    steps([Step::Note(number)])
+}
+
+pub(crate) fn key(number: i8) -> Key {
+    (number, String::new())
+}
+
+impl Handle<Do> for Clerk {
+    async fn handle(&mut self, Do(all): Do, ctx: &mut ActorContext<Self>) -> Result<<Do as Request>::Reply, BoxError> {
+        let (mut reads, table, texts) = (Vec::new(), |at: usize| ctx.table(TABLES[at]), || ctx.table(TEXTS));
+        for step in all {
+            match step {
+                Step::Put(at, key, value) => table(at).put(&key, &value),
+                Step::Remove(at, key) => table(at).delete(&key),
+                Step::Clear(at) => table(at).clear(),
+                Step::Get(at, key) => reads.push(Vec::from_iter(table(at).get(&key).await?.map(|value| (key, value)))),
+                Step::Range(at, from, to, false, limit) => reads.push(table(at).range(from..to).limit(limit).await?),
+                Step::Range(at, from, to, true, limit) => {
+                    reads.push(table(at).range(from..to).rev().limit(limit).await?)
+                }
+                Step::Prefix(at, first) => reads.push(table(at).with_prefix(&first).await?),
+                Step::Texts(keys, Some(len)) => keys.for_each(|key| texts().put(&key, &"x".repeat(len))),
+                Step::Texts(keys, None) => keys.for_each(|key| texts().delete(&key)),
+                Step::ReadTexts(limit) => reads.push(
+                    texts()
+                        .range(..)
+                        .limit(limit)
+                        .await?
+                        .iter()
+                        .map(|(number, _)| (key(0), u64::from(*number)))
+                        .collect(),
+                ),
+                Step::Misread => _ = ctx.table(Table::<Key, String>::new("first")).range(..).await?,
+                Step::PutNan => ctx.table(NUMBERS).put(&0, &f64::NAN),
+                Step::Note(number) => self.notes.push(number),
+                Step::Sleep(time) => tokio::time::sleep(millis(time)).await,
+                Step::Fail => Err("as asked")?,
+                Step::Delete => ctx.delete(),
+            }
+        }
+        Ok((self.notes.clone(), reads))
+    }
+}
+
+pub(crate) async fn service(host: Host) -> Result<Supervisor, BoxError> {
+    let scope = host.scope("s").await?.outside_messages().key_retention(RETENTION);
+    Ok(scope.actor_with::<Clerk>(ActorOptions::default().idle_timeout(secs(1))).join().await?)
+}
+
+/// Starts nodes, and returns a client's handle to the clerk `a`.
+pub(crate) async fn start(cluster: &Cluster, nodes: usize) -> Result<ActorRef<Clerk>, BoxError> {
+    cluster.start(nodes, service).await?;
+    Ok(cluster.client("s").await?.actor('a'))
+}
+
+/// Returns the saved notes of a clerk.
+pub(crate) fn notes(cluster: &Cluster, key: impl std::fmt::Display) -> Vec<u64> {
+    cluster.store().saved::<Clerk>(format!("clerk/{key}")).unwrap().unwrap_or_default().notes
+}

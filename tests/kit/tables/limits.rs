@@ -1,0 +1,89 @@
+//! The limits of tables, rows that can't be read, and a store that fails.
+
+use haulout::CallError;
+use haulout::testing::seeds;
+
+use super::clerk::{Step, TABLES, TEXTS, key, notes, start, steps};
+use crate::secs;
+
+const MIB: usize = 1 << 20;
+
+#[test]
+fn a_handler_beyond_a_limit_commits_nothing() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        for (step, phrase) in [
+            (Step::Put(0, (0, "k".repeat(1_022)), 1), "its key has 1025 bytes"),
+            (Step::Texts(0..1, Some(MIB - 1)), "the limit is 1048576"),
+            (Step::Texts(0..10_000, Some(0)), "10,000 writes"),
+            (Step::Texts(0..17, Some(MIB - 2)), "16 MiB"),
+            (Step::PutNan, "NaN"),
+        ] {
+            let error = clerk.call(steps([Step::Note(1), Step::Put(1, key(1), 1), step])).await.unwrap_err();
+            assert!(matches!(error, CallError::Undelivered(_)) && error.to_string().contains(phrase), "{error}");
+        }
+        assert_eq!((notes(&cluster, 'a'), cluster.store().rows("clerk/a", TABLES[1])), (vec![], vec![]));
+        clerk.call(steps([Step::Put(0, (0, "k".repeat(1_021)), 1), Step::Texts(0..1, Some(MIB - 2))])).await?;
+        clerk.call(steps([Step::Texts(0..10_000, Some(0))])).await?;
+        assert_eq!(cluster.store().rows("clerk/a", TEXTS).len(), 10_000);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_range_is_whole_or_fails() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.call(steps([Step::Texts(0..3_500, Some(1))])).await?;
+        let (_, reads) = clerk.call(steps([Step::Texts(1..2_400, None), Step::ReadTexts(1_050)])).await?;
+        assert!(reads[0].iter().map(|(_, number)| *number).eq([0].into_iter().chain(2_400..3_449)));
+        for keys in [0..10, 10..20] {
+            clerk.call(steps([Step::Texts(keys, Some(MIB - 200))])).await?;
+        }
+        assert_eq!(clerk.call(steps([Step::ReadTexts(16)])).await?.1[0].len(), 16);
+        let error = clerk.call(steps([Step::ReadTexts(17)])).await.unwrap_err().to_string();
+        assert!(error.contains("read it in pages"), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_row_of_another_type_is_an_error_and_is_kept() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.call(steps([Step::Put(0, key(-1), 7)])).await?;
+        let error = clerk.call(steps([Step::Misread])).await.unwrap_err().to_string();
+        assert!(error.contains(r#"the row [-1,""] of the table first"#), "{error}");
+        assert_eq!(cluster.store().rows("clerk/a", TABLES[0]), [(key(-1), 7)]);
+        Ok(())
+    });
+}
+
+/// Goal: W5.
+#[test]
+fn an_outage_never_looks_like_a_missing_row() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        for (outage, succeeds) in [(3, true), (40, false)] {
+            clerk.call(steps([Step::Put(0, key(1), 7)])).await?;
+            cluster.store().down();
+            let call = tokio::spawn(clerk.call(steps([Step::Get(0, key(1))])).within(secs(60)).into_future());
+            cluster.advance(secs(outage)).await;
+            cluster.store().up();
+            assert_eq!(call.await?.ok().map(|(_, reads)| reads), succeeds.then(|| vec![vec![(key(1), 7)]]));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_delete_from_outside_takes_the_rows_along() {
+    seeds(2, async |cluster| {
+        let clerk = start(&cluster, 2).await?;
+        clerk.call(steps([Step::Put(0, key(1), 7)])).await?;
+        cluster.client("s").await?.delete_child("clerk/a").await?;
+        assert_eq!(clerk.call(steps([Step::Put(0, key(2), 8), Step::Prefix(0, 1)])).await?.1, [[]]);
+        assert_eq!(cluster.store().rows("clerk/a", TABLES[0]), [(key(2), 8)]);
+        Ok(())
+    });
+}
