@@ -60,7 +60,7 @@ pub(crate) struct Cluster {
     pub(crate) folder: PathBuf,
     /// The process of each node, and its address.
     nodes: BTreeMap<String, (Child, String)>,
-    /// The program only knows the first node.
+    /// The program only knows the node that formed the cluster.
     seed: String,
 }
 
@@ -119,7 +119,7 @@ impl Cluster {
                 break addr.to_owned();
             }
         };
-        if self.seed.is_empty() {
+        if self.nodes.is_empty() {
             self.seed.clone_from(&addr);
         }
         self.nodes.insert(name.into(), (child, addr));

@@ -22,7 +22,7 @@ const CUSTOMERS: usize = 4;
 const ITEMS: [(&str, i64); 3] = [("tea", 499), ("kettle", 3_495), ("teapot", 1_999)];
 
 fn variable(name: &str) -> String {
-    std::env::var(name).expect("it is run by .ci/postgres")
+    std::env::var_os(name).expect("it is run by .ci/postgres").into_string().unwrap()
 }
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
@@ -88,6 +88,10 @@ struct Shop {
 impl Shop {
     async fn start(&mut self, count: usize) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
+        // Nodes warn of each such variable that is not a setting.
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HAULOUT_")) {
+            command.env_remove(name);
+        }
         command.args(["--listen", "127.0.0.1:0", "--database", &self.url]).stdout(Stdio::piped()).kill_on_drop(true);
         for mut child in Vec::from_iter((0..count).map(|_| command.spawn().unwrap())) {
             let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();

@@ -33,7 +33,8 @@ impl Handle<Pay> for Till {
 
 #[tokio::test]
 async fn only_committed_sends_count_and_each_key_once() -> Result<(), BoxError> {
-    let (url, schema) = (std::env::var("HAULOUT_TEST_PGBOUNCER")?, format!("tills_{}", std::process::id()));
+    let url = std::env::var_os("HAULOUT_TEST_PGBOUNCER").ok_or("it is run by .ci/postgres")?;
+    let (url, schema) = (url.into_string().unwrap(), format!("tills_{}", std::process::id()));
     let (store, node) =
         (Store::connect(format!("{url}?schema={schema}")).await?, Node::builder(Config::default()).start().await?);
     let tills = node.scope("tills").store(store).outside_messages().actor::<Till>().join().await?;

@@ -160,6 +160,14 @@ pub(super) async fn has_table(client: &Client, name: &str, table: &str) -> Resul
     Ok(!select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await.map_err(classify)?.is_empty())
 }
 
+/// Whether any scope may have rows, keys or messages from outside. It needs no rights on their tables: one that is unused has no pages.
+pub(super) async fn may_have_actor_data(client: &Client, name: &str) -> Result<bool> {
+    let used = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+                WHERE n.nspname = $1 AND c.relname IN ('actor_tables', 'request_keys', 'outside_messages') \
+                AND pg_catalog.pg_relation_size(c.oid) > 0";
+    Ok(!select(client, used, &[(&name, Type::TEXT)]).await.map_err(classify)?.is_empty())
+}
+
 /// Returns the id and the version, or `None` if the table does not exist.
 async fn read_store(client: &Client, name: &str) -> Result<Option<(i64, i64)>> {
     if !has_table(client, name, "store").await? {

@@ -5,7 +5,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::FromSql;
 
 use super::messages::specs;
-use super::rows::{call, call_one};
+use super::rows::{call, call_listing, call_one};
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::proto::store::Answer;
 use crate::proto::store::outside::{AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent};
@@ -73,7 +73,8 @@ pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answ
 
 pub(super) async fn list(caller: &Caller<'_>, after: u64) -> Result<Answer> {
     let rows =
-        call(caller, "list_outside", &[&ordered(after), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)]).await?;
+        call_listing(caller, "list_outside", &[&ordered(after), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)])
+            .await?;
     let mut decoder = RowDecoder::default();
     let listed = |row: &Row| decoder.outside(|at| get(row, at), |at| get(row, at));
     rows.iter().map(listed).collect::<Result<_>>().map(Answer::Outside)

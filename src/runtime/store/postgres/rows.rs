@@ -5,8 +5,9 @@ use std::fmt::Write;
 use bytes::Bytes;
 use tokio_postgres::Row;
 
-use super::install::Addition;
+use super::install::{Addition, may_have_actor_data};
 use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed, numbered};
+use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Commit, micros};
 use crate::proto::store::request_keys::{Digest, EXPIRY_MARGIN, KeyRow, RecordedCall, RequestKey};
@@ -23,6 +24,20 @@ const NEEDED: (Addition, &str) = (Addition::Rows, ROWS_MISSING);
 /// Calls a function of the fourth addition.
 pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
     caller.needing(NEEDED, caller.call(function, arguments)).await
+}
+
+/// Calls one that lists. A user without the right to it gets an error only if there may be something to list.
+pub(super) async fn call_listing(
+    caller: &Caller<'_>,
+    function: &str,
+    arguments: &[&dyn Parameter],
+) -> Result<Vec<Row>> {
+    match call(caller, function, arguments).await {
+        Err(StoreError::Permission(_)) if !may_have_actor_data(caller.client, &caller.schema.name).await? => {
+            Ok(Vec::new())
+        }
+        result => result,
+    }
 }
 
 /// Calls one that returns one row.
@@ -155,12 +170,13 @@ pub(super) async fn list(
         let position = RowPosition { of, table: get::<&str>(row, 2)?.into(), key };
         Ok(ListedRow { position, kind: get::<&str>(row, 1)?.into(), value: get::<String>(row, 4)?.into() })
     };
-    call(caller, "list_rows", &arguments).await?.iter().map(listed).collect::<Result<_>>().map(Answer::Rows)
+    call_listing(caller, "list_rows", &arguments).await?.iter().map(listed).collect::<Result<_>>().map(Answer::Rows)
 }
 
 pub(super) async fn list_keys(caller: &Caller<'_>, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
     let (id, key) = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
-    let rows = call(caller, "list_keys", &[&id, &key, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)]).await?;
+    let rows =
+        call_listing(caller, "list_keys", &[&id, &key, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)]).await?;
     let listed = |row: &Row| columns::request_key(|at| get(row, at), |at| get(row, at));
     rows.iter().map(listed).collect::<Result<_>>().map(Answer::Keys)
 }

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use super::children;
 use super::connect::{Connection, Connector, ON_PRIMARY};
 use super::errors::classify;
-use super::install::{Schema, has_table, install};
+use super::install::{Schema, has_table, install, may_have_actor_data};
 use super::operations::execute;
 use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
@@ -25,7 +25,7 @@ struct Transaction {
     schema: Schema,
     /// Whether the tables for messages exist. Trying them would abort the transaction before the cause is known.
     has_messages: bool,
-    /// The same for those of the fourth addition.
+    /// Whether those of the fourth addition exist and were ever used. If not, an export needs no rights on it.
     has_rows: bool,
 }
 
@@ -57,7 +57,7 @@ impl Transaction {
         client.batch_execute(&begin).await.map_err(classify)?;
         // The first query fixes the snapshot.
         let has_messages = has_table(client, name, "durable_messages").await?;
-        let has_rows = has_table(client, name, "table_rows").await?;
+        let has_rows = may_have_actor_data(client, name).await?;
         client.batch_execute("SAVEPOINT reading").await.map_err(classify)?;
         Ok(Transaction { connection, schema, has_messages, has_rows })
     }

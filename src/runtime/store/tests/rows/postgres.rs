@@ -159,6 +159,32 @@ async fn only_an_actor_with_rows_needs_their_tables() {
     assert_eq!(commit_all(&scope, both()).await, [Ok(Saved::Done), Ok(Saved::Done)]);
 }
 
+/// Goal: a backup goes on working without new rights, and never leaves rows out.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn listings_need_no_new_function_until_there_are_rows() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1-addition-3").await;
+    let (url, owner) = (service(&place).await, place.connect().await);
+    administer(&place, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC").await;
+    for has_rows in [false, true] {
+        for store in [Store::connect(&url).await.unwrap(), Store::builder(&url).connect_snapshot().await.unwrap()] {
+            let (rows, messages) = (store.rows("shop", "bank"), store.messages("shop", "bank"));
+            for count in [
+                rows.page(None, None).await.map(|it| it.len()),
+                messages.keys(None).await.map(|it| it.len()),
+                messages.outside(None).await.map(|it| it.len()),
+            ] {
+                let is_right = if has_rows { matches!(count, Err(StoreError::Permission(_))) } else { count == Ok(0) };
+                assert!(is_right, "{count:?}");
+            }
+        }
+        if !has_rows {
+            owner.put_row("order/1", "1").await;
+        }
+    }
+}
+
 /// Goal: W6. Method: the function with which 0.1.3 saves deletes the state, and then creates it again.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
