@@ -90,6 +90,8 @@ struct Visit {
     /// The number with which the seed calls back. The number of this node's question is derived from it.
     number: u64,
     reply: SeedReply,
+    /// The last instance that has accepted this node, and when it first did. It outlasts visits that fail.
+    accepted: Option<(Identity, Time)>,
     /// Since when the seed has accepted this node without UDP being confirmed.
     unheard_since: Option<Time>,
     /// Whether its unsolicited datagram has arrived.
@@ -292,12 +294,21 @@ impl Admission {
     /// Begins a visit on this connection. An address keeps its first number, so that late answers still count.
     pub(crate) fn begin(&mut self, now: Time, addr: SocketAddr, conn: ConnId, number: u64) {
         self.found.get_or_insert(now);
-        let Visit { number, reply, unheard_since, failed_joins, .. } = self.visits.remove(&addr).unwrap_or_else(|| {
-            self.last_progress = now;
-            Visit { number, ..Visit::default() }
-        });
-        let visit =
-            Visit { conn: Some(conn), began: now, number, reply, unheard_since, failed_joins, ..Visit::default() };
+        let Visit { number, reply, accepted, unheard_since, failed_joins, .. } =
+            self.visits.remove(&addr).unwrap_or_else(|| {
+                self.last_progress = now;
+                Visit { number, ..Visit::default() }
+            });
+        let visit = Visit {
+            conn: Some(conn),
+            began: now,
+            number,
+            reply,
+            accepted,
+            unheard_since,
+            failed_joins,
+            ..Visit::default()
+        };
         self.visits.insert(addr, visit);
     }
 
@@ -310,6 +321,9 @@ impl Admission {
     pub(crate) fn note_reply(&mut self, now: Time, conn: ConnId, reply: SeedReply) -> bool {
         let Some(visit) = self.visits.values_mut().find(|visit| visit.conn == Some(conn)) else { return false };
         visit.conn = None;
+        if let SeedReply::Accepts { who, .. } = reply {
+            visit.accepted = visit.accepted.filter(|(before, _)| before.instance == who.instance).or(Some((who, now)));
+        }
         match reply {
             // The seed admits no node because it is not admitted itself. That must not keep this node waiting.
             SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => {}
@@ -428,6 +442,12 @@ impl Admission {
         let goes_on =
             |visit: &Visit| visit.is_open(now) || matches!(visit.reply, SeedReply::Accepts { .. }) && !visit.is_joined;
         self.visits.values().any(goes_on)
+    }
+
+    /// Returns the seeds that have accepted this node so recently that joining them may still succeed.
+    pub(crate) fn recent_acceptors(&self, now: Time) -> impl Iterator<Item = Identity> {
+        let all = self.visits.values().filter_map(|visit| visit.accepted);
+        all.filter(move |(_, at)| now.since(*at) < MISSED_FOR).map(|(who, _)| who)
     }
 
     /// Returns a refusing seed and its reason, if the cluster refuses this node: no settled seed accepts it, and the settled seeds that

@@ -483,6 +483,8 @@ pub enum Rule {
     LateSendsAreRefused,
     /// A claim reports that messages from outside wait.
     ClaimsReportOutside,
+    /// A node that has members does not start a cluster with them right after a seed that is not among them has accepted it.
+    AcceptingSeedsAreAwaited,
 }
 }
 

@@ -157,6 +157,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::LastNodeRepairsStore, include_str!("../../../regressions/store-is-added-during-a-full-stop.toml")),
     (Rule::SupersededJobsComplete, include_str!("../../../regressions/store-job-ends-as-it-is-superseded.toml")),
     (Rule::RefusalOutlastsResets, include_str!("../../../regressions/resets-hide-a-refusal.toml")),
+    (Rule::AcceptingSeedsAreAwaited, include_str!("../../../regressions/resets-split-a-cold-start.toml")),
     (Rule::PausedChildrenAreNotStuck, include_str!("../../../regressions/pause-during-a-leave.toml")),
     (Rule::FailedChildrenTakeNoRoom, include_str!("../../../regressions/on-demand-failing-child-fills-a-node.toml")),
     (Rule::AwaitedStartsExceedLimit, include_str!("../../../regressions/on-demand-caller-fills-a-node.toml")),

@@ -156,6 +156,7 @@ const SWARM: &[Rule] = &[
     Rule::SurvivorHasNewestState,
     Rule::PausedChildrenAreNotStuck,
     Rule::RefusalOutlastsResets,
+    Rule::AcceptingSeedsAreAwaited,
 ];
 
 /// Rules that have an effect only with a store.

@@ -31,6 +31,12 @@ fn a_broken_connection_does_not_end_a_refusal() {
     scenario_needs(Rule::RefusalOutlastsResets, "resets-hide-a-refusal");
 }
 
+/// Goal: four nodes that start together form one cluster, although at first only two pairs succeed in joining each other.
+#[test]
+fn a_node_with_a_member_still_waits_for_a_seed_that_has_accepted_it() {
+    scenario_needs(Rule::AcceptingSeedsAreAwaited, "resets-split-a-cold-start");
+}
+
 /// Goal: a node whose datagrams are lost never becomes a member, because all members would wait for its answers. Method: a new node is
 /// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::{SyncState, Syncer};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::membership::Presence;
 use crate::proto::wire::{ScopeMessage, Status};
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
 use crate::status::Event;
@@ -77,8 +78,17 @@ impl Settling {
         let may_hear = cx.now() < since + cx.config().settle_timeout.unwrap_or_default() + JOIN_GRACE;
         let is_admitted =
             cx.admission().standing(cx.now(), !active.is_empty()).is_let_in() || cx.lacks(Rule::ShutOutWaits);
-        is_admitted && has_waited && self.answers.len() == active.len() && !(may_hear && cx.links().is_joining())
+        let awaits_seed = || may_hear && cx.links().is_joining() || misses_seed(cx);
+        is_admitted && has_waited && self.answers.len() == active.len() && !awaits_seed()
     }
+}
+
+/// Whether a seed has accepted this node and has never been a member. It may be starting a cluster with other nodes.
+fn misses_seed(cx: &Context) -> bool {
+    let is_unknown = |seed: Identity| {
+        cx.membership().identity_of(seed.instance).is_none() && cx.membership().presence(seed) == Presence::Unknown
+    };
+    cx.admission().recent_acceptors(cx.now()).any(is_unknown) && !cx.lacks(Rule::AcceptingSeedsAreAwaited)
 }
 
 impl SyncState {
