@@ -340,8 +340,8 @@ pub(crate) struct SendMessage {
     /// An idempotency key: a later message to this actor with the same key is dropped
     #[arg(long)]
     pub(crate) key: Option<String>,
-    /// When it is due, in UTC, such as "2030-01-31 09:00:00" [default: at once]
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_rfc3339_weak)]
+    /// When it is due, such as 15m from now, or "2030-01-31 09:00" in UTC [default: at once]
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| due(text, json::now()))]
     pub(crate) at: Option<SystemTime>,
     #[command(flatten)]
     pub(crate) database: Database,
@@ -471,16 +471,22 @@ fn since(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
     if let Ok(ago) = humantime::parse_duration(text) {
         return Ok(now.checked_sub(ago).unwrap_or(SystemTime::UNIX_EPOCH));
     }
-    let parse = |text: &str| {
-        ["", ":00", " 00:00:00"].iter().find_map(|rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok())
-    };
-    let today = parse(&format!("{} {text}", &json::timestamp(now)[..10]));
+    let today = utc(&format!("{} {text}", &json::timestamp(now)[..10]));
     let time = today.map(|time| if time > now { time - Duration::from_secs(86_400) } else { time });
+    time.or_else(|| utc(text)).ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
+}
+
+/// Reads a duration after now, or a date with an optional time.
+fn due(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
+    let time = humantime::parse_duration(text).map_or_else(|_| utc(text), |delay| now.checked_add(delay));
+    time.ok_or("use 15m or 2030-01-31 09:00")
+}
+
+fn utc(text: &str) -> Option<SystemTime> {
+    let time =
+        ["", ":00", " 00:00:00"].iter().find_map(|rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok());
     // The parser ignores an offset after a fraction of a second.
-    let is_utc = !text.trim_end_matches("+00:00").contains('+');
-    time.or_else(|| parse(text))
-        .filter(|_| is_utc)
-        .ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
+    time.filter(|_| !text.trim_end_matches("+00:00").contains('+'))
 }
 
 fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {

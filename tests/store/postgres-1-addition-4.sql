@@ -1698,7 +1698,7 @@ BEGIN
     END IF;
     SELECT CASE
       WHEN count(*) FILTER (WHERE a.kind = '') = 0 THEN format(
-        'the scope %L is unknown, or no node has joined it with ScopeBuilder::outside_messages', left(send.scope, 255))
+        'the scope %L or its cluster is unknown, or no node has joined it with ScopeBuilder::outside_messages', left(send.scope, 255))
       WHEN count(*) FILTER (WHERE a.kind = '') > 1 THEN format('several clusters have the scope %L: name one with cluster =>', send.scope)
       WHEN NOT bool_or(a.kind <> '' AND a.kind = convert_to(send.kind, 'UTF8')) THEN format('the scope has no actor of the kind %L', send.kind)
       ELSE format('the kind %L has no request %L', send.kind, left(send.request, 255))

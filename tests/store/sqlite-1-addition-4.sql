@@ -205,7 +205,7 @@ CREATE TRIGGER haulout_send_inserted INSTEAD OF INSERT ON haulout_send BEGIN
       ELSE new.due >= 253402300800 END
       THEN RAISE(ABORT, 'haulout: nothing was sent, because the due time is neither a date nor seconds since 1970, before the year 10000')
     WHEN scopes = 0
-      THEN RAISE(ABORT, 'haulout: nothing was sent, because the scope is unknown, or no node has joined it with ScopeBuilder::outside_messages')
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the scope or its cluster is unknown, or no node has joined it with ScopeBuilder::outside_messages')
     WHEN scopes > 1 THEN RAISE(ABORT, 'haulout: nothing was sent, because several clusters have the scope: name one in the column cluster')
     WHEN kinds = 0 THEN RAISE(ABORT, 'haulout: nothing was sent, because the scope has no actor of that kind')
     WHEN requests = 0 THEN RAISE(ABORT, 'haulout: nothing was sent, because the kind has no request with that name')

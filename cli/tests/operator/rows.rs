@@ -59,7 +59,10 @@ async fn a_message_is_sent_without_a_node_and_counts_once() {
     }
     for (line, code, phrase) in [
         ("send diary/ann write '{\"text\": \"later\"}' --at '2096-01-31 09:00:00'", 0, "is stored"),
-        ("list", 0, "at least 3 from outside"),
+        ("send diary/ann write '{\"text\": \"soon\"}' --at 2h", 0, "is stored"),
+        ("send diary/ann write --at 09:14", 2, "use 15m"),
+        ("list", 0, "at least 4 from outside"),
+        ("list --summary", 0, "at least 4 from outside"),
         ("send ann write", 2, "KIND/KEY"),
         ("send diary/ann write '{'", 2, "not JSON"),
         ("send diary/ann write --key ''", 2, "1 to 255"),
@@ -68,6 +71,8 @@ async fn a_message_is_sent_without_a_node_and_counts_once() {
     ] {
         cluster.run(&format!("haulout messages {line}")).await.expect(code, &[phrase]);
     }
+    assert_eq!(cluster.json("haulout messages list --summary").await["outside"]["at_least"], 5);
+    assert!(!cluster.run("haulout messages list").await.text.contains("No message"));
     cluster.add("node-b", "diaries").await;
     await_notes(&cluster, r#"[[1,"hello"]]"#).await;
     until("the bad one is reported", async || {
@@ -91,7 +96,14 @@ async fn rows_keys_and_waiting_messages_are_imported() {
     exported.expect(0, &[r#""format":4"#]);
     assert!(exported.text.lines().skip(1).eq(std::fs::read_to_string(FILE).unwrap().lines().skip(1)), "{exported:?}");
     import("sed s/first/edited/", "").await.expect(1, &["has other rows"]);
-    import("sed s/first/edited/", "--overwrite").await.expect(0, &["rows: 1"]);
+    let without_key = r#"grep -vF '"type":"key"'"#;
+    let older = format!(
+        "{without_key} {FILE} | sed s/first/older/ | haulout store import - --overwrite --allow-count-mismatch"
+    );
+    cluster.run(&older).await.expect(0, &["keep idempotency keys which are not in the file: 1, such as diary/ann"]);
+    let edited = import("sed s/first/edited/", "--overwrite").await;
+    edited.expect(0, &["rows: 1"]);
+    assert!(!edited.text.contains("idempotency"), "{edited:?}");
     cluster.add("node-a", "diaries").await;
     await_notes(&cluster, r#"[[2,"second"],[1,"edited"]]"#).await;
 }

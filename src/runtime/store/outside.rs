@@ -127,8 +127,19 @@ impl PendingMessages {
     /// # Errors
     /// See [`PendingMessages`].
     pub async fn keys(&self, after: Option<&StoredKey>) -> Result<Vec<StoredKey>, StoreError> {
-        match unless_missing(self.run(Operation::ListKeys(after.map(|it| (it.0.to.clone(), it.0.key.clone())))).await)?
-        {
+        self.list_keys(after.map(|it| (it.0.to.clone(), it.0.key.clone()))).await
+    }
+
+    /// Returns the page of [keys](Self::keys) that begins with those of this actor, or with the next actor's if it has none.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`].
+    pub async fn keys_from(&self, actor: &ChildId) -> Result<Vec<StoredKey>, StoreError> {
+        self.list_keys(Some((ChildKey::new(actor.clone()), RequestKey(Bytes::new())))).await
+    }
+
+    async fn list_keys(&self, after: Option<(ChildKey, RequestKey)>) -> Result<Vec<StoredKey>, StoreError> {
+        match unless_missing(self.run(Operation::ListKeys(after)).await)? {
             Some(Answer::Keys(rows)) => Ok(rows.into_iter().map(StoredKey).collect()),
             Some(_) => Err(unexpected_answer()),
             None => Ok(Vec::new()),

@@ -208,12 +208,14 @@ async fn import_states(
         let Some(ended) = writes.join_next().await else { return Ok(tally) };
         let (result, scope, id, rows) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
         match result? {
-            Put::Written(doubt) => {
+            Put::Written { has_replaced, doubt } => {
                 if let Some(doubt) = doubt {
                     out.note(format_args!("In {}, {doubt}. Check with haulout describe that it loads.", id_text(&id)));
                 }
                 (tally.written[0], tally.rows) = (tally.written[0] + 1, tally.rows + rows);
-                all.messages.entry(scope).or_default().has_new_states = true;
+                let of_scope = all.messages.entry(scope).or_default();
+                of_scope.has_new_states = true;
+                of_scope.replaced.extend(has_replaced.then_some(id));
             }
             Put::Unchanged => tally.unchanged += 1 + rows,
             Put::LeftOut(why) => tally.left_out.push((scope, id, why)),

@@ -1,16 +1,18 @@
 //! `messages`.
 
+mod outside;
 mod send;
 mod summary;
 
 use std::collections::BTreeSet;
 use std::io;
 
-use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages};
+use haulout::messages::{MessageId, PendingMessage, PendingMessages};
 use haulout::{ChildId, StoreError};
 use haulout_console::json::{self, Lenient};
 use serde_json::json;
 
+use self::outside::Outside;
 use self::summary::Summary;
 use super::{connect, scopes};
 use crate::arguments::{Database, MessageFilter, Messages};
@@ -148,11 +150,16 @@ async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bo
 
 async fn list_summary(out: &Output, mut cursor: Cursor) -> Result {
     let mut summary = Summary::default();
+    let outside = Outside::read(&cursor.messages).await;
     match cursor.summarize(&mut summary, usize::MAX).await? {
-        count if out.is_json => out.json(&json!({"count": count, "summary": summary.json()}))?,
+        count if out.is_json => {
+            out.json(&json!({"count": count, "summary": summary.json(), "outside": outside.json()}))?
+        }
+        0 if outside.since.is_some() => {}
         0 => out.text(cursor.none_found())?,
         _ => summary.print(out)?,
     }
+    outside.note(out);
     Ok(Exit::Fine)
 }
 
@@ -182,27 +189,16 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
         }
         summary.print(out)?;
     }
+    let outside = Outside::read(&cursor.messages).await;
     if out.is_json {
-        out.json(&json!({"messages": values, "more": has_more}))?;
+        out.json(&json!({"messages": values, "more": has_more, "outside": outside.json()}))?;
     } else if has_more {
         out.note(format_args!("There are more than {limit}: raise --limit."));
-    } else if count == 0 && !is_quiet {
+    } else if count == 0 && !is_quiet && outside.since.is_none() {
         out.text(cursor.none_found())?;
     }
-    note_outside(out, &cursor.messages).await;
+    outside.note(out);
     Ok(Exit::Fine)
-}
-
-/// Messages from outside have no id until a node has moved them, so they are only counted. A role may lack the right to do that.
-async fn note_outside(out: &Output, messages: &PendingMessages) {
-    let waiting = messages.outside(None).await.unwrap_or_default();
-    if let Some(since) = waiting.first().and_then(OutsideMessage::sent) {
-        out.note(format_args!(
-            "Not listed: at least {} from outside, waiting since {} UTC for a node that has opted in.",
-            waiting.len(),
-            clock(since)
-        ));
-    }
 }
 
 pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_first: bool) -> io::Result<()> {

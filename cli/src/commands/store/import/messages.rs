@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages, StoredKey};
 use haulout::{ChildId, Store, StoreError};
+use haulout_console::json::id_text;
 
 use super::{Progress, Tally};
 use crate::arguments::ImportMessages;
@@ -29,6 +30,8 @@ pub(super) struct ScopeMessages {
     pub(super) has_repeated_states: bool,
     /// Whether this import has written a state.
     pub(super) has_new_states: bool,
+    /// The children whose states it has overwritten.
+    pub(super) replaced: BTreeSet<ChildId>,
 }
 
 fn alarm(message: &PendingMessage) -> Option<(ChildId, String)> {
@@ -111,6 +114,31 @@ impl ScopeMessages {
         Ok(())
     }
 
+    /// Warns of the stored keys of replaced states that the file lacks. They are kept, because their requests may have had other effects.
+    async fn note_other_keys(&self, out: &Output, messages: &PendingMessages) -> std::result::Result<(), StoreError> {
+        let ids = || self.replaced.iter();
+        let Some((first, last)) = ids().min_by_key(|id| id.as_bytes()).zip(ids().map(ChildId::as_bytes).max()) else {
+            return Ok(());
+        };
+        let known = BTreeSet::from_iter(self.keys.iter().map(|key| (key.to(), key.to_bytes())));
+        let is_other =
+            |key: &&StoredKey| self.replaced.contains(key.to()) && !known.contains(&(key.to(), key.to_bytes()));
+        let (mut page, mut actors) = (messages.keys_from(first).await?, BTreeSet::new());
+        while page.first().is_some_and(|key| key.to().as_bytes() <= last) {
+            actors.extend(page.iter().filter(is_other).map(|key| key.to().clone()));
+            page = messages.keys(page.last()).await?;
+        }
+        if let Some(example) = actors.first() {
+            out.note(format_args!(
+                "Overwritten actors that keep idempotency keys which are not in the file: {}, such as {}. A request with such a key \
+                 counts as done, even if the imported state lacks its effect. To replay those requests, import into a new store.",
+                actors.len(),
+                id_text(example)
+            ));
+        }
+        Ok(())
+    }
+
     /// Adds them. The tally must have the states that were left out, and no children yet.
     pub(super) async fn import(
         mut self,
@@ -119,6 +147,11 @@ impl ScopeMessages {
         scope: &str,
         tally: &mut Tally,
     ) -> Result<()> {
+        match self.note_other_keys(out, &messages).await {
+            // States need no rights on the table for keys.
+            Err(StoreError::Permission(_)) => {}
+            result => result?,
+        }
         let conflicts: BTreeSet<_> = tally.left_out.iter().filter(|it| it.0 == scope).map(|it| it.1.clone()).collect();
         // They go with the state, which may lack the effect of their requests, or may have it already.
         self.keys.retain(|key| !conflicts.contains(key.to()));

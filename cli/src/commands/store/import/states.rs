@@ -7,8 +7,11 @@ use crate::commands::store::state_lines::ImportedState;
 use crate::failure::Result;
 
 pub(super) enum Put {
-    /// With a reason why it may not work as it did.
-    Written(Option<String>),
+    Written {
+        has_replaced: bool,
+        /// Why it may not work as it did.
+        doubt: Option<String>,
+    },
     Unchanged,
     LeftOut(&'static str),
 }
@@ -22,8 +25,9 @@ pub(super) async fn put(
 ) -> Result<Put> {
     rows.sort_by(|one, other| (one.table(), one.sort_key()).cmp(&(other.table(), other.sort_key())));
     rows.dedup();
-    if let Some(stored) = states.get(id.as_bytes()).await? {
-        state = match state.replacing(&stored) {
+    let stored = states.get(id.as_bytes()).await?;
+    if let Some(stored) = &stored {
+        state = match state.replacing(stored) {
             Ok(state)
                 if state.bytes == stored.bytes() && (rows.is_empty() || has_exactly(&tables, id, &rows).await?) =>
             {
@@ -46,7 +50,7 @@ pub(super) async fn put(
         Err(DeleteStateError::Locked) => {
             Put::LeftOut("a node holds the lock of this exclusive child: terminate it first")
         }
-        result => result.map(|()| Put::Written(state.doubt))?,
+        result => result.map(|()| Put::Written { has_replaced: stored.is_some(), doubt: state.doubt })?,
     })
 }
 
