@@ -32,10 +32,10 @@ pub(super) async fn call_listing(
     function: &str,
     arguments: &[&dyn Parameter],
 ) -> Result<Vec<Row>> {
+    // In a snapshot this fails, because the refusal has aborted the transaction. A snapshot has asked at its start.
+    let is_unused = async || may_have_actor_data(caller.client, &caller.schema.name).await == Ok(false);
     match call(caller, function, arguments).await {
-        Err(StoreError::Permission(_)) if !may_have_actor_data(caller.client, &caller.schema.name).await? => {
-            Ok(Vec::new())
-        }
+        Err(StoreError::Permission(_)) if is_unused().await => Ok(Vec::new()),
         result => result,
     }
 }
