@@ -91,7 +91,13 @@ impl Reads {
     }
 
     /// Handles the result of a request, and answers the runs.
-    pub(crate) fn handle(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) -> Findings {
+    pub(crate) fn handle(
+        &mut self,
+        cx: &mut Context,
+        saves: &Saves,
+        ticket: u64,
+        result: Result<Answer, StoreError>,
+    ) -> Findings {
         let mut findings = Findings::default();
         let Some((channel, batch)) = self.lanes.iter_mut().find(|it| it.0.awaits(ticket)) else { return findings };
         let batch = std::mem::take(batch);
@@ -107,7 +113,9 @@ impl Reads {
             batch.iter().for_each(|pending| pending.answer(cx, Err(error.clone().into())));
         } else if let Some((_, all)) = channel.finish(cx, result) {
             for (pending, found) in batch.into_iter().zip(all) {
-                findings.superseded.extend(found.is_none().then(|| pending.key.clone()));
+                // The refusal of a run that has ended says nothing about the next one.
+                let is_superseded = found.is_none() && saves.fence_of(pending.run).is_some();
+                findings.superseded.extend(is_superseded.then(|| pending.key.clone()));
                 pending.answer(cx, found.ok_or(LoadError::Superseded));
             }
         } else {
