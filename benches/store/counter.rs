@@ -1,4 +1,4 @@
-//! First calls on ten nodes while commits are slow. Every first load locks the schema's one counter row until it has committed.
+//! First calls on ten nodes while commits are slow. Every first load locks the schema's one counter row.
 
 use std::time::Duration;
 

@@ -49,8 +49,37 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
     Ok(Answer::Loaded(loaded))
 }
 
+/// The columns of a load that commits without waiting for the disk if it has waited a millisecond for the counter. Its last one says so.
+///
+/// A new token is at least the time at which the counter was locked, in microseconds since 2020.
+const RELEASING_EARLY: &str = "*, CASE WHEN (SELECT max(v) - count(*) FROM unnest(_verdicts) v) \
+    > 1000 + extract(epoch FROM statement_timestamp() - '2020-01-01 00:00+00') * 1000000 \
+    THEN set_config('synchronous_commit', 'off', true) END IS NOT NULL";
+
+/// S8: while loads queue for the counter, none holds it until its commit is durable. Its answer then comes from a repetition, which needs
+/// no counter. That commits as usual and later, so it makes both durable, and it is refused if the first was lost.
 async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Row> {
-    let bases = loads.iter().map(|load| match load.basis {
+    let mut bases = Vec::from_iter(loads.iter().map(|load| load.basis));
+    let first = call_load(caller, RELEASING_EARLY, (instance, floor), loads, &bases).await?;
+    if !statement::get::<bool>(&first, 3)? {
+        return Ok(first);
+    }
+    for (basis, verdict) in bases.iter_mut().zip(array::<i64>(&first, 0, loads.len())?) {
+        if matches!(basis, Basis::First { .. }) && verdict > 0 {
+            *basis = Basis::Token { token: columns::token(verdict)?, number: 0 };
+        }
+    }
+    call_load(caller, "*", (instance, floor), loads, &bases).await
+}
+
+async fn call_load(
+    caller: &Caller<'_>,
+    selected: &str,
+    (instance, floor): (InstanceId, u64),
+    loads: &[Load],
+    bases: &[Basis],
+) -> Result<Row> {
+    let bases = bases.iter().map(|basis| match *basis {
         Basis::First { run, version } => (None, None, Some(ordered(run.0)), version),
         Basis::Token { token, number } => (Some(ordered(token)), Some(ordered(number)), None, None),
     });
@@ -60,8 +89,9 @@ async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, load
     let (lists, (other_lists, other_kinds)) = other_kinds(loads);
     let arguments: [&dyn Parameter; 11] =
         [&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials, &lists, &other_lists, &other_kinds];
-    let with_kinds = caller.call_one("load_states_with_kinds", &arguments);
-    caller.by_addition(Addition::Kinds, with_kinds, caller.call_one("load_states", &arguments[..8])).await
+    let with_kinds = caller.select(selected, "load_states_with_kinds", (&arguments, &[]));
+    let without = caller.select(selected, "load_states", (&arguments[..8], &[]));
+    caller.by_addition(Addition::Kinds, with_kinds, without).await?.pop().ok_or_else(malformed)
 }
 
 /// Lists of kinds as two columns: the number of a list, and a kind in it.

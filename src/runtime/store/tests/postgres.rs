@@ -8,7 +8,8 @@ use super::logs::output_of_connecting;
 use super::messages::{CLAIM, setting_alarm};
 use super::support::*;
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Erased, Grant, Operation, Save, Saved};
+use crate::proto::InstanceId;
+use crate::proto::store::{Answer, Erased, Grant, Loaded, Operation, Save, Saved};
 use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, admin, client, required};
 use crate::{ChildSpec, Config, Node};
@@ -243,6 +244,34 @@ async fn a_renewal_overtakes_one_that_waits_for_the_counter() {
     let answer = run_blocked(&scope, waiting, &blocker, spare.renew(renewal(session, 2))).await;
     assert!(matches!(answer, Answer::Ignored), "{answer:?}");
     assert!(matches!(scope.acquire(session, 3, "job").await, Grant::Token(_)));
+}
+
+/// Goal: S8. Method: a trigger records how each change of a slot is committed. For the child `lost` it undoes one that is not durable.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_load_that_has_waited_for_the_counter_answers_only_what_is_durable() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    let token = scope.save_cart("kept", 1).await;
+    let trigger = "CREATE TABLE @commits (number serial, id bytea, setting text);
+        CREATE FUNCTION @record() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+          INSERT INTO @commits (id, setting) VALUES (NEW.id, current_setting('synchronous_commit'));
+          DELETE FROM @slots WHERE id = 'lost' AND current_setting('synchronous_commit') = 'off';
+          RETURN NULL;
+        END $$;
+        CREATE CONSTRAINT TRIGGER record AFTER INSERT OR UPDATE ON @slots INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @record()";
+    place.sql(trigger).await;
+    let loads = vec![first_load("kept", 2), first_load("lost", 2)];
+    let (load, blocker) = (
+        Operation::Load { instance: InstanceId::new(1), floor: 0, loads },
+        holding(&place, "SELECT FROM @counter FOR UPDATE").await,
+    );
+    let wait = async { tokio::time::sleep(Duration::from_millis(5)).await };
+    let Answer::Loaded(loaded) = run_blocked(&scope, load, &blocker, wait).await else { panic!("another answer") };
+    assert!(matches!(loaded[..], [Loaded::State(new, Some(_)), Loaded::Superseded] if new > token), "{loaded:?}");
+    let settings = "SELECT count(*) FROM (SELECT array_agg(setting ORDER BY number) FROM @commits WHERE id = 'kept') c (settings) \
+                    WHERE settings = '{off,on}'";
+    assert_eq!(place.number(settings).await, 1);
 }
 
 /// Goal: no deadlock with a released node, which locks the session that it expires and then the counter. Method: a transaction takes
