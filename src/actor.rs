@@ -44,6 +44,7 @@
 // `docs/internals/sql.md`.
 
 mod actor_ref;
+mod actor_type;
 mod checks;
 mod child;
 mod commits;
@@ -52,13 +53,16 @@ mod compile_errors;
 mod confirmation;
 mod context;
 mod effects;
+mod erased;
 mod keyed;
 mod kind;
 mod options;
 mod panics;
+mod read_context;
 mod recipient;
 mod requests;
 mod run;
+mod run_context;
 #[cfg(feature = "json")]
 mod sql_message;
 mod state;
@@ -76,18 +80,19 @@ use crate::{BoxError, Request};
 pub use actor_ref::ActorRef;
 pub use context::ActorContext;
 pub use options::ActorOptions;
+pub use read_context::ReadContext;
 pub use recipient::Recipient;
-pub use requests::{Background, Lists, Requests, Streamed};
+pub use requests::{Background, Lists, ReadOnly, Requests, Streamed};
 #[cfg(feature = "json")]
 pub use sql_message::SqlMessage;
 pub use streams::Subscriber;
-pub use tables::{Rows, Table, TableError, TableKey, TableRef};
+pub use tables::{Rows, Table, TableError, TableKey, TableReader, TableRef};
 pub use tasks::{Finish, Task, TaskContext, TaskError, TaskOptions};
 
 /// The saved state of an actor, and the list of its requests. The [module](self) has an example.
 ///
-/// An actor without a saved state begins with its `Default`. The state is serialized after every handler, and may take up to 16 MiB. Its
-/// type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change), and in any
+/// An actor without a saved state begins with its `Default`. The state is serialized after every handler that may change it, and may take up
+/// to 16 MiB. Its type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change), and in any
 /// way with a new [`VERSION`](Self::VERSION). Fields that serde skips are reset whenever a handler fails, so keep pools and clients in
 /// [`ActorOptions::resource`].
 ///
@@ -104,8 +109,9 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// a crash, the actor is then down until the lease has expired.
     const EXCLUSIVE: bool = false;
 
-    /// A tuple of the 1 to 24 requests that it handles, such as `(Deposit, Close)` or `(Deposit,)`. Each needs a [`Handle`], or a
-    /// [`HandleStream`] if it is listed as [`Streamed<R>`]. Its [tasks](Task) are listed here too, as [`Background<T>`].
+    /// A tuple of the 1 to 24 requests that it handles, such as `(Deposit, Close)` or `(Deposit,)`. Each needs a [`Handle`], a
+    /// [`HandleRead`] if it is listed as [`ReadOnly<R>`], or a [`HandleStream`] if it is listed as [`Streamed<R>`]. Its [tasks](Task) are
+    /// listed here too, as [`Background<T>`].
     type Requests: Requests<Self>;
 
     /// The version of the state's type. Default: 0. Raise it for a change that older code must not read, and write a
@@ -161,7 +167,7 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
 /// The handler of one request, for calls, durable messages and alarms alike. The [module](self) has an example.
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{R}`",
-    note = "write `impl Handle<{R}> for {Self}`, or list it as `Streamed<{R}>` if it has a `HandleStream`"
+    note = "write `impl Handle<{R}> for {Self}`, or list it as `ReadOnly<{R}>` or `Streamed<{R}>` if it has a `HandleRead` or a `HandleStream`"
 )]
 pub trait Handle<R: Request>: Actor {
     /// Handles the request. The actor takes no other until this returns. The reply to a message or an alarm is dropped.
@@ -175,6 +181,48 @@ pub trait Handle<R: Request>: Actor {
         request: R,
         ctx: &mut ActorContext<Self>,
     ) -> impl Future<Output = Result<R::Reply, BoxError>> + Send;
+}
+
+/// The handler of a request that changes nothing. List the request as [`ReadOnly<R>`], and call it like any other.
+///
+/// The state is not serialized after it, so it takes the same time however large the state is. Like every handler it runs alone, and its
+/// reply waits for the commits of earlier ones. A request can change between this and a [`Handle`] from one version of the service to the
+/// next. It must not change the state through a `Mutex` or a `Cell`: that would be neither saved nor undone with it.
+///
+/// # Example
+/// ```
+/// use haulout::actor::{Actor, HandleRead, ReadContext, ReadOnly};
+/// # use haulout::{BoxError, Request};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account { cents: u64 }
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Balance {}
+/// # impl Request for Balance { const NAME: &'static str = "balance"; type Reply = u64; }
+///
+/// impl Actor for Account {
+///     const KIND: &'static str = "account";
+///     type Requests = (ReadOnly<Balance>,);
+/// }
+///
+/// impl HandleRead<Balance> for Account {
+///     async fn handle(&self, _: Balance, _: &ReadContext<Self>) -> Result<u64, BoxError> {
+///         Ok(self.cents)
+///     }
+/// }
+///
+/// # async fn example(bank: haulout::Supervisor) -> Result<(), BoxError> {
+/// let cents = bank.actor::<Account>("alice").call(Balance {}).await?;
+/// # Ok(()) }
+/// ```
+#[diagnostic::on_unimplemented(
+    message = "the actor `{Self}` has no read-only handler for `{R}`",
+    note = "write `impl HandleRead<{R}> for {Self}`"
+)]
+#[doc(alias = "query", alias = "getter")]
+pub trait HandleRead<R: Request>: Actor {
+    /// Handles the request. The actor takes no other until this returns.
+    ///
+    /// # Errors
+    /// As for [`Handle::handle`], but there is nothing to undo.
+    fn handle(&self, request: R, ctx: &ReadContext<Self>) -> impl Future<Output = Result<R::Reply, BoxError>> + Send;
 }
 
 /// The handler of a request that is answered with a stream. List the request as [`Streamed<R>`].

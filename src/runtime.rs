@@ -43,9 +43,11 @@ pub use store::{OutsideMessage, PendingMessage, PendingMessages, StoredKey, Stor
 pub(crate) mod for_actors {
     pub(crate) use super::api::actors::{StartActor, TaskKind};
     pub(crate) use super::child::handler_monitor::{abridged, with_sources};
+    pub(crate) use super::child::state_codec::StateType;
     pub(crate) use super::child::task_monitor::TaskMonitor;
     pub(crate) use super::child::work::{Awake, Working};
     pub(crate) use super::codec::json;
+    pub(crate) use super::codec::values::read as read_request;
     pub(crate) use super::rpc::request::write as write_reply;
     pub(crate) use super::store::task_rows;
     #[cfg(feature = "json")]

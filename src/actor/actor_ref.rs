@@ -3,12 +3,11 @@
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 
+use super::actor_type::spec;
 use super::{Actor, Lists, SendToActor, Streamed};
 use crate::for_actors::Metadata;
 use crate::messages::Message;
-use crate::{
-    AdminError, CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, SpecError, Subscribe, Supervisor,
-};
+use crate::{AdminError, CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, Subscribe, Supervisor};
 
 /// A handle to an actor, wherever it runs. Its requests start the actor. Cheap to clone.
 ///
@@ -34,11 +33,6 @@ pub struct ActorRef<A> {
     actor: PhantomData<fn() -> A>,
 }
 
-pub(super) fn spec<A: Actor>(id: &[u8]) -> Result<ChildSpec, SpecError> {
-    let spec = ChildSpec::raw(id, A::KIND, "")?;
-    if A::EXCLUSIVE { spec.exclusive() } else { Ok(spec) }
-}
-
 impl<A: Actor> ActorRef<A> {
     /// An invalid id gets a plain handle, whose requests report the error.
     fn new(
@@ -47,7 +41,7 @@ impl<A: Actor> ActorRef<A> {
         plain: impl FnOnce(&str) -> ChildRef,
     ) -> Self {
         let id = format!("{}/{key}", A::KIND);
-        let child = spec::<A>(id.as_bytes()).map_or_else(|_| plain(&id), on_demand);
+        let child = spec(id.as_bytes(), A::KIND, A::EXCLUSIVE).map_or_else(|_| plain(&id), on_demand);
         ActorRef { child, metadata: Metadata::default(), actor: PhantomData }
     }
 
@@ -65,7 +59,7 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        self.metadata.iter().fold(self.child.call(request), |call, (name, value)| call.metadata(name, value))
+        self.child.call(request).with_all_metadata(&self.metadata)
     }
 
     /// Sends the actor a durable message from outside, of up to 64 KiB. It is in the store when this returns `Ok`, and then changes the

@@ -1,9 +1,9 @@
 //! H8: reads a large state back once for all handlers that share a commit, and finds the guilty one if that fails.
 
+use super::actor_type::ActorType;
 use super::confirmation::{Confirmation, Confirmer};
 use super::effects::{Effects, fits};
 use super::state::{Snapshot, Write};
-use crate::messages::EncodedState;
 
 /// The most handlers that wait for a check, and the size of their states at which no more do.
 const HANDLERS_MAX: usize = 256;
@@ -12,9 +12,6 @@ const STATE_BYTES_TARGET: usize = 8 << 20;
 /// The error of a handler that has run on top of the guilty one's changes.
 pub(super) const UNDONE_WITH_EARLIER: &str =
     "haulout: the request was undone with an earlier one, whose state could not be loaded again: try again";
-
-/// Returns why a state can't be loaded.
-pub(super) type Check = fn(&EncodedState) -> Result<(), String>;
 
 /// The results of the handlers since the first whose state is not checked yet. They fit into one commit, so only the last state matters.
 pub(super) struct Unchecked {
@@ -61,9 +58,10 @@ impl Unchecked {
         self.results.iter().any(|(_, effects)| effects.cancel(alarm))
     }
 
-    pub(super) fn check(self, check: Check) -> Checked {
+    pub(super) fn check(self, actor: &ActorType) -> Checked {
         let Unchecked { results, mut confirmer, .. } = self;
-        let error_of = |write: &Write| if let Write::Unchecked(state, _) = write { check(state).err() } else { None };
+        let error_of =
+            |write: &Write| if let Write::Unchecked(state, _) = write { actor.check(state).err() } else { None };
         let last = results.iter().map(|(write, _)| write).rfind(|write| !matches!(write, Write::Keep));
         let has_guilty = last.and_then(error_of).is_some();
         let mut all =

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::actor_ref::spec;
+use super::actor_type::ActorType;
 use super::commits::Next;
 use super::kind::KindState;
-use super::requests::{are_names_unique, message_names, route, route_outcome, tasks};
+use super::requests::are_names_unique;
 use super::run::Run;
-use super::state::read;
 use super::tasks::TaskType;
 use super::{Actor, ActorOptions};
 use crate::for_actors::{AcceptedKind, StartActor, TaskKind};
@@ -29,37 +28,45 @@ impl ScopeBuilder {
     /// As for `actor`. `join` also fails if an option is invalid.
     pub fn actor_with<A: Actor>(self, options: ActorOptions) -> Self {
         const { assert!(are_names_unique::<A>(), "two requests of this actor have the same NAME") };
-        let mut scope = self;
-        let task_types = task_types::<A>(&options).map_err(|error| scope.fail(error)).unwrap_or_default();
-        if let Some(kind) = Kind::new(A::KIND).ok().filter(|_| !task_types.is_empty()) {
+        self.register_actor(ActorType::of::<A>(), options)
+    }
+
+    fn register_actor(self, actor: &'static ActorType, options: ActorOptions) -> Self {
+        let (mut scope, spec) = (self, actor.spec);
+        let task_types = task_types(actor, &options).map_err(|error| scope.fail(error)).unwrap_or_default();
+        if let Some(kind) = Kind::new(actor.kind).ok().filter(|_| !task_types.is_empty()) {
             let types = task_types.iter().map(|it| (it.name, it.options.grace_period)).collect();
-            scope = scope.task_kind(TaskKind { kind, types, spec: spec::<A> });
+            scope = scope.task_kind(TaskKind { kind, types, spec });
         }
-        let specs = Specs::new::<A>(&options).map_err(|error| scope.fail(error.into())).ok().flatten();
+        let specs = Specs::new(actor, &options).map_err(|error| scope.fail(error.into())).ok().flatten();
         if let Some(specs) = &specs {
             scope = scope.actor_spec(specs.with_options.clone());
         }
-        let (options, kind) = (Arc::new(options), Arc::new(KindState::new(A::KIND, task_types)));
-        let scope = scope.kind_fn(A::KIND, move |ctx, _| run::<A>(ctx, options.clone(), kind.clone(), specs.clone()));
-        let scope = scope.check_states(A::KIND, |saved| read::<A>(saved).map(drop).map_err(|error| error.to_string()));
-        let scope = match spec::<A>(A::KIND.as_bytes()).and_then(ChildSpec::into_on_demand) {
-            Ok(spec) => scope.actor_kind(AcceptedKind { spec: Arc::new(spec), requests: message_names::<A>() }),
+        let (options, kind) = (Arc::new(options), Arc::new(KindState::new(actor, task_types)));
+        let scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, options.clone(), kind.clone(), specs.clone()));
+        let scope = scope.check_states(actor.kind, actor.check_saved);
+        let scope = match spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
+            Ok(spec) => scope.actor_kind(AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() }),
             Err(_) => scope,
         };
         // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.
-        match spec::<A>(format!("{}/", A::KIND).as_bytes()) {
+        match spec(format!("{}/", actor.kind).as_bytes()) {
             Ok(spec) => scope.start_for_messages(spec),
             Err(_) => scope.durable_messages(),
         }
     }
 }
 
-fn task_types<A: Actor>(options: &ActorOptions) -> Result<Vec<Arc<TaskType>>, JoinScopeError> {
-    if let Some((_, name, _)) = options.tasks.iter().find(|(id, ..)| tasks::<A>().all(|(_, listed, _)| listed != *id)) {
-        return Err(JoinScopeError::UnknownTask { kind: A::KIND.into(), task_type: (*name).into() });
+fn task_types(actor: &ActorType, options: &ActorOptions) -> Result<Vec<Arc<TaskType>>, JoinScopeError> {
+    if let Some((_, name, _)) = options.tasks.iter().find(|(id, ..)| actor.tasks().all(|(_, listed, _)| listed != *id))
+    {
+        return Err(JoinScopeError::UnknownTask { kind: actor.kind.into(), task_type: (*name).into() });
     }
     let options_of = |id| options.tasks.iter().rfind(|it| it.0 == id).map(|it| it.2).unwrap_or_default();
-    Ok(tasks::<A>().map(|(name, id, begin)| Arc::new(TaskType::new((A::KIND, name), options_of(id), begin))).collect())
+    Ok(actor
+        .tasks()
+        .map(|(name, id, begin)| Arc::new(TaskType::new((actor.kind, name), options_of(id), begin)))
+        .collect())
 }
 
 /// The spec with which callers start an actor, and the one that this node gives it.
@@ -71,8 +78,8 @@ struct Specs {
 
 impl Specs {
     /// Returns `None` if the two are the same.
-    fn new<A: Actor>(options: &ActorOptions) -> Result<Option<Specs>, SpecError> {
-        let plain = spec::<A>(A::KIND.as_bytes())?;
+    fn new(actor: &ActorType, options: &ActorOptions) -> Result<Option<Specs>, SpecError> {
+        let plain = (actor.spec)(actor.kind.as_bytes())?;
         let with_options = options.spec_changes.iter().try_fold(plain.clone(), |spec, change| change(spec))?;
         let (plain, with_options) = (Arc::new(plain.into_on_demand()?), Arc::new(with_options.into_on_demand()?));
         Ok((plain != with_options).then_some(Specs { plain, with_options }))
@@ -80,14 +87,14 @@ impl Specs {
 }
 
 /// H5: after a failed commit it returns, and everything that waits ends in doubt.
-async fn run<A: Actor>(
+async fn run(
     ctx: ChildContext,
     options: Arc<ActorOptions>,
     kind: Arc<KindState>,
     specs: Option<Specs>,
 ) -> Result<(), BoxError> {
-    if A::EXCLUSIVE && ctx.token().is_none() {
-        return Box::pin(restart_as_exclusive::<A>(ctx)).await;
+    if kind.actor.is_exclusive && ctx.token().is_none() {
+        return Box::pin(restart_as_exclusive(ctx, kind.actor)).await;
     }
     if let Some(specs) = specs
         && Box::pin(ctx.adopt_options(&specs.plain, &specs.with_options)).await?
@@ -96,17 +103,18 @@ async fn run<A: Actor>(
         ctx.stopping().await;
         return Ok(());
     }
-    let mut run = Run::<A>::load(&ctx, options.clone(), kind).await?;
+    let mut run = Run::load(&ctx, options.clone(), kind).await?;
     let mut inbox = ctx.inbox().idle_timeout(options.idle_timeout);
     loop {
+        // Boxed, so that an idle actor takes less memory.
         match run.commits.next(&mut inbox).await? {
             Next::Request(None) => break,
             Next::Request(Some(mut received)) => {
                 if received.read::<StartActor>().is_none() {
-                    route(&mut run, received).await?;
+                    Box::pin(run.route(received)).await?;
                 }
             }
-            Next::Finished(finished) => route_outcome(&mut run, finished).await?,
+            Next::Finished(finished) => Box::pin(run.finish(finished)).await?,
         }
         // H7: one batch is being committed, and one is filled.
         run.commits.reduce_to(2).await?;
@@ -116,13 +124,13 @@ async fn run<A: Actor>(
 }
 
 /// Replaces a child whose spec lacks the option: that of an older version, of its alarms, or of a caller without the actor's type.
-async fn restart_as_exclusive<A: Actor>(ctx: ChildContext) -> Result<(), BoxError> {
+async fn restart_as_exclusive(ctx: ChildContext, actor: &ActorType) -> Result<(), BoxError> {
     let mut inbox = ctx.inbox().idle_timeout(Duration::ZERO);
     while let Some(received) = inbox.next().await {
         received.refuse("this actor is exclusive, but its spec was not: it restarts now, so try again");
     }
     if ctx.stop_reason() == Some(StopReason::Idle) {
-        ctx.on_demand(spec::<A>(ctx.id().as_bytes())?).send(StartActor {}).detach()?;
+        ctx.on_demand((actor.spec)(ctx.id().as_bytes())?).send(StartActor {}).detach()?;
     }
     Ok(())
 }

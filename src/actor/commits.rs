@@ -6,7 +6,8 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use super::checks::{Check, Checked, UNDONE_WITH_EARLIER, Unchecked};
+use super::actor_type::ActorType;
+use super::checks::{Checked, UNDONE_WITH_EARLIER, Unchecked};
 use super::confirmation::{Confirmation, Confirmer};
 use super::effects::Effects;
 use super::state::{Snapshot, Write};
@@ -37,7 +38,7 @@ pub(super) struct Commits {
     batches: VecDeque<Batch>,
     /// The handlers after those, if a state of theirs has to be checked first.
     unchecked: Option<Box<Unchecked>>,
-    check: Check,
+    actor: &'static ActorType,
     /// The state to which the actor has to return, because a check has failed.
     rewind: Option<Snapshot>,
     subscribers: Subscribers,
@@ -54,9 +55,14 @@ pub(super) enum Next {
 }
 
 impl Commits {
-    pub(super) fn new(ctx: ChildContext, check: Check, tables: Arc<Tables>, tasks: Option<Box<TaskTable>>) -> Self {
+    pub(super) fn new(
+        ctx: ChildContext,
+        actor: &'static ActorType,
+        tables: Arc<Tables>,
+        tasks: Option<Box<TaskTable>>,
+    ) -> Self {
         let subscribers = Subscribers::new(ctx.clone());
-        Commits { ctx, batches: VecDeque::new(), unchecked: None, check, rewind: None, subscribers, tables, tasks }
+        Commits { ctx, batches: VecDeque::new(), unchecked: None, actor, rewind: None, subscribers, tables, tasks }
     }
 
     /// Adds the result of a handler.
@@ -97,7 +103,7 @@ impl Commits {
     /// H8: checks the states that have waited for that. If one can't be loaded, [`take_rewind`](Self::take_rewind) has to follow.
     pub(super) fn check_states(&mut self) {
         if let Some(unchecked) = self.unchecked.take() {
-            let Checked { write, effects, handlers, rewind } = unchecked.check(self.check);
+            let Checked { write, effects, handlers, rewind } = unchecked.check(self.actor);
             self.rewind = rewind;
             self.push_checked(write, effects, handlers);
         }

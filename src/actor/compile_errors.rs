@@ -37,5 +37,6 @@ fn example(lamp: ActorRef<Lamp>, ctx: ActorContext<Lamp>, scope: haulout::ScopeB
 #[doc = with_actor!("compile_fail", "ctx.actor::<Lamp>(1).send(Unhandled)")]
 #[doc = with_actor!("compile_fail", "ctx.alarm(\"a\", ctx.now(), Unhandled)")]
 #[doc = with_actor!("compile_fail", "impl Actor for Lamp<2> { const KIND: &'static str = \"x\"; type Requests = (Listed,); }")]
+#[doc = with_actor!("compile_fail", "impl Actor for Lamp<2> { const KIND: &'static str = \"x\"; type Requests = (haulout::actor::ReadOnly<Listed>,); }")]
 #[doc = with_actor!("compile_fail", "scope.actor::<Lamp<1>>()")]
 struct Cases;

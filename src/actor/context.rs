@@ -2,20 +2,13 @@
 
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use bytes::Bytes;
-use tracing::Span;
-
-use super::confirmation::Confirmation;
-use super::effects::Effects;
-use super::tables::Tables;
-use super::tasks::{Job, NewTask};
-use super::{Actor, ActorOptions, Background, HandleStream, Lists, Recipient, Table, TableRef, Task, trace};
-use crate::for_actors::{Metadata, task_rows};
-use crate::messages::{Delivery, Message, MessageError};
-use crate::{BoxError, ChildContext, ChildSpec, Received, Request};
+use super::run_context::RunContext;
+use super::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
+use crate::for_actors::task_rows;
+use crate::messages::{Delivery, Message};
+use crate::{BoxError, ChildContext, ChildSpec, Request};
 
 /// The context of a handler.
 ///
@@ -40,107 +33,44 @@ use crate::{BoxError, ChildContext, ChildSpec, Received, Request};
 /// }
 /// ```
 pub struct ActorContext<A> {
-    child: ChildContext,
-    key: Box<str>,
-    options: Arc<ActorOptions>,
-    /// Behind a lock, so that the arguments of one method can borrow the context too.
-    effects: Mutex<Effects>,
-    /// The metadata for what the handler sends.
-    attached: Mutex<Metadata>,
-    pub(super) tables: Arc<Tables>,
-    pub(super) earlier: Confirmation,
-    pub(super) received: Option<Received>,
-    pub(super) delivery: Option<Delivery>,
-    /// The task whose outcome is being handled.
-    pub(super) finished: Option<Arc<Job>>,
+    pub(super) run: RunContext,
     actor: PhantomData<fn() -> A>,
 }
 
 impl<A: Actor> ActorContext<A> {
-    pub(super) fn new(child: ChildContext, options: Arc<ActorOptions>, tables: Arc<Tables>) -> Self {
-        let id = String::from_utf8_lossy(child.id().as_bytes()).into_owned();
-        let key = id.strip_prefix(A::KIND).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).into();
-        let (effects, attached, earlier, received, delivery, finished) = Default::default();
-        ActorContext {
-            child,
-            key,
-            options,
-            effects,
-            attached,
-            tables,
-            earlier,
-            received,
-            delivery,
-            finished,
-            actor: PhantomData,
-        }
-    }
-
-    /// Returns the span of the handler that is about to run, and sets the trace context that it passes on.
-    pub(super) fn begin_span(&mut self, request: &str) -> Span {
-        let span = trace::handler_span(A::KIND, &self.key, request);
-        self.attached = Mutex::new(trace::inherit(&self.options, &span, self.metadata()));
-        span
-    }
-
-    pub(super) fn attached(&self) -> MutexGuard<'_, Metadata> {
-        self.attached.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A message that has no room for the trace context goes without it.
-    fn attach(&self, message: Result<Message, MessageError>) -> Result<Message, MessageError> {
-        let (message, attached) = (message?, self.attached());
-        if attached.iter().next().is_none() {
-            return Ok(message);
-        }
-        message
-            .with_metadata(&attached)
-            .or_else(|error| trace::has_only_trace(&attached).then_some(message).ok_or(error))
-    }
-
-    pub(super) fn send(&self, message: Result<Message, MessageError>) {
-        let message = self.attach(message);
-        self.effects().send(message);
-    }
-
-    /// Makes the handler fail, whatever it returns.
-    fn fail(&self, why: String) {
-        self.effects().error.get_or_insert(why);
-    }
-
-    pub(super) fn effects(&self) -> MutexGuard<'_, Effects> {
-        self.effects.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn new(run: RunContext) -> Self {
+        ActorContext { run, actor: PhantomData }
     }
 
     /// Returns the key of this actor: its id without `KIND/`.
     pub fn key(&self) -> &str {
-        &self.key
+        &self.run.key
     }
 
     /// Returns the time of the store's clock. See [`ChildContext::now`].
     pub fn now(&self) -> SystemTime {
-        self.child.now()
+        self.run.child.now()
     }
 
     /// Returns this actor's rows in a table, to read or write them. [`Table`] has an example.
     pub fn table<K, V>(&self, table: Table<K, V>) -> TableRef<'_, K, V> {
-        self.tables.note_use();
-        TableRef::new(&self.tables, table)
+        self.run.tables.note_use();
+        TableRef::new(&self.run.tables, table)
     }
 
     /// Returns an actor of this scope, to send it a message or to call it.
     pub fn actor<B: Actor>(&self, key: impl Display) -> Recipient<'_, A, B> {
-        Recipient::new(self, self.child.actor(key))
+        Recipient::new(self, self.run.child.actor(key))
     }
 
     /// Sends a durable message to the child with this id, which need not be an actor. It starts no child, so it waits until that one runs.
     pub fn send_to_child<R: Request>(&self, id: impl AsRef<[u8]>, request: R) {
-        self.send(Message::to(&self.child.child(id.as_ref()), request));
+        self.run.send(Message::to(&self.run.child.child(id.as_ref()), request));
     }
 
     /// Like [`send_to_child`](Self::send_to_child), but the message starts the child on demand.
     pub fn send_on_demand<R: Request>(&self, spec: ChildSpec, request: R) {
-        self.send(Message::to(&self.child.on_demand(spec), request));
+        self.run.send(Message::to(&self.run.child.on_demand(spec), request));
     }
 
     /// Delivers a request to this actor at `due`, or at once if that has passed, and starts the actor for it. It replaces an alarm with
@@ -150,13 +80,12 @@ impl<A: Actor> ActorContext<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        let alarm = self.attach(Message::alarm(name, due, request));
-        self.effects().set_alarm(name, alarm.map(Some));
+        self.run.set_alarm(name, Message::alarm(name, due, request));
     }
 
     /// Cancels the alarm with this name, if there is one. No later handler gets it, even if it is already due.
     pub fn cancel_alarm(&self, name: &str) {
-        self.effects().set_alarm(name, Ok(None));
+        self.run.effects().set_alarm(name, Ok(None));
     }
 
     /// Starts a [`Task`] once this handler is committed. It replaces a task with the same name, of 1 to 200 bytes, as if that was
@@ -166,46 +95,29 @@ impl<A: Actor> ActorContext<A> {
     where
         A::Requests: Lists<A, Background<T>, I>,
     {
-        self.add_task(name, T::NAME, task_rows::encode(&task));
-    }
-
-    fn add_task(&self, name: &str, task_type: &'static str, input: Result<Bytes, String>) {
-        match input {
-            _ if !(1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) => self.fail(format!(
-                "the name of a task has {} bytes, and must have 1 to {}",
-                name.len(),
-                task_rows::NAME_BYTES_MAX
-            )),
-            Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
-            Ok(input) => {
-                let new = NewTask { task_type, input, metadata: self.attached().clone() };
-                self.effects().tasks.insert(name.into(), Some(new));
-            }
-        }
+        self.run.start_task(name, T::NAME, task_rows::encode(&task));
     }
 
     /// Cancels the task with this name, if there is one. Its work is dropped where it waits as soon as this handler is committed, and no
     /// handler gets its result, even if it has one already. What it has done in other systems stays.
     pub fn cancel_task(&self, name: &str) {
-        if (1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) {
-            self.effects().tasks.insert(name.into(), None);
-        }
+        self.run.cancel_task(name);
     }
 
     /// Returns the name of the task whose result is being [handled](super::Finish), or `None` in any other handler.
     pub fn task_name(&self) -> Option<&str> {
-        self.finished.as_ref().map(|job| &*job.name)
+        self.run.finished.as_ref().map(|job| &*job.name)
     }
 
     /// Returns the [id](super::TaskContext::id) of that task, for example to ask another system what has become of a charge that timed out.
     pub fn task_id(&self) -> Option<&str> {
-        self.finished.as_ref().map(|job| &*job.id)
+        self.run.finished.as_ref().map(|job| &*job.id)
     }
 
     /// Deletes the saved state, all rows, alarms and tasks when this handler has succeeded, including what it changes or starts after this
     /// call. Its messages are sent, and open streams stay. A later request finds the actor's `Default`.
     pub fn delete(&self) {
-        self.effects().deletes = true;
+        self.run.effects().deletes = true;
     }
 
     /// Saves the state when this handler has succeeded, even if it is unchanged.
@@ -214,7 +126,7 @@ impl<A: Actor> ActorContext<A> {
     /// another value. It also stores the result of a [migration](Actor::migrate). Each call costs a write of the whole state.
     #[doc(alias = "mark_dirty", alias = "touch")]
     pub fn force_save(&self) {
-        self.effects().forces_save = true;
+        self.run.effects().forces_save = true;
     }
 
     /// Sends an item to all streams of the request `R` that are [kept open](super::Subscriber::keep_open), after the commit. A subscriber
@@ -224,7 +136,7 @@ impl<A: Actor> ActorContext<A> {
     where
         A: HandleStream<R>,
     {
-        self.effects().after_commit.push(Box::new(|subscribers, undone| {
+        self.run.effects().after_commit.push(Box::new(|subscribers, undone| {
             if undone.is_none() {
                 subscribers.publish::<R>(item);
             }
@@ -236,21 +148,18 @@ impl<A: Actor> ActorContext<A> {
     /// # Errors
     /// If there is none.
     pub fn resource<T: Clone + 'static>(&self) -> Result<T, BoxError> {
-        self.options.get()
+        self.run.options.get()
     }
 
     /// Returns the id, the due time and the attempt of the message or alarm that is being handled, or `None` in a call.
     pub fn delivery(&self) -> Option<&Delivery> {
-        self.delivery.as_ref()
+        self.run.delivery.as_ref()
     }
 
     /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), or that were stored with the message, the
     /// alarm or the task.
     pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.received
-            .iter()
-            .flat_map(Received::metadata)
-            .chain(self.finished.iter().flat_map(|job| job.metadata.iter()))
+        self.run.metadata()
     }
 
     /// Sets a name and a value for the messages, alarms, tasks and calls that this handler makes from now on. An empty value removes the
@@ -259,17 +168,13 @@ impl<A: Actor> ActorContext<A> {
     /// Metadata is stored as plain text, and counts towards the 64 KiB of a message. The handler fails if it exceeds 1,024 bytes or contains
     /// a NUL.
     pub fn set_metadata(&self, name: &str, value: &str) {
-        let changed = trace::with(&self.attached(), name, value);
-        match changed {
-            Ok(changed) => *self.attached() = changed,
-            Err(why) => self.fail(format!("cannot set {name:?} for what the handler sends: {why}")),
-        }
+        self.run.set_metadata(name, value);
     }
 
     /// Waits until the state that this handler began with is committed. Await it before you tell another system about that state. If the
     /// commit fails, the handler is dropped here.
     pub async fn earlier_commits(&self) {
-        if !self.earlier.is_committed().await {
+        if !self.run.earlier.is_committed().await {
             std::future::pending().await
         }
     }
@@ -277,12 +182,12 @@ impl<A: Actor> ActorContext<A> {
     /// Returns the context of the actor's run, for its node, its fencing token, its stop signal and calls to plain children. Do not load,
     /// save or open an inbox through it.
     pub fn child_context(&self) -> &ChildContext {
-        &self.child
+        &self.run.child
     }
 }
 
 impl<A> fmt::Debug for ActorContext<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ActorContext").field("id", self.child.id()).finish_non_exhaustive()
+        f.debug_struct("ActorContext").field("id", self.run.child.id()).finish_non_exhaustive()
     }
 }

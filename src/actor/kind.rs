@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tracing::warn;
 
+use super::actor_type::ActorType;
 use super::tasks::TaskType;
 use crate::ChildId;
 
@@ -19,6 +20,7 @@ const LISTINGS_MAX: usize = 2;
 
 /// See the module.
 pub(super) struct KindState {
+    pub(super) actor: &'static ActorType,
     pub(super) name: Arc<str>,
     pub(super) task_types: Vec<Arc<TaskType>>,
     /// Limits the runs that read their stored tasks, each with a statement of its own.
@@ -30,11 +32,12 @@ pub(super) struct KindState {
 }
 
 impl KindState {
-    pub(super) fn new(name: &str, task_types: Vec<Arc<TaskType>>) -> Self {
+    pub(super) fn new(actor: &'static ActorType, task_types: Vec<Arc<TaskType>>) -> Self {
         let (listings, (dropped_fields, has_had_unreadable, has_had_unknown_task, has_tables)) =
             (Semaphore::new(LISTINGS_MAX), Default::default());
         KindState {
-            name: name.into(),
+            actor,
+            name: actor.kind.into(),
             task_types,
             listings,
             dropped_fields,
@@ -45,13 +48,13 @@ impl KindState {
     }
 
     /// Logs that a save drops a field of the loaded state, the first time that this happens to the field.
-    pub(super) fn report_dropped(&self, kind: &str, field: &str) {
+    pub(super) fn report_dropped(&self, field: &str) {
         let field: String = field.chars().take(NAME_CHARS_MAX).collect();
         let mut known = self.dropped_fields.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() < FIELDS_MAX && known.insert(field.clone()) {
             drop(known);
             warn!(
-                target: "haulout::scope", kind, ?field,
+                target: "haulout::scope", kind = self.actor.kind, ?field,
                 "an actor is saved without a field that its loaded state had; if a newer version needs that field, stop this rollback"
             );
         }

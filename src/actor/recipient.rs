@@ -26,7 +26,7 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
     where
         B::Requests: Lists<B, R, I>,
     {
-        self.ctx.send(Message::to(self.to.child(), request));
+        self.ctx.run.send(Message::to(self.to.child(), request));
     }
 
     /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled.
@@ -34,7 +34,7 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
     where
         B::Requests: Lists<B, R, I>,
     {
-        self.ctx.send(Message::to(self.to.child(), request).map(|message| message.at(due)));
+        self.ctx.run.send(Message::to(self.to.child(), request).map(|message| message.at(due)));
     }
 
     /// Sets the timeout of [`call`](Self::call). Default: 5 s.
@@ -56,7 +56,7 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
             return Err(Undelivered::Refused("an actor can't call itself: send it a message instead".into()).into());
         }
         self.ctx.earlier_commits().await;
-        let call = self.to.clone().with_metadata(self.ctx.attached().clone()).call(request);
+        let call = self.to.clone().with_metadata(self.ctx.run.attached().clone()).call(request);
         if let Some(time) = self.within { call.within(time).await } else { call.await }
     }
 }

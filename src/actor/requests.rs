@@ -1,14 +1,16 @@
-//! The list of an actor's requests: what the compiler checks against it, and how a request finds its handler.
+//! The list of an actor's requests: what the compiler checks against it, and the route from each to its handler.
 
 use std::any::TypeId;
 use std::marker::PhantomData;
-use std::pin::Pin;
-use std::sync::Arc;
 
-use super::run::Run;
-use super::tasks::{Begin, Finished, begin};
-use super::{Actor, Finish, Handle, HandleStream, Task};
-use crate::{BoxError, Received, Request};
+use super::erased::{self, Decode, Start, Subscribe};
+use super::tasks::{Begin, begin};
+use super::{Actor, Finish, Handle, HandleRead, HandleStream, Task};
+use crate::Request;
+
+/// Lists a request in [`Actor::Requests`] as one that changes nothing, and has a [`HandleRead`].
+#[derive(Debug)]
+pub struct ReadOnly<R>(PhantomData<R>);
 
 /// Lists a request in [`Actor::Requests`] as one that is answered with a stream, by a [`HandleStream`].
 #[derive(Debug)]
@@ -25,7 +27,7 @@ pub struct Background<T>(PhantomData<T>);
 )]
 pub trait Requests<A: 'static> {
     #[doc(hidden)]
-    const ROUTES: &'static [Route<A>];
+    const ROUTES: &'static [Route];
 }
 
 /// Says that the requests of the actor `A` include `R`. haulout implements it, and the compiler infers the position `I`.
@@ -39,42 +41,65 @@ pub trait Lists<A, R, I> {}
 
 /// What public traits mention, and users need not name.
 mod private {
-    use super::{Begin, BoxError, Finished, Pin, Received, Run, TypeId};
-
-    type Serve<A, T> = for<'a> fn(&'a mut Run<A>, T) -> Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send + 'a>>;
+    use super::{Handler, Start};
 
     /// The name of a request or a task, and what serves it.
-    pub struct Route<A>(pub(super) &'static str, pub(super) Handler<A>);
-
-    pub(super) enum Handler<A> {
-        Request(Serve<A, Received>),
-        Stream(Serve<A, Received>),
-        Task(fn() -> TypeId, Begin, Serve<A, Finished>),
+    pub struct Route {
+        pub(in crate::actor) name: &'static str,
+        pub(in crate::actor) handler: Handler,
+        pub(in crate::actor) start: Start,
     }
 
     /// A position in a tuple.
     pub struct At<const N: usize>;
 
+    /// The same, for a request that is wrapped in `ReadOnly`.
+    pub struct ReadAt<const N: usize>;
+
     /// An element of the tuple.
     #[diagnostic::on_unimplemented(message = "`{Self}` is not a request that the actor `{A}` has a handler for")]
     pub trait Listed<A> {
-        const ROUTE: Route<A>;
+        const ROUTE: Route;
     }
 }
-use private::{At, Handler, Listed, Route};
+pub(super) use private::Route;
+use private::{At, Listed, ReadAt};
+
+#[derive(Clone, Copy)]
+pub(super) enum Handler {
+    Request(Decode),
+    Read(Decode),
+    Stream(Decode, Subscribe),
+    Task(fn() -> TypeId, Begin),
+}
+
+impl Route {
+    pub(super) fn may_change_state(&self) -> bool {
+        !matches!(self.handler, Handler::Read(_))
+    }
+}
 
 impl<A: Handle<R>, R: Request> Listed<A> for R {
-    const ROUTE: Route<A> = Route(R::NAME, Handler::Request(|run, received| Box::pin(run.serve::<R>(received))));
+    const ROUTE: Route =
+        Route { name: R::NAME, handler: Handler::Request(erased::decode::<R>), start: erased::handle::<A, R> };
+}
+
+impl<A: HandleRead<R>, R: Request> Listed<A> for ReadOnly<R> {
+    const ROUTE: Route =
+        Route { name: R::NAME, handler: Handler::Read(erased::decode::<R>), start: erased::handle_read::<A, R> };
 }
 
 impl<A: HandleStream<R>, R: Request<Reply: Sync>> Listed<A> for Streamed<R> {
-    const ROUTE: Route<A> = Route(R::NAME, Handler::Stream(|run, received| Box::pin(run.serve_stream::<R>(received))));
+    const ROUTE: Route = {
+        let handler = Handler::Stream(erased::decode::<R>, erased::subscribe::<R>);
+        Route { name: R::NAME, handler, start: erased::handle_stream::<A, R> }
+    };
 }
 
 impl<A: Finish<T>, T: Task<A>> Listed<A> for Background<T> {
-    const ROUTE: Route<A> = {
+    const ROUTE: Route = {
         assert!(matches!(T::NAME.len(), 1..=255), "the NAME of a task must have 1 to 255 bytes");
-        Route(T::NAME, Handler::Task(TypeId::of::<T>, begin::<A, T>, |run, it| Box::pin(run.finish::<T>(it))))
+        Route { name: T::NAME, handler: Handler::Task(TypeId::of::<T>, begin::<A, T>), start: erased::finish::<A, T> }
     };
 }
 
@@ -83,16 +108,20 @@ macro_rules! tuples {
     ($first:ident $at:literal $($rest:ident $ats:literal)*) => {
         #[doc(hidden)]
         impl<A: 'static, $first: Listed<A>, $($rest: Listed<A>),*> Requests<A> for ($first, $($rest),*) {
-            const ROUTES: &'static [Route<A>] = &[$first::ROUTE, $($rest::ROUTE),*];
+            const ROUTES: &'static [Route] = &[$first::ROUTE, $($rest::ROUTE),*];
         }
-        tuples!(@each [$first $($rest)*] $first $at $($rest $ats)*);
+        tuples!(@each [] $first $at $($rest $ats)*);
         tuples!($($rest $ats)*);
     };
-    (@each $all:tt $($one:ident $at:literal)*) => { $(tuples!(@one $all $one $at);)* };
-    (@one [$($all:ident)*] $one:ident $at:literal) => {
+    (@each [$($before:ident)*]) => {};
+    (@each [$($before:ident)*] $one:ident $at:literal $($after:ident $ats:literal)*) => {
         #[doc(hidden)]
         #[diagnostic::do_not_recommend]
-        impl<A, $($all),*> Lists<A, $one, At<$at>> for ($($all,)*) {}
+        impl<A, $($before,)* $one, $($after),*> Lists<A, $one, At<$at>> for ($($before,)* $one, $($after),*) {}
+        #[doc(hidden)]
+        #[diagnostic::do_not_recommend]
+        impl<A, $($before,)* $one, $($after),*> Lists<A, $one, ReadAt<$at>> for ($($before,)* ReadOnly<$one>, $($after),*) {}
+        tuples!(@each [$($before)* $one] $($after $ats)*);
     };
 }
 
@@ -101,55 +130,13 @@ tuples!(
     R23 23 R24 24
 );
 
-/// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns.
-pub(super) async fn route<A: Actor>(run: &mut Run<A>, mut received: Received) -> Result<(), BoxError> {
-    let key = received.take_key();
-    match (handler::<A>(received.name()), key) {
-        (Some(Handler::Request(serve) | Handler::Stream(serve)), None) => serve(run, received).await,
-        (Some(Handler::Request(serve)), Some(key)) => match Box::pin(run.look_up(received, key)).await? {
-            Some(received) => serve(run, received).await,
-            None => Ok(()),
-        },
-        _ => Ok(()),
-    }
-}
-
-/// Passes the outcome of a task to its handler.
-pub(super) async fn route_outcome<A: Actor>(run: &mut Run<A>, finished: Finished) -> Result<(), BoxError> {
-    match handler::<A>(finished.job.task_type.name) {
-        Some(Handler::Task(_, _, finish)) => finish(run, finished).await,
-        _ => Ok(()),
-    }
-}
-
-fn handler<A: Actor>(name: &str) -> Option<&'static Handler<A>> {
-    A::Requests::ROUTES.iter().find(|route| route.0 == name).map(|route| &route.1)
-}
-
-/// Returns the name, the Rust type and the first step of each of an actor's tasks.
-pub(super) fn tasks<A: Actor>() -> impl Iterator<Item = (&'static str, TypeId, Begin)> {
-    A::Requests::ROUTES.iter().filter_map(|Route(name, handler)| match handler {
-        Handler::Task(type_id, begin, _) => Some((*name, type_id(), *begin)),
-        _ => None,
-    })
-}
-
-/// Returns the names of the requests that can come as a message.
-pub(super) fn message_names<A: Actor>() -> Vec<Arc<str>> {
-    A::Requests::ROUTES
-        .iter()
-        .filter(|route| matches!(route.1, Handler::Request(_)))
-        .map(|route| route.0.into())
-        .collect()
-}
-
 /// Whether no two requests of an actor have the same name. The second would reach the handler of the first.
 pub(super) const fn are_names_unique<A: Actor>() -> bool {
     let mut routes = A::Requests::ROUTES;
     while let [first, rest @ ..] = routes {
         let mut others = rest;
         while let [other, later @ ..] = others {
-            if is_equal(first.0.as_bytes(), other.0.as_bytes()) {
+            if is_equal(first.name.as_bytes(), other.name.as_bytes()) {
                 return false;
             }
             others = later;

@@ -1,71 +1,85 @@
 //! One run of an actor: each handler as a transaction on its state (H1, H2).
 
-use std::pin::pin;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use tracing::Span;
-
+use super::ActorOptions;
+use super::actor_type::ActorType;
 use super::checks::UNDONE_WITH_EARLIER;
 use super::commits::Commits;
 use super::effects::Effects;
+use super::erased::{AnyContext, AnyReply, AnyRequest, Arguments, Decode, Subscribe};
 use super::keyed::{self, NewCall};
 use super::kind::KindState;
 use super::panics::{caught, guarded};
-use super::state::{State, check};
+use super::requests::{Handler, Route};
+use super::run_context::RunContext;
+use super::state::State;
+use super::streams::AnySubscriber;
 use super::tables::{Draft, Tables};
 use super::tasks::{Finished, TaskTable, remove_rows};
-use super::{Actor, ActorContext, ActorOptions, Finish, Handle, HandleStream, Subscriber, Task};
-use crate::for_actors::request_keys::{Digest, RequestKey};
-use crate::for_actors::{task_rows, write_reply};
 use crate::messages::Delivery;
-use crate::{BoxError, ChildContext, HandlerMonitor, Received, Request};
+use crate::{BoxError, ChildContext, HandlerMonitor, Received};
 
-pub(super) struct Run<A> {
-    state: State<A>,
-    ctx: ActorContext<A>,
+pub(super) struct Run {
+    actor: &'static ActorType,
+    state: State,
+    ctx: Box<dyn AnyContext>,
     monitor: HandlerMonitor,
-    /// Set between the lookup of a call with a key and its handler.
-    call: Option<Box<NewCall>>,
     pub(super) commits: Commits,
 }
 
-impl<A: Actor> Run<A> {
+/// The reply of a handler, or why it has failed.
+type Handled = Result<Box<dyn AnyReply>, String>;
+
+impl Run {
     pub(super) async fn load(
         child: &ChildContext,
         options: Arc<ActorOptions>,
         kind: Arc<KindState>,
     ) -> Result<Self, BoxError> {
-        let grace = kind.grace_period().inspect(|period| child.announce_grace(*period));
+        let (actor, grace) = (kind.actor, kind.grace_period().inspect(|period| child.announce_grace(*period)));
         let state = State::load(child, kind.clone()).await?;
-        let monitor = HandlerMonitor::new(child, A::KIND).timeout(options.handler_timeout);
+        let monitor = HandlerMonitor::new(child, actor.kind).timeout(options.handler_timeout);
         let tables = Arc::new(Tables::new(child.clone(), kind.clone(), state.is_stored()));
-        let ctx = ActorContext::new(child.clone(), options.clone(), tables.clone());
+        let ctx = RunContext::new(child.clone(), actor.kind, options.clone(), tables.clone());
         let tasks =
-            grace.map(|_| Box::new(TaskTable::new((child, ctx.key().into()), options, kind, state.is_stored())));
-        Ok(Run { state, ctx, monitor, call: None, commits: Commits::new(child.clone(), check::<A>, tables, tasks) })
+            grace.map(|_| Box::new(TaskTable::new((child, (*ctx.key).into()), options, kind, state.is_stored())));
+        let commits = Commits::new(child.clone(), actor, tables, tasks);
+        Ok(Run { actor, state, ctx: (actor.context)(ctx), monitor, commits })
     }
 
-    /// Answers a call whose key has come before. Returns any other, which has to be served next.
-    pub(super) async fn look_up(
+    /// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns. An error ends the run.
+    pub(super) async fn route(&mut self, mut received: Received) -> Result<(), BoxError> {
+        let key = received.take_key();
+        let Some(route) = self.actor.route(received.name()) else { return Ok(()) };
+        match (route.handler, key) {
+            (Handler::Request(decode) | Handler::Read(decode), key) => {
+                let (received, call) = match key {
+                    None => (Some(received), None),
+                    Some(key) => {
+                        keyed::look_up((&mut self.commits, &self.ctx.run().tables), received, key).await?.unzip()
+                    }
+                };
+                let Some(received) = received else { return Ok(()) };
+                self.serve((route, decode), received, call).await
+            }
+            (Handler::Stream(decode, subscribe), None) => self.serve_stream((route, decode, subscribe), received).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Serves a call, a durable message or an alarm.
+    async fn serve(
         &mut self,
-        received: Received,
-        key: (RequestKey, Digest),
-    ) -> Result<Option<Received>, BoxError> {
-        let (received, call) = keyed::look_up((&mut self.commits, &self.ctx.tables), received, key).await?.unzip();
-        self.call = call.map(Box::new);
-        Ok(received)
-    }
-
-    /// Serves a call, a durable message or an alarm. An error ends the run.
-    pub(super) async fn serve<R: Request>(&mut self, mut received: Received) -> Result<(), BoxError>
-    where
-        A: Handle<R>,
-    {
-        let call = self.call.take();
-        let read = guarded(|| match received.read::<R>() {
+        (route, decode): (&Route, Decode),
+        mut received: Received,
+        call: Option<NewCall>,
+    ) -> Result<(), BoxError> {
+        let read = guarded(|| match received.read_with::<_, ()>(route.name, |body| decode(body, false)) {
             Some((request, reply)) => Some((request, Some(reply), None)),
-            None => received.read_durable().map(|(request, delivery)| (request, None, Some(delivery))),
+            None => {
+                received.read_durable_with(route.name, |body| decode(body, true)).map(|it| (it.0, None, Some(it.1)))
+            }
         });
         let (request, reply, delivery) = match read {
             Ok(Some(read)) => read,
@@ -81,19 +95,16 @@ impl<A: Actor> Run<A> {
             self.push(effects);
             return Ok(());
         }
-        let attempt = delivery.as_ref().map(Delivery::attempt);
-        (self.ctx.received, self.ctx.delivery) = (Some(received), delivery);
-        let span = self.begin(R::NAME)?;
-        let result = {
-            let handler = pin!(async { self.state.value.handle(request, &mut self.ctx).await });
-            self.commits.during_handler(caught(self.monitor.run(R::NAME, attempt, handler), span)).await?
-        };
-        let result = result.and_then(|value| self.record(R::NAME, call, &|| write_reply(&value)).map(|()| value));
-        let (result, mut effects) = self.conclude(R::NAME, result)?;
-        match (reply, self.ctx.delivery.take(), result) {
+        let ctx = self.ctx.run();
+        (ctx.received, ctx.delivery) = (Some(received), delivery);
+        self.prepare()?;
+        let result = self.handle(route, request, None).await?;
+        let result = result.and_then(|value| self.record(route.name, call, &*value).map(|()| value));
+        let (result, mut effects) = self.conclude(route, result)?;
+        match (reply, self.ctx.run().delivery.take(), result) {
             (Some(reply), _, result) => {
                 effects.after_commit.push(Box::new(|_, undone| match or_undone(result, undone) {
-                    Ok(value) => _ = guarded(|| reply.send(value)),
+                    Ok(value) => _ = guarded(move || reply.send_encoded(value.encode())),
                     Err(error) => reply.refuse(error),
                 }))
             }
@@ -105,103 +116,89 @@ impl<A: Actor> Run<A> {
     }
 
     /// Serves a subscription.
-    pub(super) async fn serve_stream<R: Request<Reply: Sync>>(&mut self, mut received: Received) -> Result<(), BoxError>
-    where
-        A: HandleStream<R>,
-    {
-        let Ok(Some((request, reply))) = guarded(|| received.read::<R>()) else { return Ok(()) };
-        self.ctx.received = Some(received);
-        let span = self.begin(R::NAME)?;
-        let mut to = Subscriber::new(reply, self.ctx.earlier.clone());
-        let result = {
-            let handler = pin!(async { self.state.value.handle(request, &mut to, &mut self.ctx).await });
-            self.commits.during_handler(caught(self.monitor.run(R::NAME, None, handler), span)).await?
-        };
-        let (result, mut effects) = self.conclude(R::NAME, result)?;
+    async fn serve_stream(
+        &mut self,
+        (route, decode, subscribe): (&Route, Decode, Subscribe),
+        mut received: Received,
+    ) -> Result<(), BoxError> {
+        let read = guarded(|| received.read_with(route.name, |body| decode(body, false)));
+        let Ok(Some((request, reply))) = read else { return Ok(()) };
+        self.ctx.run().received = Some(received);
+        self.prepare()?;
+        let mut to = subscribe(reply, self.ctx.run().earlier.clone());
+        let result = self.handle(route, request, Some(&mut *to)).await?;
+        let (result, mut effects) = self.conclude(route, result)?;
         // First, so that it gets what its own handler has published.
-        effects
-            .after_commit
-            .insert(0, Box::new(|subscribers, undone| to.finish(or_undone(result, undone), subscribers)));
+        effects.after_commit.insert(0, Box::new(|all, undone| to.finish(or_undone(result, undone).map(drop), all)));
         self.push(effects);
         Ok(())
     }
 
     /// Passes the outcome of a task to its handler, whose commit ends the task (K1).
-    pub(super) async fn finish<T: Task<A>>(
-        &mut self,
-        Finished { job, outcome, failed }: Finished,
-    ) -> Result<(), BoxError>
-    where
-        A: Finish<T>,
-    {
+    pub(super) async fn finish(&mut self, Finished { job, outcome, failed }: Finished) -> Result<(), BoxError> {
+        let Some(route) = self.actor.route(job.task_type.name) else { return Ok(()) };
+        let ctx = self.ctx.run();
         // The handler may start another task with that name.
-        self.ctx.effects().tasks.insert(job.name.clone(), None);
-        self.ctx.finished = Some(job);
-        let span = self.begin(T::NAME)?;
-        let result = {
-            let handler = pin!(async {
-                let unreadable = |why| format!("cannot deserialize the task's output: {why}");
-                let result = match outcome {
-                    Ok(output) => Ok(task_rows::decode(&output).map_err(unreadable)?),
-                    Err(error) => Err(error),
-                };
-                self.state.value.finish(result, &mut self.ctx).await
-            });
-            self.commits.during_handler(caught(self.monitor.run(T::NAME, None, handler), span)).await?
-        };
-        let (result, effects) = self.conclude(T::NAME, result)?;
+        ctx.effects().tasks.insert(job.name.clone(), None);
+        ctx.finished = Some(job);
+        self.prepare()?;
+        let result = self.handle(route, Box::new(outcome), None).await?;
+        let (result, effects) = self.conclude(route, result)?;
         result.err().map(|error| failed.send(error));
         self.push(effects);
         Ok(())
     }
 
-    /// Prepares the state and the context for a handler, and returns its span.
-    fn begin(&mut self, request: &str) -> Result<Span, BoxError> {
+    /// Prepares the state and the context for a handler.
+    fn prepare(&mut self) -> Result<(), BoxError> {
         if let Some(write) = self.state.take_drawn() {
             self.commits.push(write, Effects::default());
         }
         if let Some(snapshot) = self.commits.take_rewind() {
             self.state.undo(Some(snapshot))?;
         }
-        self.ctx.earlier = self.commits.confirmation();
-        Ok(self.ctx.begin_span(request))
+        self.ctx.run().earlier = self.commits.confirmation();
+        Ok(())
+    }
+
+    /// Awaits a handler, and commits meanwhile.
+    async fn handle(
+        &mut self,
+        route: &Route,
+        request: AnyRequest,
+        subscriber: Option<&mut dyn AnySubscriber>,
+    ) -> Result<Handled, BoxError> {
+        let ctx = self.ctx.run();
+        let (span, attempt) = (ctx.begin_span(route.name), ctx.delivery.as_ref().map(Delivery::attempt));
+        let handler =
+            (route.start)(Arguments { state: &mut *self.state.value, ctx: &mut *self.ctx, request, subscriber });
+        self.commits.during_handler(caught(self.monitor.run(route.name, attempt, handler), span)).await
     }
 
     /// Records the reply to a call with a key, or returns why its handler fails after all.
-    fn record(
-        &mut self,
-        request: &'static str,
-        call: Option<Box<NewCall>>,
-        reply: &dyn Fn() -> Result<Bytes, String>,
-    ) -> Result<(), String> {
-        let record = |call: Box<NewCall>| call.record(&self.ctx.tables, guarded(reply).and_then(|reply| reply));
+    fn record(&mut self, request: &'static str, call: Option<NewCall>, reply: &dyn AnyReply) -> Result<(), String> {
+        let record = |call: NewCall| call.record(&self.ctx.run().tables, guarded(|| reply.encode()).and_then(|it| it));
         call.map_or(Ok(()), record).map_err(|why| self.monitor.reject(request, why))
     }
 
     /// Keeps what a handler has done, or undoes it. Returns its final result, and the effects to commit.
-    fn conclude<T>(
-        &mut self,
-        request: &'static str,
-        result: Result<T, String>,
-    ) -> Result<(Result<T, String>, Effects), BoxError> {
-        let mut effects = std::mem::take(&mut *self.ctx.effects());
-        let draft = self.ctx.tables.take_draft(effects.deletes);
-        let result = result.and_then(|value| self.keep(request, &mut effects, draft).map(|()| value));
+    fn conclude(&mut self, route: &Route, result: Handled) -> Result<(Handled, Effects), BoxError> {
+        let ctx = self.ctx.run();
+        let mut effects = std::mem::take(&mut *ctx.effects());
+        let draft = ctx.tables.take_draft(effects.deletes);
+        let result = result.and_then(|value| self.keep(route, &mut effects, draft).map(|()| value));
         if result.is_err() {
-            self.commits.check_states();
-            self.state.undo(self.commits.take_rewind())?;
             effects = Effects::default();
+            if route.may_change_state() {
+                self.commits.check_states();
+                self.state.undo(self.commits.take_rewind())?;
+            }
         }
         Ok((result, effects))
     }
 
     /// A handler that changes tasks or rows, or that deletes, is checked at once with all before it, because those can't be undone (H8).
-    fn keep(
-        &mut self,
-        request: &'static str,
-        effects: &mut Effects,
-        mut draft: Option<Box<Draft>>,
-    ) -> Result<(), String> {
+    fn keep(&mut self, route: &Route, effects: &mut Effects, mut draft: Option<Box<Draft>>) -> Result<(), String> {
         let changes_tasks = !effects.tasks.is_empty() || effects.deletes && self.commits.tasks.is_some();
         let is_final = changes_tasks || effects.deletes || draft.is_some();
         if is_final {
@@ -218,8 +215,14 @@ impl<A: Actor> Run<A> {
             // W6: rows need a state, because they go with its delete.
             effects.forces_save |= !self.state.is_stored() && draft.has_puts();
         }
-        self.state.keep(effects, is_final).map_err(|why| self.monitor.reject(request, why))?;
+        let kept = match effects.error.take() {
+            Some(error) => Err(error),
+            None if route.may_change_state() => self.state.keep(effects, is_final),
+            None => Ok(()),
+        };
+        kept.map_err(|why| self.monitor.reject(route.name, why))?;
         self.ctx
+            .run()
             .tables
             .keep(draft, (effects.deletes, self.state.is_stored()))
             .into_iter()
@@ -231,12 +234,13 @@ impl<A: Actor> Run<A> {
     }
 
     fn push(&mut self, effects: Effects) {
-        (self.ctx.received, self.ctx.finished) = (None, None);
+        let ctx = self.ctx.run();
+        (ctx.received, ctx.finished) = (None, None);
         self.commits.push(self.state.take_write(), effects);
     }
 }
 
 /// Returns the result of a handler, unless it was undone for this reason after it had returned.
-fn or_undone<T>(result: Result<T, String>, undone: Option<&str>) -> Result<T, String> {
+fn or_undone(result: Handled, undone: Option<&str>) -> Handled {
     undone.map_or(result, |why| Err(why.to_owned()))
 }

@@ -1,14 +1,14 @@
 //! The state of an actor: how it is loaded, and how the changes of a handler are kept or undone (H2, H6, H8, H9).
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::Actor;
+use super::actor_type::ActorType;
 use super::effects::Effects;
+use super::erased::AnyState;
 use super::kind::KindState;
 use super::panics::guarded;
 use crate::messages::EncodedState;
-use crate::{BoxError, ChildContext, LoadError};
+use crate::{BoxError, ChildContext};
 
 /// H8: a state of up to this size is read back after each handler, which takes microseconds.
 const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 << 10;
@@ -31,8 +31,9 @@ pub(super) struct Snapshot {
     is_stored: bool,
 }
 
-pub(super) struct State<A> {
-    pub(super) value: A,
+pub(super) struct State {
+    pub(super) value: Box<dyn AnyState>,
+    actor: &'static ActorType,
     child: ChildContext,
     kind: Arc<KindState>,
     last: Snapshot,
@@ -44,38 +45,14 @@ pub(super) struct State<A> {
     unknown_fields: Vec<String>,
 }
 
-/// Deserializes a saved state of any version.
-pub(super) fn read<A: Actor>(saved: &EncodedState) -> Result<A, LoadError> {
-    match saved.version().cmp(&A::VERSION) {
-        Ordering::Equal => saved.decode(),
-        Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: A::VERSION }),
-        Ordering::Less => guarded(|| A::migrate(saved)).unwrap_or_else(|panic| Err(panic.into())).map_err(|error| {
-            let reason = match error.downcast_ref() {
-                Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
-                _ => error.to_string(),
-            };
-            LoadError::Migration { found: saved.version(), reason }
-        }),
-    }
-}
-
-/// H8: returns why the next run could not load a state.
-pub(super) fn check<A: Actor>(state: &EncodedState) -> Result<(), String> {
-    let read = guarded(|| match state.decode::<A>() {
-        Err(LoadError::Deserialize { reason, .. }) => Err(reason),
-        result => result.map(drop).map_err(|error| error.to_string()),
-    });
-    read.and_then(|read| read)
-        .map_err(|why| format!("the request was undone, because its state could not be loaded again: {why}"))
-}
-
-impl<A: Actor> State<A> {
+impl State {
     pub(super) async fn load(child: &ChildContext, kind: Arc<KindState>) -> Result<Self, BoxError> {
-        let mut saved = None;
-        let value = child.load_with(|state| read::<A>(saved.insert(state.clone()))).await?.unwrap_or_default();
-        let last = Snapshot { encoded: child.encode(&value)?, is_stored: saved.is_some() };
+        let (mut saved, actor) = (None, kind.actor);
+        let value = child.load_as((actor.state_type)(), |state| actor.read(saved.insert(state.clone()))).await?;
+        let value = value.unwrap_or_else(actor.default);
+        let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
         let (write, drawn, unknown_fields) = Default::default();
-        let mut state = State { value, child: child.clone(), kind, last, write, drawn, unknown_fields };
+        let mut state = State { value, actor, child: child.clone(), kind, last, write, drawn, unknown_fields };
         match saved {
             Some(saved) => state.compare_with(&saved)?,
             None => state.compare_defaults()?,
@@ -85,31 +62,31 @@ impl<A: Actor> State<A> {
 
     /// H9: finds out whether the `Default` that the actor now has would differ in the next run.
     fn compare_defaults(&mut self) -> Result<(), BoxError> {
-        let is_stable = self.child.encode(&A::default())?.is_read_like(&self.last.encoded, None);
-        self.drawn = (!is_stable).then(|| self.last.encoded.with_version(A::VERSION)).transpose()?;
+        let is_stable = (self.actor.default)().encode(&self.child)?.is_read_like(&self.last.encoded, None);
+        self.drawn = (!is_stable).then(|| self.last.encoded.with_version(self.actor.version)).transpose()?;
         Ok(())
     }
 
     /// H9: finds out what reading the saved state has dropped, and whether it has added something that would differ in the next run.
     fn compare_with(&mut self, saved: &EncodedState) -> Result<(), BoxError> {
-        let (first, is_migrated) = (&self.last.encoded, saved.version() != A::VERSION);
+        let (first, is_migrated) = (&self.last.encoded, saved.version() != self.actor.version);
         if !is_migrated && saved.is_like(first) {
             return Ok(());
         }
-        let second = self.child.encode(&read::<A>(saved)?)?;
+        let second = self.actor.read(saved)?.encode(&self.child)?;
         if is_migrated {
-            self.drawn = (!first.is_like(&second)).then(|| first.with_version(A::VERSION)).transpose()?;
+            self.drawn = (!first.is_like(&second)).then(|| first.with_version(self.actor.version)).transpose()?;
             return Ok(());
         }
         self.unknown_fields = saved.fields_dropped_by(first);
         if !first.is_read_like(&second, Some(saved)) {
             // A merge can go wrong, for example with the old and the new name of one field.
             let reads_the_same = |merged: &EncodedState| {
-                let again = merged.decode::<A>().ok().and_then(|value| self.child.encode(&value).ok());
+                let again = (self.actor.decode)(merged).ok().and_then(|value| value.encode(&self.child).ok());
                 again.is_some_and(|again| again.is_like(first))
             };
             let merged = saved.with_fields_added_by(first).filter(reads_the_same);
-            self.drawn = Some(merged.as_ref().unwrap_or(first).with_version(A::VERSION)?);
+            self.drawn = Some(merged.as_ref().unwrap_or(first).with_version(self.actor.version)?);
             if merged.is_none() {
                 self.report_dropped_fields();
             }
@@ -118,7 +95,7 @@ impl<A: Actor> State<A> {
     }
 
     fn report_dropped_fields(&mut self) {
-        self.unknown_fields.drain(..).for_each(|field| self.kind.report_dropped(A::KIND, &field));
+        self.unknown_fields.drain(..).for_each(|field| self.kind.report_dropped(&field));
     }
 
     pub(super) fn is_stored(&self) -> bool {
@@ -131,10 +108,8 @@ impl<A: Actor> State<A> {
     }
 
     /// Keeps the changes of a handler that has returned `Ok`, or returns why it fails after all. If `is_final`, it is not undone later.
-    pub(super) fn keep(&mut self, effects: &mut Effects, is_final: bool) -> Result<(), String> {
-        if let Some(error) = effects.error.take() {
-            return Err(error);
-        } else if effects.deletes {
+    pub(super) fn keep(&mut self, effects: &Effects, is_final: bool) -> Result<(), String> {
+        if effects.deletes {
             return self.delete();
         }
         let encoded = self.encode()?;
@@ -142,10 +117,10 @@ impl<A: Actor> State<A> {
         if encoded == self.last.encoded && !needs_row && !effects.forces_save {
             return Ok(());
         }
-        let versioned = encoded.with_version(A::VERSION).map_err(|error| error.to_string())?;
+        let versioned = encoded.with_version(self.actor.version).map_err(|error| error.to_string())?;
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
         if is_checked {
-            check::<A>(&encoded).inspect_err(|_| self.kind.note_unreadable())?;
+            self.actor.check(&encoded).inspect_err(|_| self.kind.note_unreadable())?;
         }
         let before = std::mem::replace(&mut self.last, Snapshot { encoded, is_stored: true });
         self.write = if is_checked { Write::Save(versioned) } else { Write::Unchecked(versioned, before) };
@@ -154,11 +129,11 @@ impl<A: Actor> State<A> {
     }
 
     fn encode(&self) -> Result<EncodedState, String> {
-        guarded(|| self.child.encode(&self.value))?.map_err(|error| error.to_string())
+        guarded(|| self.value.encode(&self.child))?.map_err(|error| error.to_string())
     }
 
     fn delete(&mut self) -> Result<(), String> {
-        self.value = A::default();
+        self.value = (self.actor.default)();
         let after = Snapshot { encoded: self.encode()?, is_stored: false };
         let before = std::mem::replace(&mut self.last, after);
         if let Err(error) = self.compare_defaults() {
@@ -175,9 +150,9 @@ impl<A: Actor> State<A> {
             (self.last, self.drawn) = (snapshot, None);
             self.kind.note_unreadable();
         }
-        self.value = self.last.encoded.decode()?;
+        self.value = (self.actor.decode)(&self.last.encoded)?;
         // H6: a decoded `HashMap` has another order.
-        self.last.encoded = self.child.encode(&self.value)?;
+        self.last.encoded = self.value.encode(&self.child)?;
         Ok(())
     }
 

@@ -80,9 +80,16 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
         self.behind = Some((now, queued));
         queued < before
     }
+}
 
+/// A [`Subscriber`] without its type.
+pub(super) trait AnySubscriber: Any + Send {
     /// Ends or keeps the stream, when the result of its handler is committed.
-    pub(super) fn finish(self, result: Result<(), String>, all: &mut Subscribers) {
+    fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers);
+}
+
+impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
+    fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers) {
         let stays_open = self.stays_open && result.is_ok();
         let event = result.map_or_else(Event::Fail, |()| if stays_open { Event::Open } else { Event::Finish });
         if self.events.send(event).is_ok()
@@ -92,7 +99,7 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
             if list.len() == list.capacity() {
                 list.retain(|other| !other.events.is_closed());
             }
-            list.push(self);
+            list.push(*self);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The tables of an actor: typed, ordered rows beside its state (W1 to W8).
 
 mod keys;
+mod reader;
 mod rows;
 mod uncommitted;
 
@@ -20,6 +21,7 @@ use crate::for_actors::json;
 use crate::for_actors::rows::{KEY_BYTES_MAX, Range, VALUE_BYTES_MAX};
 pub use keys::TableKey;
 use keys::{Prefixed, encode};
+pub use reader::TableReader;
 pub use rows::Rows;
 pub(super) use uncommitted::{Draft, Tables};
 

@@ -6,6 +6,7 @@ mod delivery;
 mod handlers;
 pub(crate) mod monitoring;
 pub(crate) mod puppet;
+mod reads;
 mod state;
 mod stored;
 mod streams;

@@ -17,7 +17,7 @@ use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::store::request_keys::{Digest, RequestKey};
 use crate::proto::wire::values::to_plain;
 use crate::proto::{ChildEvent, Command, Time};
-use crate::runtime::codec::shapes;
+use crate::runtime::codec::{json, shapes};
 use crate::runtime::rpc::keyed;
 use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::system::simulation::delivery_fault;
@@ -244,8 +244,17 @@ impl Received {
     /// Returns the request and its reply handle if it is an `R`. Returns `None` if it has another type, was already read, or is a
     /// [durable message](Self::read_durable).
     pub fn read<R: Request>(&mut self) -> Option<(R, ReplyTo<R>)> {
-        let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == R::NAME.as_bytes())?;
-        match request::read(&taken.request.body) {
+        self.read_with(R::NAME, request::read)
+    }
+
+    /// The same, with the name of the request and the function that deserializes it.
+    pub(crate) fn read_with<T, R>(
+        &mut self,
+        name: &str,
+        decode: impl FnOnce(&[u8]) -> Result<T, String>,
+    ) -> Option<(T, ReplyTo<R>)> {
+        let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == name.as_bytes())?;
+        match decode(&taken.request.body) {
             Ok(request) => Some((request, self.answer(&taken))),
             Err(why) => {
                 self.unreadable = Some(why);
@@ -271,7 +280,16 @@ impl Received {
     /// # Ok(()) }
     /// ```
     pub fn read_durable<R: Request>(&mut self) -> Option<(R, Delivery)> {
-        let decoded = self.delivery.as_ref().filter(|delivery| delivery.name() == R::NAME)?.decode();
+        self.read_durable_with(R::NAME, json::read_message)
+    }
+
+    /// The same, with the name of the request and the function that deserializes it.
+    pub(crate) fn read_durable_with<T>(
+        &mut self,
+        name: &str,
+        decode: impl FnOnce(&[u8]) -> Result<T, String>,
+    ) -> Option<(T, Delivery)> {
+        let decoded = decode(self.delivery.as_ref().filter(|delivery| delivery.name() == name)?.body());
         let request = decoded.map_err(|why| self.unreadable = Some(why)).ok()?;
         Some((request, self.delivery.take()?))
     }

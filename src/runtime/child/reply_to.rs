@@ -127,6 +127,15 @@ impl ReplyTo<()> {
     pub fn send_raw(mut self, reply: impl Into<Bytes>) {
         self.answering.send(Ok(reply.into()));
     }
+
+    /// Sends a reply that is encoded, or says why it can't be.
+    pub(crate) fn send_encoded(mut self, reply: Result<Bytes, String>) {
+        self.answering.send(reply);
+    }
+
+    pub(crate) fn with_type<R>(self) -> ReplyTo<R> {
+        ReplyTo::new(self.answering)
+    }
 }
 
 impl<R> fmt::Debug for ReplyTo<R> {

@@ -141,6 +141,15 @@ impl ChildContext {
         &self,
         read: impl FnOnce(&EncodedState) -> Result<S, LoadError>,
     ) -> Result<Option<S>, LoadError> {
+        self.load_as(StateType::of::<S>(), read).await
+    }
+
+    /// The same, for a caller that hides the type of the state.
+    pub(crate) async fn load_as<S>(
+        &self,
+        read_as: &'static StateType,
+        read: impl FnOnce(&EncodedState) -> Result<S, LoadError>,
+    ) -> Result<Option<S>, LoadError> {
         let store = self.store_use().ok_or(LoadError::NoStore)?;
         let send = || {
             store.with_mailbox(Mailbox::begin_load);
@@ -151,7 +160,7 @@ impl ChildContext {
             return Err(LoadError::Superseded);
         };
         let state = result?.1.map(|bytes| read(&EncodedState(bytes))).transpose();
-        store.note_load(StateType::of::<S>(), state.is_ok());
+        store.note_load(read_as, state.is_ok());
         state
     }
 

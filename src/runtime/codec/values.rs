@@ -34,20 +34,21 @@ use crate::runtime::sync::panic_text;
 
 /// Encodes a value. The error names the field that can't be written, or could not be read.
 pub(crate) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
-    write_cached(value, Check::of::<T>(), false)
+    write_cached(&|decide| writer::write(value, decide), Check::of::<T>(), false)
 }
 
 /// Like [`write()`] without the cache: the bytes depend only on the value, which is read back every time.
 pub(crate) fn write_uncached<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
-    let marks = choose_marks(&|decide| writer::write(value, decide), Check::of::<T>())?;
-    write_with(value, &marks)
+    let write: Write<'_> = &|decide| writer::write(value, decide);
+    write_with(write, &choose_marks(write, Check::of::<T>())?)
 }
 
 /// Encodes a value whose type need not implement `Deserialize`. Without a `check`, every place that may need a mark gets one.
 pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) -> Result<Vec<u8>, String> {
+    let write: Write<'_> = &|decide| writer::write(value, decide);
     match check {
-        Some(check) => write_cached(value, check, cache::get(check.id(), Place::ROOT).is_none()),
-        None => write_with(value, &Marks::new()),
+        Some(check) => write_cached(write, check, cache::get(check.id(), Place::ROOT).is_none()),
+        None => write_with(write, &Marks::new()),
     }
 }
 
@@ -77,11 +78,11 @@ pub(crate) fn read_own<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// Whether each place gets its mark.
 type Marks = OrdMap<Place, bool>;
 
-/// Writes one value, with the marks that its argument selects.
+/// Writes one value, with the marks that its argument selects. It hides the type, so that its callers are compiled only once.
 type Write<'a> = &'a dyn Fn(Decide<'_>) -> Result<Vec<u8>, String>;
 
-fn write_cached<T: Serialize + ?Sized>(value: &T, check: Check, mut is_new: bool) -> Result<Vec<u8>, String> {
-    let bytes = writer::write(value, &mut |place| {
+fn write_cached(write: Write<'_>, check: Check, mut is_new: bool) -> Result<Vec<u8>, String> {
+    let bytes = write(&mut |place| {
         let known = cache::get(check.id(), place);
         is_new |= known.is_none();
         Ok(known == Some(true))
@@ -89,15 +90,15 @@ fn write_cached<T: Serialize + ?Sized>(value: &T, check: Check, mut is_new: bool
     if !is_new {
         return Ok(bytes);
     }
-    let marks = choose_marks(&|decide| writer::write(value, decide), check)?;
+    let marks = choose_marks(write, check)?;
     cache::insert(check.id(), Place::ROOT, false);
     marks.iter().for_each(|(place, is_marked)| cache::insert(check.id(), *place, *is_marked));
-    write_with(value, &marks)
+    write_with(write, &marks)
 }
 
-fn write_with<T: Serialize + ?Sized>(value: &T, marks: &Marks) -> Result<Vec<u8>, String> {
+fn write_with(write: Write<'_>, marks: &Marks) -> Result<Vec<u8>, String> {
     let by_default = |place: Place| matches!(place.risk, Risk::Nil | Risk::Form);
-    writer::write(value, &mut |place| Ok(marks.get(&place).copied().unwrap_or(by_default(place))))
+    write(&mut |place| Ok(marks.get(&place).copied().unwrap_or(by_default(place))))
 }
 
 /// Reads bytes back as one type.
@@ -117,8 +118,9 @@ struct ReadBack {
 impl Check {
     fn of<T: Serialize + DeserializeOwned>() -> Self {
         let read = |bytes: &[u8]| {
-            read_back(bytes, |value: T| {
-                trial(&|decide| writer::write(&value, decide), &|_| true).map(|(_, places)| places)
+            read_back(bytes, &|bytes| {
+                let (value, report) = reader::read::<T>(bytes);
+                ReadBack { places: value.and_then(|value| places_of(&|decide| writer::write(&value, decide))), report }
             })
         };
         Check { read, finds_places: true }
@@ -126,7 +128,13 @@ impl Check {
 
     /// Returns the check for a type that is only known to implement `Deserialize`.
     pub(crate) fn of_reader<T: DeserializeOwned>() -> Self {
-        Check { read: |bytes| read_back(bytes, |_: T| Ok(OrdSet::new())), finds_places: false }
+        let read = |bytes: &[u8]| {
+            read_back(bytes, &|bytes| {
+                let (value, report) = reader::read::<T>(bytes);
+                ReadBack { places: value.map(|_| OrdSet::new()), report }
+            })
+        };
+        Check { read, finds_places: false }
     }
 
     /// Identifies the type in the cache. Two types share an address only if they are read by the same code.
@@ -135,15 +143,16 @@ impl Check {
     }
 }
 
-fn read_back<T: DeserializeOwned>(bytes: &[u8], places: impl FnOnce(T) -> Result<OrdSet<Place>, String>) -> ReadBack {
-    let read = catch_unwind(AssertUnwindSafe(|| {
-        let (value, report) = reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes));
-        ReadBack { places: value.and_then(places), report }
-    }));
+fn read_back(bytes: &[u8], read: &dyn Fn(&[u8]) -> ReadBack) -> ReadBack {
+    let read = catch_unwind(AssertUnwindSafe(|| read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes))));
     read.unwrap_or_else(|panic| ReadBack {
         places: Err(format!("reading it panicked: {}", panic_text(&*panic))),
         report: Report::default(),
     })
+}
+
+fn places_of(write: Write<'_>) -> Result<OrdSet<Place>, String> {
+    trial(write, &|_| true).map(|(_, places)| places)
 }
 
 /// Writes a value with all marks, except for a `Some` where `marks_some` says no. Also returns its places.

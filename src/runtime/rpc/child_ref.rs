@@ -231,6 +231,12 @@ impl<R> CallChild<R> {
         self
     }
 
+    /// Replaces the metadata.
+    pub(crate) fn with_all_metadata(mut self, metadata: &rpc::Metadata) -> Self {
+        self.call.set_metadata(metadata);
+        self
+    }
+
     /// Gives a call to an [actor](crate::actor) an idempotency key of 1 to 255 bytes. Default: none.
     ///
     /// The handler then runs once, however often the call is made, and each repeat gets the first reply. The key and the reply are committed

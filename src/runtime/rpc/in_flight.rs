@@ -59,6 +59,10 @@ impl PreparedCall {
         }
     }
 
+    pub(super) fn set_metadata(&mut self, metadata: &rpc::Metadata) {
+        self.request.iter_mut().for_each(|request| request.options.metadata.clone_from(metadata));
+    }
+
     /// Sets or replaces the idempotency key. If it is invalid, the call fails.
     pub(super) fn set_key(&mut self, key: &str) {
         self.is_idempotent = true;

@@ -10,8 +10,6 @@ use crate::proto::store::mailbox::{Generation, Mailbox};
 use crate::proto::store::messages::{MessageId, MessageRow, to_system_time};
 use crate::runtime::child::store_use::StoreUse;
 use crate::runtime::child::tasks::shortened;
-use crate::runtime::codec::json;
-use crate::runtime::rpc::Request;
 
 /// One attempt at a durable message or an alarm, from [`Received::read_durable`](crate::Received::read_durable).
 ///
@@ -79,8 +77,8 @@ impl Delivery {
         trailer::read(&self.row.content.body)
     }
 
-    pub(in super::super) fn decode<R: Request>(&self) -> Result<R, String> {
-        json::read_message(&self.row.content.body)
+    pub(in super::super) fn body(&self) -> &[u8] {
+        &self.row.content.body
     }
 
     /// Returns the id to acknowledge, unless the delivery is void or belongs to another run.

@@ -46,9 +46,13 @@ pub(super) type Decide<'a> = &'a mut dyn FnMut(Place) -> Result<bool, &'static s
 
 /// Encodes a value. The error names the field.
 pub(super) fn write<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
+    write_root(&|out| out.part(Position { path: 0, depth: 0 }, 0, value), decide)
+}
+
+fn write_root(root: &dyn Fn(&mut Output<'_>) -> Written, decide: Decide<'_>) -> Result<Vec<u8>, String> {
     let bytes = Vec::with_capacity(FIRST_BYTES);
     let mut out = Output { bytes, decide, decided: None, is_extended: false, is_readable: false };
-    out.part(Position { path: 0, depth: 0 }, 0, value).map_err(|error| error.to_string())?;
+    root(&mut out).map_err(|error| error.to_string())?;
     if out.is_extended {
         out.bytes.splice(..0, EXTENDED);
     }

@@ -1,0 +1,103 @@
+//! What the runtime has to know of a type that implements [`Actor`].
+
+use std::any::TypeId;
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use super::erased::{self, AnyContext, AnyState};
+use super::panics::guarded;
+use super::requests::{Handler, Route};
+use super::run_context::RunContext;
+use super::tasks::Begin;
+use super::{Actor, Requests};
+use crate::for_actors::StateType;
+use crate::messages::EncodedState;
+use crate::{BoxError, ChildSpec, LoadError, SpecError};
+
+/// The constants and functions of an actor, without its type. See [`erased`].
+pub(super) struct ActorType {
+    pub(super) kind: &'static str,
+    pub(super) is_exclusive: bool,
+    pub(super) version: u32,
+    routes: &'static [Route],
+    pub(super) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
+    pub(super) state_type: fn() -> &'static StateType,
+    pub(super) default: fn() -> Box<dyn AnyState>,
+    /// It ignores the version.
+    pub(super) decode: fn(&EncodedState) -> Result<Box<dyn AnyState>, LoadError>,
+    migrate: fn(&EncodedState) -> Result<Box<dyn AnyState>, BoxError>,
+    /// Calls [`read`](Self::read), for operators.
+    pub(super) check_saved: fn(&EncodedState) -> Result<(), String>,
+    pub(super) context: fn(RunContext) -> Box<dyn AnyContext>,
+}
+
+impl ActorType {
+    pub(super) fn of<A: Actor>() -> &'static ActorType {
+        &const {
+            ActorType {
+                kind: A::KIND,
+                is_exclusive: A::EXCLUSIVE,
+                version: A::VERSION,
+                routes: A::Requests::ROUTES,
+                spec: |id| spec(id, A::KIND, A::EXCLUSIVE),
+                state_type: StateType::of::<A>,
+                default: || Box::new(A::default()),
+                decode: |state| Ok(Box::new(state.decode::<A>()?)),
+                migrate: |old| Ok(Box::new(A::migrate(old)?)),
+                check_saved: |saved| ActorType::of::<A>().read(saved).map(drop).map_err(|error| error.to_string()),
+                context: erased::context::<A>,
+            }
+        }
+    }
+
+    /// Deserializes a saved state of any version.
+    pub(super) fn read(&self, saved: &EncodedState) -> Result<Box<dyn AnyState>, LoadError> {
+        let migrate = || guarded(|| (self.migrate)(saved)).unwrap_or_else(|panic| Err(panic.into()));
+        match saved.version().cmp(&self.version) {
+            Ordering::Equal => (self.decode)(saved),
+            Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: self.version }),
+            Ordering::Less => migrate().map_err(|error| {
+                let reason = match error.downcast_ref() {
+                    Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
+                    _ => error.to_string(),
+                };
+                LoadError::Migration { found: saved.version(), reason }
+            }),
+        }
+    }
+
+    /// H8: returns why the next run could not load a state.
+    pub(super) fn check(&self, state: &EncodedState) -> Result<(), String> {
+        let read = guarded(|| match (self.decode)(state) {
+            Err(LoadError::Deserialize { reason, .. }) => Err(reason),
+            result => result.map(drop).map_err(|error| error.to_string()),
+        });
+        read.and_then(|read| read)
+            .map_err(|why| format!("the request was undone, because its state could not be loaded again: {why}"))
+    }
+
+    /// Returns the route of the request or task with this name.
+    pub(super) fn route(&self, name: &str) -> Option<&'static Route> {
+        self.routes.iter().find(|route| route.name == name)
+    }
+
+    /// Returns the name, the Rust type and the first step of each of its tasks.
+    pub(super) fn tasks(&self) -> impl Iterator<Item = (&'static str, TypeId, Begin)> {
+        self.routes.iter().filter_map(|route| match route.handler {
+            Handler::Task(type_id, begin) => Some((route.name, type_id(), begin)),
+            _ => None,
+        })
+    }
+
+    /// Returns the names of the requests that can come as a message.
+    pub(super) fn message_names(&self) -> Vec<Arc<str>> {
+        let requests =
+            self.routes.iter().filter(|route| matches!(route.handler, Handler::Request(_) | Handler::Read(_)));
+        requests.map(|route| route.name.into()).collect()
+    }
+}
+
+pub(super) fn spec(id: &[u8], kind: &str, is_exclusive: bool) -> Result<ChildSpec, SpecError> {
+    let spec = ChildSpec::raw(id, kind, "")?;
+    if is_exclusive { spec.exclusive() } else { Ok(spec) }
+}

@@ -1,0 +1,134 @@
+//! Hides the types of an actor and its requests from the code that runs it.
+//!
+//! Generic code is compiled again in the user's crate, for each actor and request. So only these few lines are generic.
+
+use std::any::Any;
+use std::pin::Pin;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::confirmation::Confirmation;
+use super::run_context::RunContext;
+use super::streams::{AnySubscriber, Subscriber};
+use super::tasks::Outcome;
+use super::{Actor, ActorContext, Finish, Handle, HandleRead, HandleStream, ReadContext, Task};
+use crate::for_actors::{json, read_request, task_rows, write_reply};
+use crate::messages::EncodedState;
+use crate::{BoxError, ChildContext, ReplyTo, Request, SaveError};
+
+/// The state of an actor.
+pub(super) trait AnyState: Any + Send {
+    fn encode(&self, child: &ChildContext) -> Result<EncodedState, SaveError>;
+}
+
+impl<A: Actor> AnyState for A {
+    fn encode(&self, child: &ChildContext) -> Result<EncodedState, SaveError> {
+        child.encode(self)
+    }
+}
+
+/// A [`ReadContext`], which contains the [`ActorContext`].
+pub(super) trait AnyContext: Any + Send {
+    fn run(&mut self) -> &mut RunContext;
+}
+
+impl<A: Actor> AnyContext for ReadContext<A> {
+    fn run(&mut self) -> &mut RunContext {
+        &mut self.0.run
+    }
+}
+
+/// What a handler has returned.
+pub(super) trait AnyReply: Send {
+    fn encode(&self) -> Result<Bytes, String>;
+}
+
+impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
+    fn encode(&self) -> Result<Bytes, String> {
+        write_reply(self)
+    }
+}
+
+/// A request, or the outcome of a task.
+pub(super) type AnyRequest = Box<dyn Any + Send>;
+
+/// Deserializes the body of a call, or with `true` that of a durable message.
+pub(super) type Decode = fn(&[u8], bool) -> Result<AnyRequest, String>;
+
+pub(super) fn decode<R: Request>(body: &[u8], is_message: bool) -> Result<AnyRequest, String> {
+    let request: R = if is_message { json::read_message(body) } else { read_request(body) }?;
+    Ok(Box::new(request))
+}
+
+pub(super) type Subscribe = fn(ReplyTo<()>, Confirmation) -> Box<dyn AnySubscriber>;
+
+pub(super) fn subscribe<R: Request<Reply: Sync>>(to: ReplyTo<()>, earlier: Confirmation) -> Box<dyn AnySubscriber> {
+    Box::new(Subscriber::<R>::new(to.with_type(), earlier))
+}
+
+/// The arguments of a handler.
+pub(super) struct Arguments<'a> {
+    pub(super) state: &'a mut dyn AnyState,
+    pub(super) ctx: &'a mut dyn AnyContext,
+    pub(super) request: AnyRequest,
+    pub(super) subscriber: Option<&'a mut dyn AnySubscriber>,
+}
+
+pub(super) type Handling<'a> = Pin<Box<dyn Future<Output = Result<Box<dyn AnyReply>, BoxError>> + Send + 'a>>;
+
+/// Returns the future of a handler. No user code runs before it is polled.
+pub(super) type Start = for<'a> fn(Arguments<'a>) -> Handling<'a>;
+
+const OWN_TYPES: &str = "a route gets only the values that its own functions have made";
+
+fn typed<T: 'static>(value: &mut dyn Any) -> &mut T {
+    value.downcast_mut().expect(OWN_TYPES)
+}
+
+impl<'a> Arguments<'a> {
+    fn typed<A: Actor, R: 'static>(self) -> (&'a mut A, R, &'a mut ReadContext<A>) {
+        (typed(self.state), *self.request.downcast().expect(OWN_TYPES), typed(self.ctx))
+    }
+}
+
+fn boxed(reply: impl AnyReply + 'static) -> Box<dyn AnyReply> {
+    Box::new(reply)
+}
+
+pub(super) fn handle<A: Handle<R>, R: Request>(arguments: Arguments<'_>) -> Handling<'_> {
+    let (actor, request, ReadContext(ctx)) = arguments.typed::<A, R>();
+    Box::pin(async move { actor.handle(request, ctx).await.map(boxed) })
+}
+
+pub(super) fn handle_read<A: HandleRead<R>, R: Request>(arguments: Arguments<'_>) -> Handling<'_> {
+    let (actor, request, ctx) = arguments.typed::<A, R>();
+    Box::pin(async move {
+        // In a statement of its own, so that the actor need not be `Sync`.
+        let handler = A::handle(actor, request, ctx);
+        handler.await.map(boxed)
+    })
+}
+
+pub(super) fn handle_stream<A: HandleStream<R>, R: Request<Reply: Sync>>(mut arguments: Arguments<'_>) -> Handling<'_> {
+    let to = typed(arguments.subscriber.take().expect(OWN_TYPES));
+    let (actor, request, ReadContext(ctx)) = arguments.typed::<A, R>();
+    Box::pin(async move { actor.handle(request, to, ctx).await.map(boxed) })
+}
+
+pub(super) fn finish<A: Finish<T>, T: Task<A>>(arguments: Arguments<'_>) -> Handling<'_> {
+    let (actor, outcome, ReadContext(ctx)) = arguments.typed::<A, Outcome>();
+    Box::pin(async move {
+        let unreadable = |why| format!("cannot deserialize the task's output: {why}");
+        let result = match outcome {
+            Ok(output) => Ok(task_rows::decode(&output).map_err(unreadable)?),
+            Err(error) => Err(error),
+        };
+        actor.finish(result, ctx).await.map(boxed)
+    })
+}
+
+pub(super) fn context<A: Actor>(run: RunContext) -> Box<dyn AnyContext> {
+    Box::new(ReadContext(ActorContext::<A>::new(run)))
+}

@@ -1,0 +1,46 @@
+//! What a handler that only reads can use.
+
+use std::fmt;
+use std::time::SystemTime;
+
+use super::{Actor, ActorContext, Table, TableReader};
+use crate::BoxError;
+
+/// The context of a [`HandleRead`](super::HandleRead), which has an example. It has the methods of [`ActorContext`] that change nothing.
+pub struct ReadContext<A>(pub(super) ActorContext<A>);
+
+impl<A: Actor> ReadContext<A> {
+    /// Returns the key of this actor: its id without `KIND/`.
+    pub fn key(&self) -> &str {
+        self.0.key()
+    }
+
+    /// Returns the time of the store's clock. See [`ChildContext::now`](crate::ChildContext::now).
+    pub fn now(&self) -> SystemTime {
+        self.0.now()
+    }
+
+    /// Returns this actor's rows in a table, with the writes of all earlier handlers.
+    pub fn table<K, V>(&self, table: Table<K, V>) -> TableReader<'_, K, V> {
+        TableReader(self.0.table(table))
+    }
+
+    /// Returns a clone of the value of this type that the node has [registered](super::ActorOptions::resource).
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn resource<T: Clone + 'static>(&self) -> Result<T, BoxError> {
+        self.0.resource()
+    }
+
+    /// Returns the names and values that the caller has [attached](crate::CallChild::metadata).
+    pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.metadata()
+    }
+}
+
+impl<A> fmt::Debug for ReadContext<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadContext").field("id", self.0.run.child.id()).finish_non_exhaustive()
+    }
+}

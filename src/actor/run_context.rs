@@ -1,0 +1,122 @@
+//! What a run shares with its handlers, behind their [`ActorContext`](super::ActorContext).
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use tracing::Span;
+
+use super::confirmation::Confirmation;
+use super::effects::Effects;
+use super::tables::Tables;
+use super::tasks::{Job, NewTask};
+use super::{ActorOptions, trace};
+use crate::for_actors::{Metadata, task_rows};
+use crate::messages::{Delivery, Message, MessageError};
+use crate::{ChildContext, Received};
+
+/// See the module.
+pub(super) struct RunContext {
+    pub(super) child: ChildContext,
+    kind: &'static str,
+    pub(super) key: Box<str>,
+    pub(super) options: Arc<ActorOptions>,
+    /// Behind a lock, so that the arguments of one method can borrow the context too.
+    effects: Mutex<Effects>,
+    /// The metadata for what the handler sends.
+    attached: Mutex<Metadata>,
+    pub(super) tables: Arc<Tables>,
+    pub(super) earlier: Confirmation,
+    pub(super) received: Option<Received>,
+    pub(super) delivery: Option<Delivery>,
+    /// The task whose outcome is being handled.
+    pub(super) finished: Option<Arc<Job>>,
+}
+
+impl RunContext {
+    pub(super) fn new(
+        child: ChildContext,
+        kind: &'static str,
+        options: Arc<ActorOptions>,
+        tables: Arc<Tables>,
+    ) -> Self {
+        let id = String::from_utf8_lossy(child.id().as_bytes()).into_owned();
+        let key = id.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).into();
+        let (effects, attached, earlier, received, delivery, finished) = Default::default();
+        RunContext { child, kind, key, options, effects, attached, tables, earlier, received, delivery, finished }
+    }
+
+    /// Returns the span of the handler that is about to run, and sets the trace context that it passes on.
+    pub(super) fn begin_span(&mut self, request: &str) -> Span {
+        let span = trace::handler_span(self.kind, &self.key, request);
+        self.attached = Mutex::new(trace::inherit(&self.options, &span, self.metadata()));
+        span
+    }
+
+    pub(super) fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
+        let of_task = self.finished.iter().flat_map(|job| job.metadata.iter());
+        self.received.iter().flat_map(Received::metadata).chain(of_task)
+    }
+
+    pub(super) fn attached(&self) -> MutexGuard<'_, Metadata> {
+        self.attached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set_metadata(&self, name: &str, value: &str) {
+        let changed = trace::with(&self.attached(), name, value);
+        match changed {
+            Ok(changed) => *self.attached() = changed,
+            Err(why) => self.fail(format!("cannot set {name:?} for what the handler sends: {why}")),
+        }
+    }
+
+    /// A message that has no room for the trace context goes without it.
+    fn attach(&self, message: Result<Message, MessageError>) -> Result<Message, MessageError> {
+        let (message, attached) = (message?, self.attached());
+        if attached.iter().next().is_none() {
+            return Ok(message);
+        }
+        message
+            .with_metadata(&attached)
+            .or_else(|error| trace::has_only_trace(&attached).then_some(message).ok_or(error))
+    }
+
+    pub(super) fn send(&self, message: Result<Message, MessageError>) {
+        let message = self.attach(message);
+        self.effects().send(message);
+    }
+
+    pub(super) fn set_alarm(&self, name: &str, alarm: Result<Message, MessageError>) {
+        let alarm = self.attach(alarm);
+        self.effects().set_alarm(name, alarm.map(Some));
+    }
+
+    pub(super) fn start_task(&self, name: &str, task_type: &'static str, input: Result<Bytes, String>) {
+        match input {
+            _ if !(1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) => self.fail(format!(
+                "the name of a task has {} bytes, and must have 1 to {}",
+                name.len(),
+                task_rows::NAME_BYTES_MAX
+            )),
+            Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
+            Ok(input) => {
+                let new = NewTask { task_type, input, metadata: self.attached().clone() };
+                self.effects().tasks.insert(name.into(), Some(new));
+            }
+        }
+    }
+
+    pub(super) fn cancel_task(&self, name: &str) {
+        if (1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) {
+            self.effects().tasks.insert(name.into(), None);
+        }
+    }
+
+    /// Makes the handler fail, whatever it returns.
+    fn fail(&self, why: String) {
+        self.effects().error.get_or_insert(why);
+    }
+
+    pub(super) fn effects(&self) -> MutexGuard<'_, Effects> {
+        self.effects.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

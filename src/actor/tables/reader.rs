@@ -1,0 +1,51 @@
+//! A table as a handler sees it that may not write.
+
+use std::borrow::Borrow;
+use std::fmt;
+use std::ops::RangeBounds;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::keys::Prefixed;
+use super::{Rows, TableError, TableKey, TableRef};
+
+/// The rows of this actor in one [`Table`](super::Table), from [`ReadContext::table`](crate::actor::ReadContext::table). It has the reads of
+/// a [`TableRef`], at the same cost.
+#[must_use = "nothing happens until it is read"]
+pub struct TableReader<'a, K, V>(pub(in crate::actor) TableRef<'a, K, V>);
+
+impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableReader<'a, K, V> {
+    /// Returns the value of a key, or `None` if it has none.
+    ///
+    /// # Errors
+    /// [`TableError`] if the stored value is not a `V`.
+    pub fn get<Q: TableKey + ?Sized>(
+        &self,
+        key: &Q,
+    ) -> impl Future<Output = Result<Option<V>, TableError>> + Send + use<'a, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        self.0.get(key)
+    }
+
+    /// Returns the rows whose keys are in a range, like [`TableRef::range`].
+    pub fn range(&self, keys: impl RangeBounds<K>) -> Rows<'a, K, V> {
+        self.0.range(keys)
+    }
+
+    /// Returns the rows of a table with tuples as keys whose first part is this one.
+    pub fn with_prefix<Q: TableKey + ?Sized>(&self, first: &Q) -> Rows<'a, K, V>
+    where
+        K: Prefixed<First: Borrow<Q>>,
+    {
+        self.0.with_prefix(first)
+    }
+}
+
+impl<K, V> fmt::Debug for TableReader<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TableReader").field(&self.0.table.name).finish()
+    }
+}
