@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Prints what every user pays: the stripped size of the README's program, and the CPU time of compiling haulout and
-# tokio (all features) for it, in release mode.
+# Prints what users pay in a release build: the stripped size and the CPU time of the README's program, the CPU time of haulout and of
+# tokio (all features) for it, and that of the first program with an actor, without and with ten more requests.
 #
-# The program is left in $CARGO_TARGET_DIR/release/footprint with its symbols, for `nm -S -C --size-sort`.
+# Arguments go to `cargo build`. The programs are left in $CARGO_TARGET_DIR/release with their symbols, for `nm -S -C --size-sort`.
 set -euo pipefail
 
 # Cargo runs this script in place of rustc. CPU time depends less on the number of cores than elapsed time does.
@@ -14,30 +14,63 @@ if [[ -n ${FOOTPRINT_TIMES:-} ]]; then
 fi
 
 root=$(cd "$(dirname "$0")/.." && pwd)
-mkdir -p "${CARGO_TARGET_DIR:=$root/target}/footprint/src"
+mkdir -p "${CARGO_TARGET_DIR:=$root/target}/footprint"
 CARGO_TARGET_DIR=$(cd "$CARGO_TARGET_DIR" && pwd)
 export CARGO_TARGET_DIR
 cd "$CARGO_TARGET_DIR/footprint"
+options=("$@")
 
-# Prints the README's first code block in the language $1.
+# block LANGUAGE PAGE: prints the first such code block.
 block() {
-    awk -v fence='```'"$1" 'inside && /^```/ { exit } inside; index($0, fence) == 1 { inside = 1 }' "$root/README.md"
+    awk -v fence='```'"$1" 'inside && /^```/ { exit } inside; index($0, fence) == 1 { inside = 1 }' "$root/$2"
 }
 
-block rust >src/main.rs
-printf '[workspace]\n[package]\nname = "footprint"\nedition = "2024"\n' >Cargo.toml
-block toml | sed "s|\.\./haulout|$root|" >>Cargo.toml
-cp "$root/Cargo.lock" .
+# package NAME PAGE: creates a package with the dependencies of the page, and the program from standard input.
+package() {
+    mkdir -p "$1/src"
+    cat >"$1/src/main.rs"
+    printf '[workspace]\n[package]\nname = "%s"\nedition = "2024"\n' "$1" >"$1/Cargo.toml"
+    block toml "$2" | sed "s|\.\./haulout|$root|" >>"$1/Cargo.toml"
+    cp "$root/Cargo.lock" "$1"
+}
 
-rm -f times
-cargo clean --quiet --release -p haulout -p tokio
-FOOTPRINT_TIMES=$PWD/times RUSTC_WRAPPER=$root/benches/footprint.sh LC_ALL=C cargo build --quiet --release
+build() {
+    FOOTPRINT_TIMES=$PWD/$1/times RUSTC_WRAPPER=$root/benches/footprint.sh LC_ALL=C \
+        cargo build --quiet --release --manifest-path "$1/Cargo.toml" "${options[@]}"
+}
+
+# Prints the program with an actor, which handles and calls ten more requests. Each has a type for its reply too.
+with_more_requests() {
+    local n listed='' calls=''
+    for n in {0..9}; do
+        listed+=", More$n"
+        calls+="println!(\"{}\", alice.call(More$n { cents: $n }).await?.balance); "
+        echo "#[derive(Serialize, Deserialize)] struct More$n { cents: u64 }
+            #[derive(Serialize, Deserialize)] struct Reply$n { balance: u64 }
+            impl Request for More$n { const NAME: &'static str = \"more$n\"; type Reply = Reply$n; }
+            impl Handle<More$n> for Account {
+                async fn handle(&mut self, more: More$n, _: &mut ActorContext<Self>) -> Result<Reply$n, BoxError> {
+                    self.cents += more.cents * $n;
+                    Ok(Reply$n { balance: self.cents })
+                }
+            }"
+    done
+    block rust docs/actors.md | sed "s/= (Credit, Transfer)/= (Credit, Transfer$listed)/; s/Ok(node.leave/$calls&/"
+}
+
+block rust README.md | package footprint README.md
+block rust docs/actors.md | package actor docs/store.md
+with_more_requests | package requests docs/store.md
+rm -f {footprint,actor,requests}/times
+cargo clean --quiet --release --manifest-path footprint/Cargo.toml -p haulout -p tokio
+for name in footprint actor requests; do build "$name"; done
 strip -o stripped ../release/footprint
 
 awk -v bytes="$(wc -c <stripped)" '
-    { seconds[$1] += $2 + $3 }
+    FILENAME ~ /^footprint/ || $1 != "haulout" && $1 != "tokio" { seconds[$1] += $2 + $3 }
     END {
         printf "program  %.2f MB stripped, %.0f CPU seconds\n", bytes / 1e6, seconds["footprint"]
         printf "tokio    %.0f CPU seconds\n", seconds["tokio"]
         printf "haulout  %.0f CPU seconds, %.1f times as many\n", seconds["haulout"], seconds["haulout"] / seconds["tokio"]
-    }' times
+        printf "actor    %.0f CPU seconds, and %.2f for each further request\n", seconds["actor"], (seconds["requests"] - seconds["actor"]) / 10
+    }' {footprint,actor,requests}/times

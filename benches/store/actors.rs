@@ -15,8 +15,8 @@ use crate::table::{Row, median};
 
 /// The bare statements of a pass, and the calls of each caller.
 const CALLS: usize = 300;
-const CALLERS: usize = 64;
-const ACCOUNTS: usize = 1_000;
+pub(crate) const CALLERS: usize = 64;
+pub(crate) const ACCOUNTS: usize = 1_000;
 /// The transfers of each account in a pass.
 const TRANSFERS_EACH: usize = 10;
 
@@ -99,7 +99,7 @@ pub(crate) async fn delivery(database: &Database, passes: usize) -> Result<Vec<R
 }
 
 /// Returns the sum of all balances, once the accounts have started and committed everything.
-async fn total(bank: &Bank) -> Result<i64, BoxError> {
+pub(crate) async fn total(bank: &Bank) -> Result<i64, BoxError> {
     let reads = (0..ACCOUNTS).map(|key| bank.scope.actor::<Account>(key)).map(|it| async move { it.call(Read).await });
     Ok(JoinSet::from_iter(reads).join_all().await.into_iter().sum::<Result<i64, _>>()?)
 }

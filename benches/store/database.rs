@@ -7,7 +7,7 @@ use haulout::{BoxError, Store};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_postgres::config::Host;
-use tokio_postgres::{Client, Config, NoTls};
+use tokio_postgres::{Client, Config, NoTls, Statement};
 
 /// The size of each saved state, and of the value that a bare `UPDATE` writes.
 pub(crate) const STATE_BYTES: usize = 1_000;
@@ -59,7 +59,7 @@ impl Database {
         Ok(self.client.batch_execute(&tables).await?)
     }
 
-    /// Makes each transaction that writes to the schema sleep once, as it commits.
+    /// Makes each transaction that writes to the schema sleep once, as it commits, unless that is asynchronous.
     ///
     /// A deferred trigger runs after the last statement and before any lock is released, like the wait for a disk or a standby. A delay
     /// in the network would fall outside the locks, because each of haulout's transactions is a single statement.
@@ -67,7 +67,7 @@ impl Database {
         let (schema, seconds) = (&self.schema, delay.as_secs_f64());
         let mut sql = format!(
             "CREATE FUNCTION {schema}.delay_commit() RETURNS trigger LANGUAGE plpgsql
-             AS $$ BEGIN PERFORM pg_sleep({seconds}); RETURN NULL; END $$;"
+             AS $$ BEGIN PERFORM pg_sleep({seconds}) WHERE current_setting('synchronous_commit') <> 'off'; RETURN NULL; END $$;"
         );
         for table in self.client.query("SELECT tablename::text FROM pg_tables WHERE schemaname = $1", &[schema]).await?
         {
@@ -86,6 +86,11 @@ impl Database {
     /// Runs SQL as one transaction, with the schema in place of each `@`.
     pub(crate) async fn execute(&self, sql: &str) -> Result<(), BoxError> {
         Ok(self.client.batch_execute(&sql.replace('@', &format!("{}.", self.schema))).await?)
+    }
+
+    /// Prepares a statement, with the schema in place of each `@`. Returns it with its connection.
+    pub(crate) async fn prepare(&self, sql: &str) -> Result<(Arc<Client>, Statement), BoxError> {
+        Ok((self.client.clone(), self.client.prepare(&sql.replace('@', &format!("{}.", self.schema))).await?))
     }
 
     pub(crate) async fn drop_schema(&self) -> Result<(), BoxError> {

@@ -11,6 +11,8 @@ mod idle;
 mod moves;
 mod nodes;
 mod outside;
+mod plain_sql;
+mod reads;
 mod rows;
 mod saves;
 mod starts;
@@ -68,6 +70,8 @@ enum Part {
     Callers,
     Delivery,
     Transfers,
+    PlainSql,
+    Reads,
     Alarm,
     Backlog,
     Sleeping,
@@ -99,6 +103,8 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Callers => actors::many_callers(database, passes).await,
         Part::Delivery => actors::delivery(database, passes).await,
         Part::Transfers => actors::transfers(database, passes).await,
+        Part::PlainSql => plain_sql::compare(database, passes).await,
+        Part::Reads => reads::by_size(database, passes).await,
         Part::Alarm => actors::alarms::lateness(database, passes).await,
         Part::Backlog => actors::alarms::beside_backlog(database).await,
         Part::Sleeping => tasks::sleeping(database).await,

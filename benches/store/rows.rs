@@ -87,18 +87,6 @@ async fn call_together(
     Ok(began.elapsed() / (100 * CALLERS as u32))
 }
 
-fn rates(label: &str, each: Duration, (name, baseline): (&str, Duration), target: &'static str) -> Row {
-    let rate = |each: Duration| format!("{:.0}/s", 1.0 / each.as_secs_f64());
-    let comparison = format!("{:.2} times the rate", baseline.div_duration_f64(each));
-    Row {
-        label: label.into(),
-        measured: rate(each),
-        baseline: format!("{name}: {}", rate(baseline)),
-        comparison,
-        target,
-    }
-}
-
 pub(crate) async fn large_table(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let (scope, mut times) = (start(database).await?, [const { Vec::new() }; 8]);
     let call = async |key: u8, request| {
@@ -132,7 +120,7 @@ pub(crate) async fn large_table(database: &Database, passes: usize) -> Result<Ve
             comparison,
             ..Row::ratio("append to a million rows".into(), append, ("a save of 1 kB", save), "at most +20 %")
         },
-        rates("the same with 64 callers", together, ("INSERT", insert), "8 times"),
+        Row::rates("the same with 64 callers", together, ("INSERT", insert), "8 times"),
         Row::ratio("the last 50 of a million rows".into(), read, ("UPDATE", update), "at most 2 times"),
         Row::ratio("the first call with a million rows".into(), large, ("with none", small), "the same"),
     ])
@@ -146,7 +134,7 @@ pub(crate) async fn keyed_calls(database: &Database, passes: usize) -> Result<Ve
         with.push(call_together(&scope, ACTORS, Do::Count, Some(pass)).await?);
     }
     scope.node().leave().await?;
-    Ok(vec![rates(
+    Ok(vec![Row::rates(
         "calls with a key, 64 callers on 1,000 actors",
         median(with),
         ("without", median(without)),

@@ -23,6 +23,19 @@ impl Row {
         }
     }
 
+    /// Compares two rates, given the time for each request.
+    pub(crate) fn rates(label: &str, each: Duration, (name, baseline): (&str, Duration), target: &'static str) -> Row {
+        let rate = |each: Duration| format!("{:.0}/s", 1.0 / each.as_secs_f64());
+        let comparison = format!("{:.2} times the rate", baseline.div_duration_f64(each));
+        Row {
+            label: label.into(),
+            measured: rate(each),
+            baseline: format!("{name}: {}", rate(baseline)),
+            comparison,
+            target,
+        }
+    }
+
     pub(crate) fn print(&self) {
         print_cells([&self.label, &self.measured, &self.baseline, &self.comparison, self.target]);
     }

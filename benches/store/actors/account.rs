@@ -39,6 +39,7 @@ macro_rules! requests {
 requests! {
     Read -> i64;
     Write -> ();
+    Deposit -> ();
     Transfer { to: usize, delay: Option<Duration> } -> ();
     Credit -> ();
     Tick { next_in: Duration } -> ();
@@ -59,7 +60,7 @@ impl Account {
 
 impl Actor for Account {
     const KIND: &'static str = "account";
-    type Requests = (Read, Write, Transfer, Credit);
+    type Requests = (Read, Write, Deposit, Transfer, Credit);
 }
 
 impl Handle<Read> for Account {
@@ -71,6 +72,13 @@ impl Handle<Read> for Account {
 impl Handle<Write> for Account {
     async fn handle(&mut self, _: Write, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
         self.write();
+        Ok(())
+    }
+}
+
+impl Handle<Deposit> for Account {
+    async fn handle(&mut self, _: Deposit, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        self.cents += 1;
         Ok(())
     }
 }

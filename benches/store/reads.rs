@@ -1,0 +1,82 @@
+//! What a request that changes nothing costs, by the size of the state and the kind of handler.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::actor::{Actor, ActorContext, Handle, HandleRead, ReadContext, ReadOnly};
+use haulout::{BoxError, Request};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::database::Database;
+use crate::nodes;
+use crate::table::{Row, median};
+
+const CALLS: u32 = 2_000;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Index(BTreeMap<String, String>);
+
+/// Fills the index up to this many entries of 50 bytes.
+#[derive(Serialize, Deserialize)]
+struct Fill(usize);
+
+#[derive(Serialize, Deserialize)]
+struct Count;
+
+impl Request for Fill {
+    const NAME: &'static str = "fill";
+    type Reply = usize;
+}
+
+impl Request for Count {
+    const NAME: &'static str = "count";
+    type Reply = usize;
+}
+
+impl Actor for Index {
+    const KIND: &'static str = "index";
+    type Requests = (Fill, ReadOnly<Count>);
+}
+
+impl Handle<Fill> for Index {
+    async fn handle(&mut self, Fill(entries): Fill, _: &mut ActorContext<Self>) -> Result<usize, BoxError> {
+        self.0.extend((self.0.len()..entries).map(|number| (format!("{number:08}"), format!("{number:040}"))));
+        Ok(self.0.len())
+    }
+}
+
+impl HandleRead<Count> for Index {
+    async fn handle(&self, _: Count, _: &ReadContext<Self>) -> Result<usize, BoxError> {
+        Ok(self.0.len())
+    }
+}
+
+pub(crate) async fn by_size(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
+    let scope =
+        nodes::join(nodes::scope("indexes", None, Some(database.store().await?)).await?.actor::<Index>()).await?;
+    let mut times: [Vec<Duration>; 4] = Default::default();
+    for _ in 0..passes {
+        for ((entries, is_read_only), times) in
+            [(2, true), (2_000, true), (2, false), (2_000, false)].into_iter().zip(&mut times)
+        {
+            let index = scope.actor::<Index>(entries);
+            index.call(Fill(entries)).await?;
+            // In a task, so that caller and actor share a thread, and the time is that of the processor.
+            let calls = tokio::spawn(async move {
+                let began = Instant::now();
+                for _ in 0..CALLS {
+                    if is_read_only { index.call(Count).await } else { index.call(Fill(0)).await }?;
+                }
+                Ok::<_, BoxError>(began.elapsed() / CALLS)
+            });
+            times.push(calls.await??);
+        }
+    }
+    scope.node().leave().await?;
+    let [small, large, small_mutable, large_mutable] = times.map(median);
+    Ok(vec![
+        Row::ratio("a read of 100 kB in 2,000 entries".into(), large, ("of 100 bytes", small), "at most 1.2 times"),
+        Row::ratio("the same with `Handle`".into(), large_mutable, ("of 100 bytes", small_mutable), ""),
+    ])
+}
