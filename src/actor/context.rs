@@ -143,7 +143,7 @@ impl<A: Actor> ActorContext<A> {
         }));
     }
 
-    /// Returns a clone of the value of this type that the node has [registered](ActorOptions::resource).
+    /// Returns a clone of the value of this type that the node has [registered](super::ActorOptions::resource).
     ///
     /// # Errors
     /// If there is none.
