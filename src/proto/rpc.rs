@@ -197,6 +197,12 @@ impl<C, W> Calls<C, W> {
         no
     }
 
+    /// Returns the callers of the pending calls that were made since the last sweep, which has left its position in `swept`.
+    pub fn sweep(&mut self, swept: &mut CallNo) -> impl Iterator<Item = &mut C> + use<'_, C, W> {
+        let after = std::mem::replace(swept, self.lanes.made);
+        self.lanes.callers_after(after)
+    }
+
     /// Withdraws a call that is about to time out. If no run has taken the request, none will, and the call ends.
     pub fn withdraw(&mut self, now: Time, call: CallNo) {
         self.calling().withdraw(call);

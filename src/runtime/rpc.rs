@@ -23,6 +23,7 @@ mod outcomes;
 pub(crate) mod request;
 mod shared_state;
 mod subscription;
+mod sweeps;
 mod timers;
 mod watch;
 

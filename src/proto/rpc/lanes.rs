@@ -193,6 +193,11 @@ impl<C> Lanes<C> {
         self.calls.len()
     }
 
+    /// Returns the callers that wait for calls with higher numbers than `after`.
+    pub(super) fn callers_after(&mut self, after: CallNo) -> impl Iterator<Item = &mut C> {
+        self.calls.range_mut((Excluded(after), Unbounded)).filter_map(|(_, call)| call.caller.as_mut())
+    }
+
     /// Counts a handle to a child, which keeps its lane alive.
     pub(super) fn hold(&mut self, to: &Target) {
         self.lanes.get_or_insert_with(to, Lane::default).handles += 1;

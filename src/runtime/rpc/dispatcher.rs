@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
@@ -17,6 +16,7 @@ use super::detached::Detached;
 use super::node_server::NodeHandler;
 use super::outcomes::Outcomes;
 use super::shared_state::StateView;
+use super::sweeps::{Progress, Sweeps};
 use super::timers::Timers;
 use super::{LoopRequest, unexpected};
 use crate::error::{CallError, Unavailable, Undelivered};
@@ -31,7 +31,7 @@ use crate::runtime::system::clock::Clock;
 use crate::status::{ChildStatus, NotRunning};
 
 /// Where the result of a call goes.
-pub(super) type Caller = oneshot::Sender<Result<Bytes, CallError>>;
+pub(super) type Caller = oneshot::Sender<Progress>;
 type Output = CallOutput<Caller, Waker>;
 /// A result from the protocol loop. One type for all, so that their channel is compiled once.
 type Untyped = Box<dyn Any + Send>;
@@ -52,6 +52,7 @@ pub(crate) struct Dispatcher {
     pub(super) connections: CallConnections,
     requests: AtomicU64,
     pub(in crate::runtime) timers: Timers,
+    pub(super) sweeps: Sweeps,
     pub(super) detached: Detached,
     pub(super) outcomes: Outcomes,
     /// Until when runs may take requests, in nanoseconds.
@@ -98,6 +99,7 @@ impl Dispatcher {
             to_loop,
             connections: CallConnections::default(),
             requests: AtomicU64::new(0),
+            sweeps: Sweeps::default(),
             detached: Detached::default(),
             outcomes: Outcomes::default(),
             allowed_until: AtomicU64::new(u64::MAX),
@@ -173,7 +175,7 @@ impl Dispatcher {
         match output {
             CallOutput::Wake(waker) => waker.wake(),
             // Fails only if the caller is gone.
-            CallOutput::Ended { caller, result } => drop(caller.send(result)),
+            CallOutput::Ended { caller, result } => drop(caller.send(Progress::Ended(result))),
             CallOutput::Seek { to, not, pause, start, by } => self.seek(to, (not, pause), start, by),
             CallOutput::Awaited { to, by } => drop(self.send_to_loop(LoopRequest::Dependency(by, to))),
             CallOutput::Dial(host) => {

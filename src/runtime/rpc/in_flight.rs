@@ -11,6 +11,7 @@ use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildHandle;
 use super::keyed;
+use super::sweeps::{Progress, SWEEP_INTERVAL};
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
 use crate::proto::rpc::{self, CallNo};
 use crate::proto::{ScopeId, Time};
@@ -21,6 +22,9 @@ use crate::spec::ChildId;
 /// This long before a call times out (at most a tenth of the timeout), the request is withdrawn from the child's node, so that the error
 /// can say whether the child has taken it.
 const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
+
+/// A call with a shorter timeout can't wait for a sweep.
+const SWEPT_WITHIN_MIN: Duration = SWEEP_INTERVAL.saturating_mul(5);
 
 /// The first and the longest pause before an idempotent request is sent again. It doubles each time.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -97,7 +101,7 @@ pub(super) struct InFlight {
     handle: Arc<ChildHandle>,
     call: CallNo,
     began: Time,
-    reply: oneshot::Receiver<Result<Bytes, CallError>>,
+    reply: oneshot::Receiver<Progress>,
     within: Duration,
     /// The request and the deadline, if it is idempotent.
     retry: Option<Box<(rpc::Request, Time)>>,
@@ -137,23 +141,52 @@ impl InFlight {
     }
 
     pub(super) async fn wait(&mut self) -> Result<Bytes, CallError> {
-        let dispatcher = &self.handle.access.dispatcher;
-        dispatcher.timers.keep_early_timer();
-        let last = WITHDRAWN_BEFORE.min(self.within / 10);
-        let mut ended = dispatcher.timers.timeout(self.within - last, &mut self.reply).await;
-        if ended.is_err() {
-            self.withdraw();
-            ended = dispatcher.timers.timeout(last, &mut self.reply).await;
-        }
-        self.has_ended = true;
+        let is_swept = self.handle.access.dispatcher.schedule_sweep() && self.within >= SWEPT_WITHIN_MIN;
+        let ended = if is_swept { self.next_progress().await } else { None };
         let ended = match ended {
-            Ok(ended) => ended,
-            Err(_) => {
-                self.give_up();
-                (&mut self.reply).await
-            }
+            Some(ended) => ended,
+            // Boxed, because it is large and seldom needed.
+            None => Box::pin(self.wait_with_timer()).await,
         };
-        ended.map_err(|_| Unavailable::NodeGone)?.map_err(|error| self.handle.explain(error))
+        self.has_ended = true;
+        ended.map_err(|error| self.handle.explain(error))
+    }
+
+    /// Returns the result, or `None` when a sweep has found the call.
+    async fn next_progress(&mut self) -> Option<Result<Bytes, CallError>> {
+        let progress = (&mut self.reply).await.unwrap_or(Progress::Ended(Err(Unavailable::NodeGone.into())));
+        self.note(progress)
+    }
+
+    fn note(&mut self, progress: Progress) -> Option<Result<Bytes, CallError>> {
+        match progress {
+            Progress::Ended(result) => return Some(result),
+            Progress::Slow(reply) => self.reply = reply,
+        }
+        None
+    }
+
+    async fn result(&mut self) -> Result<Bytes, CallError> {
+        loop {
+            if let Some(result) = self.next_progress().await {
+                return result;
+            }
+        }
+    }
+
+    async fn wait_with_timer(&mut self) -> Result<Bytes, CallError> {
+        let dispatcher = self.handle.access.dispatcher.clone();
+        let last = WITHDRAWN_BEFORE.min(self.within / 10);
+        let left = (self.within - last).saturating_sub(dispatcher.clock.now().since(self.began));
+        if let Ok(result) = dispatcher.timers.timeout(left, self.result()).await {
+            return result;
+        }
+        self.withdraw();
+        if let Ok(result) = dispatcher.timers.timeout(last, self.result()).await {
+            return result;
+        }
+        self.give_up();
+        self.result().await
     }
 
     /// Not part of `wait`: an `async fn` is compiled in the crate that awaits it, with all the generic code that it calls.
@@ -195,7 +228,8 @@ impl InFlight {
 
     /// Returns the result if the call has already ended.
     pub(super) fn try_finish(&mut self) -> Option<Result<Bytes, CallError>> {
-        let ended = self.reply.try_recv().ok()?;
+        let progress = self.reply.try_recv().ok()?;
+        let ended = self.note(progress)?;
         self.has_ended = true;
         self.count(self.began, &ended);
         Some(ended)

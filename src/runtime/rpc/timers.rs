@@ -3,19 +3,14 @@
 //! The caller's runtime can't run them: there may be none, it may have no time driver, or a test may have paused its clock while the other
 //! nodes and the protocol loop run in real time. Only a simulated process uses the caller's runtime, which keeps virtual time.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, mpsc};
+use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
 use tokio::runtime::{Builder, EnterGuard, Handle};
 use tokio::sync::oneshot;
 use tokio::time::{Sleep, Timeout};
 
-use crate::runtime::sync::erased;
 use crate::runtime::system::threads;
-
-/// Shorter than the timeout of most calls, and long enough to cost nothing.
-const EARLY_TIMER: Duration = Duration::from_millis(100);
 
 /// Creates timers that run in real time.
 #[derive(Debug)]
@@ -24,12 +19,11 @@ pub(in crate::runtime) struct Timers {
     thread: OnceLock<Option<(Handle, oneshot::Sender<()>)>>,
     /// Used if the thread can't be spawned.
     fallback: Handle,
-    has_early_timer: Arc<AtomicBool>,
 }
 
 impl Timers {
     pub(in crate::runtime) fn new(fallback: Handle) -> Self {
-        Timers { thread: OnceLock::new(), fallback, has_early_timer: Arc::default() }
+        Timers { thread: OnceLock::new(), fallback }
     }
 
     pub(in crate::runtime) fn sleep(&self, duration: Duration) -> Sleep {
@@ -42,26 +36,11 @@ impl Timers {
         tokio::time::timeout(duration, future)
     }
 
-    /// Keeps a short timer pending while calls are made. tokio wakes the thread with a system call for each timer that is due before all
-    /// others, which would otherwise be the timer of every sequential call.
-    pub(in crate::runtime) fn keep_early_timer(&self) {
-        if threads::are_available()
-            && !self.has_early_timer.load(Ordering::Relaxed)
-            && !self.has_early_timer.swap(true, Ordering::Relaxed)
-        {
-            let has_early_timer = self.has_early_timer.clone();
-            self.runtime().spawn(erased(async move {
-                tokio::time::sleep(EARLY_TIMER).await;
-                has_early_timer.store(false, Ordering::Relaxed);
-            }));
-        }
-    }
-
     fn enter(&self) -> Option<EnterGuard<'_>> {
         threads::are_available().then(|| self.runtime().enter())
     }
 
-    fn runtime(&self) -> &Handle {
+    pub(super) fn runtime(&self) -> &Handle {
         self.thread.get_or_init(start).as_ref().map_or(&self.fallback, |(runtime, _)| runtime)
     }
 }

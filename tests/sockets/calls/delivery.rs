@@ -156,6 +156,24 @@ async fn every_call_ends_in_time() {
     }
 }
 
+/// Goal: a call that is too slow to go without a timer still gets its reply, or times out. Method: calls are made over several sweeps, with
+/// replies that come before the next sweep, after it, and never.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_calls_end_whenever_they_are_made() {
+    let cluster = accounts(1, Security::default()).await;
+    cluster[0].start_running(account("a")).await;
+    let (child, mut answered, mut unanswered) = (cluster[0].supervisor.child("a"), Vec::new(), Vec::new());
+    for delay in (0..300).step_by(10).map(Duration::from_millis) {
+        answered.push(tokio::spawn(child.call(Odd::Later(delay)).within(DEADLINE).into_future()));
+        unanswered.push(tokio::spawn(child.call(Odd::Later(DEADLINE)).within(Duration::from_secs(1)).into_future()));
+        child.call(Odd::Later(Duration::from_millis(10))).within(DEADLINE).await.unwrap();
+    }
+    for (answered, unanswered) in answered.into_iter().zip(unanswered) {
+        assert_eq!(answered.await.unwrap(), Ok(bytes::Bytes::new()));
+        assert_eq!(unanswered.await.unwrap(), Err(InDoubt::TimeUp.into()));
+    }
+}
+
 /// Goal: a key rotation does not affect callers. Method: both nodes go through the three steps of a rotation, with calls in both
 /// directions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

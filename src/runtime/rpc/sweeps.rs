@@ -1,0 +1,65 @@
+//! Spares most calls a timer of their own. They end within a millisecond, so only those that a periodic sweep finds pending get one.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+
+use super::dispatcher::Dispatcher;
+use crate::error::CallError;
+use crate::proto::rpc::CallNo;
+use crate::runtime::sync::{erased, lock};
+use crate::runtime::system::threads;
+
+/// Far shorter than the timeout of most calls, and long enough to cost nothing.
+pub(super) const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What a caller is woken with.
+pub(in crate::runtime) enum Progress {
+    Ended(Result<Bytes, CallError>),
+    /// A sweep has found the call pending. Its result comes through this channel.
+    Slow(oneshot::Receiver<Progress>),
+}
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Sweeps {
+    is_scheduled: AtomicBool,
+    /// The last call that a sweep has passed.
+    swept: Mutex<CallNo>,
+}
+
+impl Dispatcher {
+    /// Makes sure that a sweep follows a request that is queued. Returns `false` in a simulated process, whose callers keep their own time.
+    ///
+    /// It helps calls with timers of their own too: tokio wakes the thread with a system call for each timer that is due before all others.
+    pub(super) fn schedule_sweep(self: &Arc<Self>) -> bool {
+        if !threads::are_available() {
+            return false;
+        }
+        let is_scheduled = &self.sweeps.is_scheduled;
+        if !is_scheduled.load(Ordering::Relaxed) && !is_scheduled.swap(true, Ordering::Relaxed) {
+            let dispatcher = Arc::downgrade(self);
+            self.timers.runtime().spawn(erased(async move {
+                tokio::time::sleep(SWEEP_INTERVAL).await;
+                dispatcher.upgrade().inspect(|dispatcher| dispatcher.sweep());
+            }));
+        }
+        true
+    }
+
+    fn sweep(self: &Arc<Self>) {
+        // Before the lock: a call that is queued too late for this sweep then schedules the next.
+        self.sweeps.is_scheduled.store(false, Ordering::Relaxed);
+        let slow = self.with(|calls, _| {
+            let renew = |caller: &mut _| {
+                let (sender, receiver) = oneshot::channel();
+                (std::mem::replace(caller, sender), receiver)
+            };
+            Vec::from_iter(calls.sweep(&mut lock(&self.sweeps.swept)).map(renew))
+        });
+        slow.into_iter().for_each(|(caller, receiver)| drop(caller.send(Progress::Slow(receiver))));
+    }
+}
