@@ -13,7 +13,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use clap::{Parser, ValueEnum};
 use croner::Cron;
-use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Request, Store};
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Store};
 use serde::{Deserialize, Serialize};
 
 /// The fee for one period.
@@ -49,10 +49,7 @@ enum Missed {
 #[derive(Serialize, Deserialize)]
 struct PeriodEnded {}
 
-impl Request for PeriodEnded {
-    const NAME: &'static str = "period-ended";
-    type Reply = ();
-}
+haulout::impl_request!(PeriodEnded as "period-ended" => ());
 
 /// The arguments of the job.
 #[derive(Serialize, Deserialize)]

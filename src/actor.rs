@@ -7,7 +7,7 @@
 //! # Example
 //! ```no_run
 //! use haulout::actor::{Actor, ActorContext, Handle};
-//! use haulout::{BoxError, Request};
+//! use haulout::BoxError;
 //! use serde::{Deserialize, Serialize};
 //!
 //! #[derive(Default, Serialize, Deserialize)]
@@ -16,10 +16,7 @@
 //! #[derive(Serialize, Deserialize)]
 //! struct Deposit { cents: u64 }
 //!
-//! impl Request for Deposit {
-//!     const NAME: &'static str = "deposit";
-//!     type Reply = u64;
-//! }
+//! haulout::impl_request!(Deposit as "deposit" => u64);
 //!
 //! impl Actor for Account {
 //!     const KIND: &'static str = "account";
@@ -61,6 +58,7 @@ mod panics;
 mod read_context;
 mod recipient;
 mod requests;
+mod resources;
 mod run;
 mod run_context;
 #[cfg(feature = "json")]
@@ -83,6 +81,7 @@ pub use options::ActorOptions;
 pub use read_context::ReadContext;
 pub use recipient::Recipient;
 pub use requests::{Background, Lists, ReadOnly, Requests, Streamed};
+pub use resources::ResourceType;
 #[cfg(feature = "json")]
 pub use sql_message::SqlMessage;
 pub use streams::Subscriber;
@@ -113,6 +112,30 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// [`HandleRead`] if it is listed as [`ReadOnly<R>`], or a [`HandleStream`] if it is listed as [`Streamed<R>`]. Its [tasks](Task) are
     /// listed here too, as [`Background<T>`].
     type Requests: Requests<Self>;
+
+    /// The [resources](ActorOptions::resource) that its handlers and tasks need. Default: none.
+    ///
+    /// [`join`](crate::ScopeBuilder::join) fails with [`MissingResource`](crate::JoinScopeError::MissingResource) if the actor is registered
+    /// without one of them. A resource that is not listed can be used too, but its absence only shows when a handler asks for it.
+    ///
+    /// # Example
+    /// ```
+    /// use haulout::actor::{Actor, ResourceType};
+    /// # use haulout::actor::{ActorContext, Handle};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Order {}
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Pay {}
+    /// # haulout::impl_request!(Pay as "pay" => ());
+    /// # impl Handle<Pay> for Order { async fn handle(&mut self, _: Pay, _: &mut ActorContext<Self>) -> Result<(), haulout::BoxError> { Ok(()) } }
+    /// # #[derive(Clone)] struct PaymentClient;
+    ///
+    /// impl Actor for Order {
+    ///     const KIND: &'static str = "order";
+    ///     const RESOURCES: &'static [ResourceType] = &[ResourceType::of::<PaymentClient>()];
+    ///     type Requests = (Pay,);
+    /// }
+    /// ```
+    #[doc(alias = "dependencies", alias = "needs")]
+    const RESOURCES: &'static [ResourceType] = &[];
 
     /// The version of the state's type. Default: 0. Raise it for a change that older code must not read, and write a
     /// [migration](Self::migrate).

@@ -560,6 +560,16 @@ pub enum JoinScopeError {
         /// The name of the Rust type.
         task_type: Arc<str>,
     },
+    /// An actor is registered without a resource that its `RESOURCES` lists. The scope was not joined.
+    #[error(
+        "the actor {kind:?} needs a resource of type {resource}: register it with .actor_with(ActorOptions::default().resource(value))"
+    )]
+    MissingResource {
+        /// The kind of the actor.
+        kind: Arc<str>,
+        /// The name of the resource's Rust type.
+        resource: Arc<str>,
+    },
 }
 
 /// The error returned when `Node::leave` does not complete cleanly.

@@ -14,7 +14,7 @@
 | start a node | [`Config`], [`Node`], [`NodeBuilder`] |
 | join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
 | write a child | [`Child`], [`ChildContext`], [`BoxError`] |
-| call a child, and answer calls | [`Request`], [`ChildRef`], [`Inbox`] |
+| call a child, and answer calls | [`Request`], [`impl_request!`], [`ChildRef`], [`Inbox`] |
 | write a durable actor, with alarms and transfers | [`actor`], [`messages`] |
 
 The other types and their errors are grouped by subject: [`nodes`], [`children`], [`commands`], [`calls`], [`clients`], [`store`] and
@@ -270,6 +270,9 @@ use runtime::for_actors;
 pub use config::Config;
 #[cfg(feature = "runtime")]
 pub use error::BoxError;
+#[cfg(feature = "runtime")]
+#[doc(hidden)]
+pub use runtime::DeclaredRequest;
 #[cfg(feature = "doctor")]
 pub use runtime::doctor;
 #[cfg(feature = "testing")]

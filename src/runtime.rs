@@ -35,7 +35,9 @@ pub use child::reply_to::ReplyTo;
 pub use child::saved_state::EncodedState;
 pub use child::stream_sender::StreamSender;
 pub use client::Client;
-pub use rpc::{CallChild, CallEach, ChildRef, ChildWatch, Replies, Request, SendToChild, Subscribe, Subscription};
+pub use rpc::{
+    CallChild, CallEach, ChildRef, ChildWatch, DeclaredRequest, Replies, Request, SendToChild, Subscribe, Subscription,
+};
 pub use store::{DeleteStateError, Imported, SavedState, SavedStates, Store, StoreBuilder, StoredChild};
 pub use store::{OutsideMessage, PendingMessage, PendingMessages, StoredKey, StoredRow, StoredRows};
 

@@ -1,8 +1,8 @@
 //! One conversation. The model answers in a task, so the actor can report and cancel meanwhile.
 
+use haulout::BoxError;
 use haulout::actor::{Actor, ActorContext, Background, Finish, Handle, HandleStream, Streamed, Subscriber};
 use haulout::actor::{Task, TaskContext, TaskError};
-use haulout::{BoxError, Request};
 use serde::{Deserialize, Serialize};
 
 use super::model::Model;
@@ -31,15 +31,8 @@ pub(crate) struct Answer {
     prompt: String,
 }
 
-impl Request for Command {
-    const NAME: &'static str = "command";
-    type Reply = Conversation;
-}
-
-impl Request for Follow {
-    const NAME: &'static str = "follow";
-    type Reply = String;
-}
+haulout::impl_request!(Command as "command" => Conversation);
+haulout::impl_request!(Follow as "follow" => String);
 
 impl Actor for Conversation {
     const KIND: &'static str = "conversation";

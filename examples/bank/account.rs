@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use haulout::BoxError;
 use haulout::actor::{Actor, ActorContext, Handle};
-use haulout::{BoxError, Request};
 use serde::{Deserialize, Serialize};
 
 /// The length of a month, which the node provides as a resource.
@@ -28,11 +28,7 @@ pub(crate) struct Open {
     pub(crate) cents: u64,
 }
 
-impl Request for Open {
-    const NAME: &'static str = "open";
-    const IDEMPOTENT: bool = true;
-    type Reply = Account;
-}
+haulout::impl_request!(Open as "open" => Account, idempotent);
 
 impl Handle<Open> for Account {
     async fn handle(&mut self, open: Open, ctx: &mut ActorContext<Self>) -> Result<Account, BoxError> {
@@ -50,10 +46,7 @@ pub(crate) struct Transfer {
     pub(crate) cents: u64,
 }
 
-impl Request for Transfer {
-    const NAME: &'static str = "transfer";
-    type Reply = Account;
-}
+haulout::impl_request!(Transfer as "transfer" => Account);
 
 impl Handle<Transfer> for Account {
     async fn handle(&mut self, transfer: Transfer, ctx: &mut ActorContext<Self>) -> Result<Account, BoxError> {
@@ -69,10 +62,7 @@ pub(crate) struct Credit {
     cents: u64,
 }
 
-impl Request for Credit {
-    const NAME: &'static str = "credit";
-    type Reply = ();
-}
+haulout::impl_request!(Credit as "credit" => ());
 
 impl Handle<Credit> for Account {
     async fn handle(&mut self, credit: Credit, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
@@ -84,10 +74,7 @@ impl Handle<Credit> for Account {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Interest {}
 
-impl Request for Interest {
-    const NAME: &'static str = "interest";
-    type Reply = ();
-}
+haulout::impl_request!(Interest as "interest" => ());
 
 impl Handle<Interest> for Account {
     async fn handle(&mut self, _: Interest, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {

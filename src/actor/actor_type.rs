@@ -9,7 +9,7 @@ use super::panics::guarded;
 use super::requests::{Handler, Route};
 use super::run_context::RunContext;
 use super::tasks::Begin;
-use super::{Actor, Requests};
+use super::{Actor, Requests, ResourceType};
 use crate::for_actors::StateType;
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildSpec, LoadError, SpecError};
@@ -19,6 +19,7 @@ pub(super) struct ActorType {
     pub(super) kind: &'static str,
     pub(super) is_exclusive: bool,
     pub(super) version: u32,
+    pub(super) resources: &'static [ResourceType],
     routes: &'static [Route],
     pub(super) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
     pub(super) state_type: fn() -> &'static StateType,
@@ -38,6 +39,7 @@ impl ActorType {
                 kind: A::KIND,
                 is_exclusive: A::EXCLUSIVE,
                 version: A::VERSION,
+                resources: A::RESOURCES,
                 routes: A::Requests::ROUTES,
                 spec: |id| spec(id, A::KIND, A::EXCLUSIVE),
                 state_type: StateType::of::<A>,

@@ -33,6 +33,9 @@ impl ScopeBuilder {
 
     fn register_actor(self, actor: &'static ActorType, options: ActorOptions) -> Self {
         let (mut scope, spec) = (self, actor.spec);
+        if let Some(missing) = actor.resources.iter().find(|resource| !options.has(resource)) {
+            scope.fail(JoinScopeError::MissingResource { kind: actor.kind.into(), resource: (missing.name)().into() });
+        }
         let task_types = task_types(actor, &options).map_err(|error| scope.fail(error)).unwrap_or_default();
         if let Some(kind) = Kind::new(actor.kind).ok().filter(|_| !task_types.is_empty()) {
             let types = task_types.iter().map(|it| (it.name, it.options.grace_period)).collect();

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tracing::Span;
 
-use super::TaskOptions;
 use super::trace::Link;
+use super::{ResourceType, TaskOptions};
 use crate::{BoxError, ChildSpec, Shutdown, SpecError};
 
 /// The settings of a kind of actor on one node, for [`ScopeBuilder::actor_with`](crate::ScopeBuilder::actor_with).
@@ -78,7 +78,7 @@ impl ActorOptions {
     }
 
     /// Adds a local value, such as a pool or a client, that handlers [get](super::ActorContext::resource) by its type. It replaces an
-    /// earlier one of that type.
+    /// earlier one of that type. List the type in [`Actor::RESOURCES`](super::Actor::RESOURCES), and a node that lacks it fails to join.
     #[doc(alias = "inject", alias = "extension")]
     pub fn resource<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
         self.resources.retain(|other| !other.is::<T>());
@@ -106,6 +106,10 @@ impl ActorOptions {
         link: impl Fn(&Span, &mut std::collections::HashMap<String, String>) + Send + Sync + 'static,
     ) -> Self {
         ActorOptions { link: Some(Arc::new(link)), ..self }
+    }
+
+    pub(super) fn has(&self, resource: &ResourceType) -> bool {
+        self.resources.iter().any(|value| (**value).type_id() == (resource.id)())
     }
 
     pub(super) fn get<T: Clone + 'static>(&self) -> Result<T, BoxError> {

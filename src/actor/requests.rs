@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use super::erased::{self, Decode, Start, Subscribe};
 use super::tasks::{Begin, begin};
 use super::{Actor, Finish, Handle, HandleRead, HandleStream, Task};
-use crate::Request;
+use crate::{DeclaredRequest, Request};
 
 /// Lists a request in [`Actor::Requests`] as one that changes nothing, and has a [`HandleRead`].
 #[derive(Debug)]
@@ -56,6 +56,9 @@ mod private {
     /// The same, for a request that is wrapped in `ReadOnly`.
     pub struct ReadAt<const N: usize>;
 
+    /// A request that nobody can make, and its position.
+    pub enum Nothing {}
+
     /// An element of the tuple.
     #[diagnostic::on_unimplemented(message = "`{Self}` is not a request that the actor `{A}` has a handler for")]
     pub trait Listed<A> {
@@ -63,7 +66,7 @@ mod private {
     }
 }
 pub(super) use private::Route;
-use private::{At, Listed, ReadAt};
+use private::{At, Listed, Nothing, ReadAt};
 
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
@@ -129,6 +132,25 @@ tuples!(
     R1 1 R2 2 R3 3 R4 4 R5 5 R6 6 R7 7 R8 8 R9 9 R10 10 R11 11 R12 12 R13 13 R14 14 R15 15 R16 16 R17 17 R18 18 R19 19 R20 20 R21 21 R22 22
     R23 23 R24 24
 );
+
+// If only one impl fits a tuple, the compiler infers the request from it, and reports any other as "expected `A`, found `B`". A second impl
+// makes it look at the argument first, and so give the message of `Lists`. Released programs may rely on that inference, so a request with
+// a hand-written `impl Request` keeps it.
+macro_rules! decoys {
+    ($(<$($bound:ident)?> $listed:ty: $unlisted:ty;)*) => {$(
+        #[doc(hidden)]
+        #[diagnostic::do_not_recommend]
+        impl<A, R $(: $bound)?> Lists<A, $unlisted, Nothing> for ($listed,) {}
+    )*};
+}
+
+decoys! {
+    <DeclaredRequest> R: Nothing;
+    <DeclaredRequest> Streamed<R>: Streamed<Nothing>;
+    <> ReadOnly<R>: Nothing;
+    <> Streamed<R>: Nothing;
+    <> Background<R>: Nothing;
+}
 
 /// Whether no two requests of an actor have the same name. The second would reach the handler of the first.
 pub(super) const fn are_names_unique<A: Actor>() -> bool {

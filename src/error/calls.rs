@@ -133,7 +133,7 @@ pub enum Undelivered {
     NotFound,
     /// The child is not running. No node can run it, it did not start before the call timed out, or the store has kept it from taking the
     /// request until then.
-    #[error("the child is not running: {0}")]
+    #[error("the child is not running: {0}{remedy}", remedy = remedy(.0))]
     NotRunning(NotRunning),
     /// The call timed out before it reached the child, because the child is moving or its node is unreachable. Retry the call.
     #[error("timed out before reaching the child: it is moving, or its node is unreachable")]
@@ -204,6 +204,16 @@ pub enum Undelivered {
     #[error(transparent)]
     #[serde(skip)]
     Spec(#[from] SpecError),
+}
+
+/// Returns what the author of a service can do about a child that is not running, if the reason does not say it.
+fn remedy(why: &NotRunning) -> &'static str {
+    match why {
+        NotRunning::Unplaced(Unplaced::UnknownKind) => {
+            "; register it on the scope, with .actor::<T>() for an actor or .kind::<T>() for a plain child"
+        }
+        _ => "",
+    }
 }
 
 impl Undelivered {

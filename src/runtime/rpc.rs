@@ -36,7 +36,7 @@ pub(super) use dispatcher::{Dispatcher, PendingReply};
 pub(super) use gateway::{Gateway, Outage};
 pub(super) use loop_requests::{LoopRequest, unexpected};
 pub(super) use node_server::{NodeHandler, NodeServer};
-pub use request::Request;
+pub use request::{DeclaredRequest, Request};
 pub(super) use shared_state::{PEEKED_MAX, SharedState};
 pub use subscription::{Subscribe, Subscription};
 pub use watch::ChildWatch;

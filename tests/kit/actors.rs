@@ -7,6 +7,7 @@ mod handlers;
 pub(crate) mod monitoring;
 pub(crate) mod puppet;
 mod reads;
+mod registration;
 mod state;
 mod stored;
 mod streams;

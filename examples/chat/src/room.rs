@@ -1,7 +1,7 @@
 //! A room: an actor that keeps all its messages in a table, and streams them to its followers.
 
+use haulout::BoxError;
 use haulout::actor::{Actor, ActorContext, Handle, HandleStream, Streamed, Subscriber, Table};
-use haulout::{BoxError, Request};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const MESSAGES: Table<u64, Message> = Table::new("messages");
@@ -13,21 +13,14 @@ pub(crate) struct Post {
     pub(crate) text: String,
 }
 
-impl Request for Post {
-    const NAME: &'static str = "post";
-    type Reply = Message;
-}
+haulout::impl_request!(Post as "post" => Message);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Follow {
     pub(crate) after: u64,
 }
 
-impl Request for Follow {
-    const NAME: &'static str = "follow";
-    const IDEMPOTENT: bool = true;
-    type Reply = Message;
-}
+haulout::impl_request!(Follow as "follow" => Message, idempotent);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Message {

@@ -1,7 +1,7 @@
 //! The shop's books: a line for each payment, and their sum.
 
 use haulout::actor::{Actor, ActorContext, Handle, Table};
-use haulout::{BoxError, Request};
+use haulout::BoxError;
 use serde::{Deserialize, Serialize};
 
 const LINES: Table<u64, Book> = Table::new("lines");
@@ -17,10 +17,7 @@ pub struct Book {
     pub cents: u64,
 }
 
-impl Request for Book {
-    const NAME: &'static str = "book";
-    type Reply = ();
-}
+haulout::impl_request!(Book as "book" => ());
 
 impl Actor for Books {
     const KIND: &'static str = "books";

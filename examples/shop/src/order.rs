@@ -1,7 +1,7 @@
 //! An order. It reserves its items, charges for them, and waits for the payment. If the charge fails, it releases them.
 
 use haulout::actor::{Actor, ActorContext, Background, Finish, Handle, Table, Task, TaskContext, TaskError};
-use haulout::{BoxError, Request};
+use haulout::BoxError;
 use serde::{Deserialize, Serialize};
 
 use crate::books::{Book, Books};
@@ -52,20 +52,9 @@ pub struct Charge {
     cents: u64,
 }
 
-impl Request for Place {
-    const NAME: &'static str = "place";
-    type Reply = ();
-}
-
-impl Request for Reserved {
-    const NAME: &'static str = "reserved";
-    type Reply = ();
-}
-
-impl Request for Paid {
-    const NAME: &'static str = "paid";
-    type Reply = ();
-}
+haulout::impl_request!(Place as "place" => ());
+haulout::impl_request!(Reserved as "reserved" => ());
+haulout::impl_request!(Paid as "paid" => ());
 
 impl Actor for Order {
     const KIND: &'static str = "order";

@@ -1,7 +1,7 @@
 //! The stock of one item.
 
 use haulout::actor::{Actor, ActorContext, Handle};
-use haulout::{BoxError, Request};
+use haulout::BoxError;
 use serde::{Deserialize, Serialize};
 
 use crate::order::{Order, Reserved};
@@ -25,15 +25,8 @@ pub struct Release {
     pub count: u32,
 }
 
-impl Request for Reserve {
-    const NAME: &'static str = "reserve";
-    type Reply = ();
-}
-
-impl Request for Release {
-    const NAME: &'static str = "release";
-    type Reply = ();
-}
+haulout::impl_request!(Reserve as "reserve" => ());
+haulout::impl_request!(Release as "release" => ());
 
 impl Actor for Stock {
     const KIND: &'static str = "stock";

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use haulout::actor::{Actor, ActorContext, Handle, SqlMessage};
-use haulout::{BoxError, Config, Node, Request, Store};
+use haulout::{BoxError, Config, Node, Store};
 use serde::{Deserialize, Serialize};
 use sqlx::{Connection, PgConnection};
 
@@ -14,10 +14,7 @@ struct Till(Vec<u64>);
 #[derive(Serialize, Deserialize)]
 struct Pay(Option<u64>);
 
-impl Request for Pay {
-    const NAME: &'static str = "pay";
-    type Reply = Vec<u64>;
-}
+haulout::impl_request!(Pay as "pay" => Vec<u64>);
 
 impl Actor for Till {
     const KIND: &'static str = "till";

@@ -13,6 +13,8 @@ pub(in crate::runtime) use crate::runtime::codec::values::read;
 /// ways as [a child's arguments](crate::Child#how-arguments-may-change). Each can be up to 16 MiB, and [arrives as it was
 /// written](crate::Child#what-can-travel). Use named fields: [other shapes can't grow](crate::Child#which-shapes-can-grow).
 ///
+/// [`impl_request!`](crate::impl_request) implements this trait in one line.
+///
 /// # Example
 /// ```
 /// use haulout::Request;
@@ -43,6 +45,62 @@ pub trait Request: Serialize + DeserializeOwned + Send + 'static {
     /// through the same handle may overtake a retry. If no attempt succeeds, the error is in doubt.
     #[doc(alias = "retry")]
     const IDEMPOTENT: bool = false;
+}
+
+/// Marks the requests of [`impl_request!`](crate::impl_request), for the compiler's messages about them. Not part of the public interface.
+#[doc(hidden)]
+pub trait DeclaredRequest {}
+
+/// Implements [`Request`] for each listed type: `Type as "name" => Reply;`.
+///
+/// The name is [`Request::NAME`]. It identifies the request on the network and in the store, so keep it when you rename the type. One that
+/// does not have 1 to 255 bytes does not compile. Add `, idempotent` to set [`Request::IDEMPOTENT`]. A generic type needs a hand-written
+/// `impl`.
+///
+/// # Example
+/// ```
+/// use haulout::Request;
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Withdraw { cents: u64 }
+///
+/// #[derive(Serialize, Deserialize)]
+/// struct Balance {}
+///
+/// haulout::impl_request! {
+///     Withdraw as "withdraw" => Result<u64, String>;
+///     Balance as "balance" => u64, idempotent;
+/// }
+///
+/// assert_eq!((Withdraw::NAME, Withdraw::IDEMPOTENT), ("withdraw", false));
+/// assert_eq!((Balance::NAME, Balance::IDEMPOTENT), ("balance", true));
+/// ```
+///
+/// ```compile_fail
+/// # #[derive(serde::Serialize, serde::Deserialize)] struct Balance {}
+/// haulout::impl_request!(Balance as "" => u64);
+/// ```
+#[macro_export]
+#[doc(alias = "derive", alias = "message")]
+macro_rules! impl_request {
+    (@option idempotent) => {
+        const IDEMPOTENT: bool = true;
+    };
+    (@option $other:ident) => {
+        ::core::compile_error!(::core::concat!("`", ::core::stringify!($other), "` is not an option of a request: write `idempotent`"));
+    };
+    ($($request:ty as $name:literal => $reply:ty $(, $option:ident)?);+ $(;)?) => {$(
+        impl $crate::Request for $request {
+            const NAME: &'static str = $name;
+            type Reply = $reply;
+            $($crate::impl_request!(@option $option);)?
+        }
+
+        impl $crate::DeclaredRequest for $request {}
+
+        const _: () = ::core::assert!(::core::matches!($name.len(), 1..=255), "the name of a request must have 1 to 255 bytes");
+    )+};
 }
 
 /// Encodes a request or a reply.

@@ -66,7 +66,7 @@ pub(crate) fn refusal(sent: Sent) -> Result<(), SendError> {
         Sent::Done => Ok(()),
         Sent::NotOptedIn => Err(SendError::NotOptedIn),
         Sent::Unknown => {
-            Err(SendError::NotSent("no node has opted in with that kind and request: check their names".into()))
+            Err(SendError::NotSent("no node has opted in with that kind and request: check their names, and register the actor with .actor::<T>()".into()))
         }
         Sent::Late => Err(SendError::NotSent("the store's clock has passed its deadline: send it again".into())),
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haulout::actor::{Actor, ActorContext, Handle};
 use haulout::testing::{Cluster, Host, Test};
-use haulout::{BoxError, ChildContext, ChildSpec, Request};
+use haulout::{BoxError, ChildContext, ChildSpec};
 use serde::{Deserialize, Serialize};
 
 use crate::faults::each_post_is_saved_once;
@@ -14,11 +14,7 @@ use crate::room::{Message, Post};
 #[derive(Serialize, Deserialize)]
 struct Note(u64);
 
-impl Request for Note {
-    const NAME: &'static str = "note";
-    const IDEMPOTENT: bool = true;
-    type Reply = ();
-}
+haulout::impl_request!(Note as "note" => (), idempotent);
 
 /// A room with a loop of its own. It replies before it saves, or else it does not recognise a repeat.
 async fn faulty_room(ctx: ChildContext, replies_early: bool) -> Result<(), BoxError> {

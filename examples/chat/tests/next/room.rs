@@ -1,7 +1,7 @@
 //! The room of `src/room.rs`, with a field added to a request, a row and its saved state.
 
+use haulout::BoxError;
 use haulout::actor::{Actor, ActorContext, Handle, HandleStream, Streamed, Subscriber, Table};
-use haulout::{BoxError, Request};
 use serde::{Deserialize, Serialize};
 
 const MESSAGES: Table<u64, Message> = Table::new("messages");
@@ -15,21 +15,14 @@ pub(crate) struct Post {
     author: Option<String>,
 }
 
-impl Request for Post {
-    const NAME: &'static str = "post";
-    type Reply = Message;
-}
+haulout::impl_request!(Post as "post" => Message);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Follow {
     pub(crate) after: u64,
 }
 
-impl Request for Follow {
-    const NAME: &'static str = "follow";
-    const IDEMPOTENT: bool = true;
-    type Reply = Message;
-}
+haulout::impl_request!(Follow as "follow" => Message, idempotent);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Message {
