@@ -294,7 +294,7 @@ impl Scope {
                 break;
             }
         }
-        self.runner().watch_progress(cx);
+        self.runner().permissions().watch_progress(cx);
     }
 
     /// Acts on the changes of member records since the last call.
@@ -306,7 +306,7 @@ impl Scope {
         self.placement.mark_held_for_node(&mut self.table);
         if !changed.is_empty() {
             self.placement.place_all(&mut self.table, &self.roster, changed, self.runner.has_deferred(&self.roster));
-            self.runner().mark_declined_without_owner();
+            self.runner().kinds().mark_declined_without_owner();
         }
         cx.output(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.
@@ -337,7 +337,7 @@ impl Scope {
     /// Sends what has been held back to be batched. Call before packets go out.
     pub(crate) fn flush(&mut self, cx: &mut Context) {
         self.delivery().send_removals(cx);
-        self.runner().begin_claim_delay(cx);
+        self.runner().claims().begin_claim_delay(cx);
         self.durability().into_iter().for_each(|mut it| it.flush(cx));
     }
 
@@ -345,7 +345,7 @@ impl Scope {
     pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
         self.send_member_record(cx, member);
         self.syncer().exchange_status(cx, member);
-        self.runner().member_up(cx, member);
+        self.runner().permissions().member_up(cx, member);
         if cx.is_small() {
             self.syncer().pull_soon(cx, member.instance);
         }

@@ -254,10 +254,11 @@ impl Leaving {
         if self.is_forced {
             return;
         }
-        let was_waiting = self.stopped.is_some() && in_any_scope(cx, scopes, |it, _| it.runner().has_waiting_stops());
+        let was_waiting =
+            self.stopped.is_some() && in_any_scope(cx, scopes, |it, _| it.runner().stops().has_waiting_stops());
         if is_late {
             self.is_forced = true;
-            scopes.values_mut().for_each(|scope| scope.runner().force_stops(cx));
+            scopes.values_mut().for_each(|scope| scope.runner().stops().force_stops(cx));
         }
         match &mut self.stopped {
             Some(_) if was_waiting && is_late => self.stop_all(cx, scopes),
@@ -372,7 +373,7 @@ impl Farewell {
         let (mut lost_states, mut unsaved) = (Vec::new(), Vec::new());
         for scope in scopes.values_mut() {
             lost_states.extend(scope.transfers().abandon_states(cx));
-            unsaved.extend(scope.runner().take_unsaved());
+            unsaved.extend(scope.runner().stops().take_unsaved());
             let children = scope.last_copies();
             if children > 0 {
                 line!(

@@ -96,7 +96,7 @@ impl Scope {
             ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, (sender, token), &key, report),
             ScopeMessage::Wanted(key, level) => {
                 self.waiters.demand_mut().add_wanted(cx.now(), &mut self.table, &key, level);
-                self.runner().tell_caller(cx, from, &key);
+                self.runner().claims().tell_caller(cx, from, &key);
             }
         }
     }
@@ -125,7 +125,7 @@ impl Scope {
         }
         if !cx.lacks(Rule::AnswersCarryLife) {
             if answer.fate == Fate::Replaced {
-                self.runner().void_free(from, answer);
+                self.runner().permissions().void_free(from, answer);
                 return self.reconcile_dirty(cx);
             }
             self.writer().merge_answer(cx, answer);
@@ -169,7 +169,7 @@ impl Scope {
                 (false, None, _) if self.table.owned(&key).is_some() => {}
                 (false, ..) => self.owned_removed(cx, &key, &record),
                 // The peer has dropped this node's own records, so they are written again.
-                (true, Some(child), _) => self.runner().reassert_claim(cx, child),
+                (true, Some(child), _) => self.runner().claims().reassert_claim(cx, child),
                 (true, None, Owned::Member(member)) => {
                     self.roster.write_me(cx, &mut self.table, MemberRecord::clone(member))
                 }

@@ -1,8 +1,10 @@
 //! Starts, stops and restarts the children of this node.
 //!
-//! `reconcile` decides what should happen to a child. A start needs the permission of every member (`asking`, `answering`) and a slot of
-//! the budget (`start_slots`). `supervision` then follows the run until it ends. Nothing here spawns a task: starts and stops are outputs,
-//! and their results come back as `ChildEvent`s.
+//! [`Runner`] decides what should happen to a child (`reconcile`), and follows its run until it ends (`supervision`). It uses four narrower
+//! views, none of which can call back: [`Permissions`], [`Stops`], [`Kinds`] and [`Claims`]. A file has one subject, with what the runner
+//! does about it first, and then the methods of the view.
+//!
+//! Nothing here spawns a task: starts and stops are outputs, and their results come back as `ChildEvent`s.
 
 use super::delivery::{Delivery, DeliveryState};
 use super::desired::{Declarations, Writer};
@@ -17,38 +19,29 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::{RunId, RunTable, Time};
 use crate::spec::Kind;
 
-mod answering;
-mod ask_queue;
-mod asking;
 mod claims;
 mod fitness;
-mod grace;
-mod idle;
-mod leaving;
-mod limits;
 mod operator;
-mod paced_stops;
-mod prepare;
-mod progress;
+mod permission;
 mod reconcile;
 mod restarts;
-mod start_slots;
 mod start_wait;
+mod stops;
 mod store_requests;
 mod supervision;
 #[cfg(test)]
 mod tests;
 
-use ask_queue::AskQueue;
 use claims::DelayedClaims;
 use fitness::Fitness;
-use grace::Graces;
-use limits::Limits;
 use operator::UnplacedSince;
-use paced_stops::PacedStops;
-use prepare::Preparations;
-use progress::Progress;
-use start_slots::SlotQueues;
+use permission::ask_queue::AskQueue;
+use permission::prepare::Preparations;
+use permission::progress::Progress;
+use permission::start_slots::SlotQueues;
+use stops::grace::Graces;
+use stops::limits::Limits;
+use stops::paced_stops::PacedStops;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -88,7 +81,8 @@ impl RunnerState {
     }
 }
 
-/// [`RunnerState`] with the parts that it uses.
+/// Decides what happens to each child, and follows its run. It borrows the most, because the end of a run can remove its child, which takes a
+/// [`Writer`], and can begin the next round within the same input.
 pub(crate) struct Runner<'a> {
     pub(super) state: &'a mut RunnerState,
     pub(super) store: Option<&'a mut StoreState>,
@@ -102,7 +96,62 @@ pub(crate) struct Runner<'a> {
     pub(super) delivery: &'a mut DeliveryState,
 }
 
+/// Asks members for the permission to start, paces those rounds, and holds their start slots. It starts nothing itself.
+pub(crate) struct Permissions<'a> {
+    state: &'a mut RunnerState,
+    table: &'a mut Table,
+    roster: &'a Roster,
+    states: &'a mut States,
+    waiters: &'a mut Waiters,
+    delivery: &'a mut DeliveryState,
+}
+
+/// Decides when a run may be stopped: after its work, in its turn, or to keep a kind within its limit. It stops nothing itself.
+pub(crate) struct Stops<'a> {
+    state: &'a mut RunnerState,
+    table: &'a mut Table,
+    store: Option<&'a mut StoreState>,
+    sync: &'a SyncState,
+    waiters: &'a mut Waiters,
+}
+
+/// Knows which kinds this node can run, and declines children that have no run here.
+pub(crate) struct Kinds<'a> {
+    state: &'a mut RunnerState,
+    table: &'a mut Table,
+    roster: &'a Roster,
+    placement: &'a mut Placement,
+    store: Option<&'a mut StoreState>,
+    waiters: &'a mut Waiters,
+}
+
+/// Writes and publishes this node's claims.
+pub(crate) struct Claims<'a> {
+    state: &'a mut RunnerState,
+    table: &'a mut Table,
+    waiters: &'a mut Waiters,
+}
+
 impl Runner<'_> {
+    pub(crate) fn permissions(&mut self) -> Permissions<'_> {
+        let Runner { state, table, roster, states, waiters, delivery, .. } = self;
+        Permissions { state, table, roster, states, waiters, delivery }
+    }
+
+    pub(crate) fn stops(&mut self) -> Stops<'_> {
+        let Runner { state, table, store, sync, waiters, .. } = self;
+        Stops { state, table, store: store.as_deref_mut(), sync, waiters }
+    }
+
+    pub(crate) fn kinds(&mut self) -> Kinds<'_> {
+        let Runner { state, table, roster, placement, store, waiters, .. } = self;
+        Kinds { state, table, roster, placement, store: store.as_deref_mut(), waiters }
+    }
+
+    pub(crate) fn claims(&mut self) -> Claims<'_> {
+        Claims { state: self.state, table: self.table, waiters: self.waiters }
+    }
+
     fn owners(&self) -> Owners<'_> {
         self.placement.owners(self.table, self.roster)
     }
@@ -117,6 +166,28 @@ impl Runner<'_> {
 
     fn writer(&mut self) -> Writer<'_> {
         with_writer!(self, Writer {})
+    }
+}
+
+impl Permissions<'_> {
+    fn delivery(&mut self) -> Delivery<'_> {
+        Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
+    }
+}
+
+impl Stops<'_> {
+    fn claims(&mut self) -> Claims<'_> {
+        Claims { state: self.state, table: self.table, waiters: self.waiters }
+    }
+}
+
+impl Kinds<'_> {
+    fn claims(&mut self) -> Claims<'_> {
+        Claims { state: self.state, table: self.table, waiters: self.waiters }
+    }
+
+    fn owners(&self) -> Owners<'_> {
+        self.placement.owners(self.table, self.roster)
     }
 
     fn place(&mut self, key: &ChildKey) {

@@ -44,9 +44,9 @@ impl Scope {
             }
             ScopeTimer::AskTick => self.runner().end_ask_tick(cx),
             ScopeTimer::Backoff(key, run) => self.runner().end_backoff(cx, &key, run),
-            ScopeTimer::StartClaims => self.runner().publish_start_claims(cx),
-            ScopeTimer::StopClaims => self.runner().publish_stop_claims(cx),
-            ScopeTimer::Progress => self.runner().report_progress(cx),
+            ScopeTimer::StartClaims => self.runner().claims().publish_start_claims(cx),
+            ScopeTimer::StopClaims => self.runner().claims().publish_stop_claims(cx),
+            ScopeTimer::Progress => self.runner().permissions().report_progress(cx),
             ScopeTimer::Transfers => self.runner().check_transfers(cx),
             ScopeTimer::Search(token) => self.api().retry_search(cx, token),
             ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
@@ -67,7 +67,7 @@ impl Scope {
         self.waiters.demand_mut().expire(cx.now());
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
-        self.runner().continue_trials();
+        self.runner().kinds().continue_trials();
         self.runner().remove_unreadable(cx);
         self.durability().into_iter().for_each(|mut it| it.release_restored_locks(cx));
         self.reconcile_dirty(cx);

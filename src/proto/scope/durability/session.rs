@@ -214,7 +214,9 @@ impl Durability<'_> {
                 Grant::Token(token) => self.store.lease.note_token(token),
                 Grant::HeldBy(session) => {
                     let holder = self.store.lease.peer(session).filter(|_| is_slow).map(|holder| holder.name.clone());
-                    holder.into_iter().for_each(|it| self.runner().note_wait(cx, &change.key, WaitingFor::Lock(it)));
+                    holder
+                        .into_iter()
+                        .for_each(|it| self.runner().claims().note_wait(cx, &change.key, WaitingFor::Lock(it)));
                 }
                 // The answer to a write says what has become of the child.
                 Grant::Over => self.store.journal.mark(&change.key, None),

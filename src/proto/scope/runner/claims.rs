@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Runner;
+use super::{Claims, Runner};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey, Record};
 use crate::proto::scope::table::WaitingFor;
@@ -36,6 +36,39 @@ pub(super) struct DelayedClaims {
 }
 
 impl Runner<'_> {
+    /// Handles a new claim of another member. The child is marked only if the claim can matter to this node.
+    pub(crate) fn claim_merged(
+        &mut self,
+        cx: &Context,
+        key: &OwnedKey,
+        record: &Record<Owned>,
+        old: Option<&Record<Owned>>,
+    ) {
+        let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
+        // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
+        let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
+        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
+        if had_run && !claim.is_live() {
+            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
+        }
+        if !self.writer().claim_changed(cx, key, child, claim)
+            && (self.waiters.is_awaited(child)
+                || self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers)
+                || self.delivery.is_sending(child)
+                || !self.table.is_idle(child)
+                || self.state.has_deferred(self.roster) && self.table.is_owner(child)
+                || self.placement.follows(child)
+                || self.states.contains(child))
+        {
+            self.table.mark(child);
+        }
+        if claim.state == ClaimState::Running {
+            self.kinds().note_running_elsewhere(cx.now(), child);
+        }
+    }
+}
+
+impl Claims<'_> {
     /// Writes this node's claim on an active child.
     pub(super) fn write_claim(&mut self, cx: &mut Context, key: &ChildKey, state: ClaimState) {
         let Some(run) = self.table.run(key) else { return };
@@ -161,37 +194,6 @@ impl Runner<'_> {
             if let Some(record) = self.table.claim(&key, me).filter(|record| record.dot == dot) {
                 cx.publish(self.table.scope(), ScopeMessage::PutOwned(OwnedKey::claim(&key, me), record.clone()));
             }
-        }
-    }
-
-    /// Handles a new claim of another member. The child is marked only if the claim can matter to this node.
-    pub(crate) fn claim_merged(
-        &mut self,
-        cx: &Context,
-        key: &OwnedKey,
-        record: &Record<Owned>,
-        old: Option<&Record<Owned>>,
-    ) {
-        let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
-        // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
-        let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
-        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
-        if had_run && !claim.is_live() {
-            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
-        }
-        if !self.writer().claim_changed(cx, key, child, claim)
-            && (self.waiters.is_awaited(child)
-                || self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers)
-                || self.delivery.is_sending(child)
-                || !self.table.is_idle(child)
-                || self.state.has_deferred(self.roster) && self.table.is_owner(child)
-                || self.placement.follows(child)
-                || self.states.contains(child))
-        {
-            self.table.mark(child);
-        }
-        if claim.state == ClaimState::Running {
-            self.note_running_elsewhere(cx.now(), child);
         }
     }
 }

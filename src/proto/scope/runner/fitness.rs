@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::supervision::start_error;
-use super::{Runner, RunnerState};
+use super::{Kinds, Runner, RunnerState};
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -137,6 +137,135 @@ fn is_of_kind(entry: &Entry, kind: &Kind) -> bool {
 }
 
 impl Runner<'_> {
+    /// Records a failed start, and declines the child if another member should try it. Returns whether it has.
+    pub(super) fn decline_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(run) = self.table.run_mut(key) else { return false };
+        let (spec, version, restarts) = (run.spec().clone(), run.version(), run.restarts());
+        let history = run.history();
+        history.failed_starts = history.failed_starts.saturating_add(1);
+        // With more failures than restarts, it has never been up here.
+        let (failures, was_up) = (history.failed_starts, history.failed_starts <= restarts);
+        // The members say whether their store fails, so no child has to move to find that out.
+        if self.kinds().is_store_failing_for(&spec.kind) {
+            return self.decline_if_unfit(cx, key);
+        }
+        let health = self.state.fitness.of(&spec.kind);
+        if !health.faulty.contains(key) {
+            health.failures = health.failures.saturating_add(1);
+            health.failing_since.get_or_insert(cx.now());
+        }
+        if cx.lacks(Rule::FailingIsDeclined) || spec.restart == Restart::Temporary {
+            return false;
+        }
+        self.decline_if_broken(cx, &spec.kind, Some(key));
+        if self.table.run(key).is_none() {
+            return true;
+        }
+        let is_declined = failures >= FAILURES_MAX
+            && !was_up
+            && !self.kinds().has_failed_elsewhere(cx, key, version)
+            && (self.state.fitness.of(&spec.kind).declined.len() < PROBES_MAX
+                || self.kinds().others_run(cx.now(), &spec.kind))
+            && self.owners().has_other_owner(key, &spec, version);
+        if is_declined {
+            self.decline_failing(cx, key, None);
+        }
+        is_declined
+    }
+
+    /// Declines the children that back off here only because no other member could take them before.
+    pub(crate) fn recheck_broken_kinds(&mut self, cx: &mut Context) {
+        if std::mem::take(&mut self.state.fitness.needs_recheck) && !cx.lacks(Rule::FailingIsDeclined) {
+            for kind in self.state.fitness.kinds_where(|health| health.broken.is_some()) {
+                self.decline_if_broken(cx, &kind, None);
+            }
+        }
+    }
+
+    /// If starts of a kind fail here while other members run it, this node is at fault. It then declines the children that back off,
+    /// and the one whose start has just `failed`.
+    fn decline_if_broken(&mut self, cx: &mut Context, kind: &Kind, failed: Option<&ChildKey>) {
+        let was_broken = self.state.fitness.of(kind).broken.is_some();
+        if !was_broken && !self.kinds().fails_only_here(cx, kind) {
+            return;
+        }
+        let mut failing: Vec<ChildKey> = failed.cloned().into_iter().collect();
+        // Children of a broken kind that still back off here had nowhere to go. Another failure does not change that.
+        if !was_broken || failed.is_none() {
+            let unstable = self.table.unstable().into_iter();
+            let is_failing =
+                |key: &ChildKey| self.table.run(key).is_some_and(|it| it.spec().kind == *kind && it.is_failing());
+            failing.extend(unstable.filter(is_failing));
+        }
+        if !was_broken {
+            self.report_failing_starts(cx, kind, &failing);
+        }
+        failing.iter().for_each(|key| _ = self.decline_of_broken(cx, key));
+    }
+
+    /// Declines a child that has no run at the moment and whose kind is broken, if it has somewhere to go. Returns whether it has.
+    fn decline_of_broken(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
+        let Some((spec, version)) = run.map(|run| (run.spec().clone(), run.version())) else { return false };
+        if !self.kinds().has_fitter_owner(key, &spec, version) {
+            return false;
+        }
+        let broken = self.state.fitness.kinds.get(&spec.kind).and_then(|health| health.broken.as_ref());
+        self.decline_failing(cx, key, broken.filter(|it| it.cause == Cause::Store).map(|it| it.error.clone()));
+        true
+    }
+
+    /// Declines a child that has failed here, with this error or else its own.
+    fn decline_failing(&mut self, cx: &mut Context, key: &ChildKey, error: Option<Arc<str>>) {
+        let Some(run) = self.table.run(key) else { return };
+        cx.count().failing_declined += 1;
+        self.decline_for_now(cx, key, error.unwrap_or_else(|| start_error(run.last_error())));
+    }
+
+    fn report_failing_starts(&mut self, cx: &mut Context, kind: &Kind, failing: &[ChildKey]) {
+        let error = failing.iter().rev().find_map(|key| self.table.run(key)?.last_error().cloned());
+        let error = error.unwrap_or_else(|| Arc::from("its starts fail"));
+        line!(
+            SCOPE,
+            [scope = self.table.scope_name(), kind, error],
+            warn!(
+                scope = &*scope, %kind, %error,
+                "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
+            )
+        );
+        let cause = Cause::Starts { next_trial: cx.now() + TRIAL_PAUSE.min, pause: TRIAL_PAUSE.nth(1) };
+        self.mark_broken(cx, kind, Broken { error, cause });
+    }
+
+    fn mark_broken(&mut self, cx: &mut Context, kind: &Kind, broken: Broken) {
+        let health = self.state.fitness.of(kind);
+        (health.is_proven, health.tried) = (false, Vec::new());
+        health.faulty.clear();
+        health.broken = Some(broken);
+        // Children that have not been stopped for this node yet stay where they run.
+        for key in self.table.waiting() {
+            if self.table.record(&key).is_some_and(|record| record.value.spec.kind == *kind) {
+                self.stop_waiting(cx, &key);
+                self.table.mark(&key);
+            }
+        }
+    }
+
+    /// Whether this node may leave a child that it owns on another member.
+    pub(super) fn may_defer(&self, spec: &Spec) -> bool {
+        spec.restart == Restart::Temporary
+            || !self.state.fitness.is_proven(&spec.kind)
+            || self.state.fitness.store.has_deferred
+    }
+
+    /// Whether a child waits for its next start here, and none of its kind has been up here.
+    pub(super) fn would_fail_again(&self, key: &ChildKey) -> bool {
+        let run = self.table.run(key).filter(|run| run.phase().is_waiting());
+        run.is_some_and(|run| !self.state.fitness.is_proven(&run.spec().kind))
+    }
+}
+
+impl Kinds<'_> {
     /// Decides what to do with an idle child that this node owns.
     pub(super) fn course(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot) -> Course {
         let doubts_store = self.doubts_store_for(cx, &spec.kind);
@@ -276,41 +405,6 @@ impl Runner<'_> {
         }
     }
 
-    /// Records a failed start, and declines the child if another member should try it. Returns whether it has.
-    pub(super) fn decline_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let Some(run) = self.table.run_mut(key) else { return false };
-        let (spec, version, restarts) = (run.spec().clone(), run.version(), run.restarts());
-        let history = run.history();
-        history.failed_starts = history.failed_starts.saturating_add(1);
-        // With more failures than restarts, it has never been up here.
-        let (failures, was_up) = (history.failed_starts, history.failed_starts <= restarts);
-        // The members say whether their store fails, so no child has to move to find that out.
-        if self.is_store_failing_for(&spec.kind) {
-            return self.decline_if_unfit(cx, key);
-        }
-        let health = self.state.fitness.of(&spec.kind);
-        if !health.faulty.contains(key) {
-            health.failures = health.failures.saturating_add(1);
-            health.failing_since.get_or_insert(cx.now());
-        }
-        if cx.lacks(Rule::FailingIsDeclined) || spec.restart == Restart::Temporary {
-            return false;
-        }
-        self.decline_if_broken(cx, &spec.kind, Some(key));
-        if self.table.run(key).is_none() {
-            return true;
-        }
-        let is_declined = failures >= FAILURES_MAX
-            && !was_up
-            && !self.has_failed_elsewhere(cx, key, version)
-            && (self.state.fitness.of(&spec.kind).declined.len() < PROBES_MAX || self.others_run(cx.now(), &spec.kind))
-            && self.owners().has_other_owner(key, &spec, version);
-        if is_declined {
-            self.decline_failing(cx, key, None);
-        }
-        is_declined
-    }
-
     /// Whether another member has declined a child after trying it. A decline without a try says more about that member.
     fn has_failed_elsewhere(&self, cx: &Context, key: &ChildKey, version: Dot) -> bool {
         let has_failed = |it: &Claim| it.state == ClaimState::Declined && it.version == version && it.restarts > 0;
@@ -347,52 +441,6 @@ impl Runner<'_> {
         }
     }
 
-    /// Declines the children that back off here only because no other member could take them before.
-    pub(crate) fn recheck_broken_kinds(&mut self, cx: &mut Context) {
-        if std::mem::take(&mut self.state.fitness.needs_recheck) && !cx.lacks(Rule::FailingIsDeclined) {
-            for kind in self.state.fitness.kinds_where(|health| health.broken.is_some()) {
-                self.decline_if_broken(cx, &kind, None);
-            }
-        }
-    }
-
-    /// If starts of a kind fail here while other members run it, this node is at fault. It then declines the children that back off,
-    /// and the one whose start has just `failed`.
-    fn decline_if_broken(&mut self, cx: &mut Context, kind: &Kind, failed: Option<&ChildKey>) {
-        let was_broken = self.state.fitness.of(kind).broken.is_some();
-        if !was_broken && !self.fails_only_here(cx, kind) {
-            return;
-        }
-        let mut failing: Vec<ChildKey> = failed.cloned().into_iter().collect();
-        // Children of a broken kind that still back off here had nowhere to go. Another failure does not change that.
-        if !was_broken || failed.is_none() {
-            let unstable = self.table.unstable().into_iter();
-            let is_failing =
-                |key: &ChildKey| self.table.run(key).is_some_and(|it| it.spec().kind == *kind && it.is_failing());
-            failing.extend(unstable.filter(is_failing));
-        }
-        if !was_broken {
-            self.report_failing_starts(cx, kind, &failing);
-        }
-        failing.iter().for_each(|key| _ = self.decline_of_broken(cx, key));
-    }
-
-    /// Declines a child that has no run at the moment and whose kind is broken, if it has somewhere to go. Returns whether it has.
-    fn decline_of_broken(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
-        let Some(run) = run.filter(|run| self.has_fitter_owner(key, run.spec(), run.version())) else { return false };
-        let broken = self.state.fitness.kinds.get(&run.spec().kind).and_then(|health| health.broken.as_ref());
-        self.decline_failing(cx, key, broken.filter(|it| it.cause == Cause::Store).map(|it| it.error.clone()));
-        true
-    }
-
-    /// Declines a child that has failed here, with this error or else its own.
-    fn decline_failing(&mut self, cx: &mut Context, key: &ChildKey, error: Option<Arc<str>>) {
-        let Some(run) = self.table.run(key) else { return };
-        cx.count().failing_declined += 1;
-        self.decline_for_now(cx, key, error.unwrap_or_else(|| start_error(run.last_error())));
-    }
-
     /// Whether starts of a kind fail here, none of it runs here, and another member runs some.
     fn fails_only_here(&mut self, cx: &Context, kind: &Kind) -> bool {
         let health = self.state.fitness.of(kind);
@@ -407,47 +455,5 @@ impl Runner<'_> {
             self.state.fitness.of(kind).failing_since = Some(cx.now());
         }
         !runs_here
-    }
-
-    fn report_failing_starts(&mut self, cx: &mut Context, kind: &Kind, failing: &[ChildKey]) {
-        let error = failing.iter().rev().find_map(|key| self.table.run(key)?.last_error().cloned());
-        let error = error.unwrap_or_else(|| Arc::from("its starts fail"));
-        line!(
-            SCOPE,
-            [scope = self.table.scope_name(), kind, error],
-            warn!(
-                scope = &*scope, %kind, %error,
-                "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
-            )
-        );
-        let cause = Cause::Starts { next_trial: cx.now() + TRIAL_PAUSE.min, pause: TRIAL_PAUSE.nth(1) };
-        self.mark_broken(cx, kind, Broken { error, cause });
-    }
-
-    fn mark_broken(&mut self, cx: &mut Context, kind: &Kind, broken: Broken) {
-        let health = self.state.fitness.of(kind);
-        (health.is_proven, health.tried) = (false, Vec::new());
-        health.faulty.clear();
-        health.broken = Some(broken);
-        // Children that have not been stopped for this node yet stay where they run.
-        for key in self.table.waiting() {
-            if self.table.record(&key).is_some_and(|record| record.value.spec.kind == *kind) {
-                self.stop_waiting(cx, &key);
-                self.table.mark(&key);
-            }
-        }
-    }
-
-    /// Whether this node may leave a child that it owns on another member.
-    pub(super) fn may_defer(&self, spec: &Spec) -> bool {
-        spec.restart == Restart::Temporary
-            || !self.state.fitness.is_proven(&spec.kind)
-            || self.state.fitness.store.has_deferred
-    }
-
-    /// Whether a child waits for its next start here, and none of its kind has been up here.
-    pub(super) fn would_fail_again(&self, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.phase().is_waiting());
-        run.is_some_and(|run| !self.state.fitness.is_proven(&run.spec().kind))
     }
 }

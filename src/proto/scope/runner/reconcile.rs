@@ -100,24 +100,24 @@ impl Runner<'_> {
     /// Brings the local state of a child in line with its record and its owner.
     pub(crate) fn reconcile(&mut self, cx: &mut Context, key: &ChildKey) {
         self.transfers().drop_outdated_state(cx, key);
-        self.update_parking(cx, key);
+        self.permissions().update_parking(cx, key);
         self.placement.update_hold(cx, self.table, self.roster, key);
         let Some((child, record)) = self.table.entry(key).and_then(|it| Some((it.child()?, it.record()))) else {
             return;
         };
         let (action, is_idle) = (self.decide(cx, key, child, record), matches!(child.local(), Local::Idle(_)));
         if let Some(version) = record.map(|record| record.dot).filter(|_| is_idle && self.sync.is_settled()) {
-            self.withdraw_stale_decline(cx, key, Some(version));
-            self.drop_prepared_unless_for(cx, key, version);
+            self.kinds().withdraw_stale_decline(cx, key, Some(version));
+            self.permissions().drop_prepared_unless_for(cx, key, version);
         }
         self.state.unplaced_since.set(cx.now(), key, matches!(action, Action::Yield(Yield::Unplaced)));
         match action {
             Action::Wait => {}
             Action::Forget if is_idle => {
-                self.drop_prepared(cx, key);
+                self.permissions().drop_prepared(cx, key);
                 self.table.remove_child(key);
                 self.placement.forget_staying(key);
-                self.withdraw_stale_decline(cx, key, None);
+                self.kinds().withdraw_stale_decline(cx, key, None);
             }
             Action::Forget => {
                 self.stop_waiting(cx, key);
@@ -128,12 +128,12 @@ impl Runner<'_> {
                     self.placement.note_staying(self.table, key);
                 }
                 if is_idle {
-                    self.drop_prepared(cx, key)
+                    self.permissions().drop_prepared(cx, key)
                 } else {
                     self.stop_waiting(cx, key)
                 }
                 if is_idle && reason == Yield::Unplaced {
-                    self.withdraw_last_decline(cx, key);
+                    self.kinds().withdraw_last_decline(cx, key);
                 }
             }
             Action::TakeOver if self.state.preparations.is_decoding(key) => {}
@@ -147,7 +147,7 @@ impl Runner<'_> {
             Action::Stop(reason) => self.stop_run(cx, key, reason),
             Action::Adopt(version) => {
                 self.table.run_mut(key).into_iter().for_each(|run| run.adopt(version));
-                self.reassert_claim(cx, key);
+                self.claims().reassert_claim(cx, key);
                 self.table.mark(key);
             }
             Action::Run => {
@@ -159,7 +159,7 @@ impl Runner<'_> {
 
     fn take_over_or_decline(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some((version, spec)) = self.table.record(key).map(|it| (it.dot, it.value.spec.clone())) else { return };
-        match self.course(cx, key, &spec, version) {
+        match self.kinds().course(cx, key, &spec, version) {
             Course::Take => self.prepare(cx, key, version, &spec),
             Course::Defer => {}
             Course::Decline(error) => {
@@ -227,7 +227,7 @@ impl Runner<'_> {
                 [id = key.id().clone()],
                 error!(child = %Escaped(&id), "bug: the audit found a child in a wrong state and repaired it; report it")
             );
-            self.place(key);
+            self.placement.place(self.table, self.roster, key);
             self.table.mark(key);
         }
     }

@@ -78,9 +78,9 @@ impl Runner<'_> {
         }
         if !run.phase().is_waiting() {
             self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
-            self.write_claim(cx, key, ClaimState::Backoff);
+            self.claims().write_claim(cx, key, ClaimState::Backoff);
         }
-        self.wait_for_slot(cx, key);
+        self.permissions().wait_for_slot(cx, key);
     }
 
     pub(super) fn back_off(&mut self, cx: &mut Context, key: &ChildKey) {
@@ -97,7 +97,7 @@ impl Runner<'_> {
         self.table.set_phase(key, Phase::Waiting(Wait::Backoff), cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
         cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
-        self.write_claim(cx, key, ClaimState::Backoff);
+        self.claims().write_claim(cx, key, ClaimState::Backoff);
         self.vacate_room(cx, key);
     }
 

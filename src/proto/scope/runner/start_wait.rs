@@ -2,7 +2,7 @@
 //!
 //! The permission expires with the answers that gave it. After a longer wait the start asks again, and keeps what it has waited for.
 
-use super::Runner;
+use super::{Claims, Permissions, Runner};
 use crate::proto::Time;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
@@ -10,39 +10,11 @@ use crate::proto::scope::table::{Phase, Run, StartWait, Wait, WaitingFor};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
-    /// Makes a start wait. One that has waited before keeps its start reason.
-    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: Wait) {
-        self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
-        let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
-        let wait = StartWait { reason: reason.clone(), previous: None, published: None, permission: None };
-        run.history().start_wait = Some(Box::new(wait));
-        if self.table.claim(key, self.table.me()).is_some() {
-            self.write_claim(cx, key, ClaimState::Backoff);
-        }
-    }
-
-    /// Publishes what a start waits for.
-    pub(crate) fn note_wait(&mut self, cx: &mut Context, key: &ChildKey, what: WaitingFor) {
-        let wait = self.table.run_mut(key).and_then(Run::start_wait_mut);
-        if let Some(wait) = wait.filter(|wait| wait.published.as_ref() != Some(&what)) {
-            wait.published = Some(what);
-            self.write_claim(cx, key, ClaimState::Backoff);
-        }
-    }
-
     /// Returns the start reason of a run that has waited. Another node may have run the child meanwhile.
     pub(super) fn reason_after_wait(&self, key: &ChildKey) -> Option<StartReason> {
         let wait = self.table.run(key)?.start_wait()?;
         let is_outdated = wait.previous.is_some() || wait.reason == StartReason::FirstKnown;
         Some(if is_outdated { self.start_reason(key) } else { wait.reason.clone() })
-    }
-
-    /// Lets the permissions of all waiting starts expire now.
-    pub(super) fn expire_permissions(&mut self) {
-        for key in self.table.unstable() {
-            let permission = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut());
-            permission.into_iter().for_each(|permission| permission.until = Time::ZERO);
-        }
     }
 
     /// Begins a new round for a start whose permission has expired. Returns whether it has.
@@ -64,7 +36,7 @@ impl Runner<'_> {
 
     /// Gives up the claim, the lock and the room of a run that will not start.
     pub(super) fn release_run(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
-        self.release_claim(cx, key);
+        self.claims().release_claim(cx, key);
         self.release_in_store(cx, key);
         self.release_room(cx, key, run);
     }
@@ -79,6 +51,38 @@ impl Runner<'_> {
             self.end_backoff(cx, key, run.id());
         } else {
             self.end_run(cx, key);
+        }
+    }
+}
+
+impl Claims<'_> {
+    /// Makes a start wait. One that has waited before keeps its start reason.
+    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: Wait) {
+        self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
+        let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
+        let wait = StartWait { reason: reason.clone(), previous: None, published: None, permission: None };
+        run.history().start_wait = Some(Box::new(wait));
+        if self.table.claim(key, self.table.me()).is_some() {
+            self.write_claim(cx, key, ClaimState::Backoff);
+        }
+    }
+
+    /// Publishes what a start waits for.
+    pub(crate) fn note_wait(&mut self, cx: &mut Context, key: &ChildKey, what: WaitingFor) {
+        let wait = self.table.run_mut(key).and_then(Run::start_wait_mut);
+        if let Some(wait) = wait.filter(|wait| wait.published.as_ref() != Some(&what)) {
+            wait.published = Some(what);
+            self.write_claim(cx, key, ClaimState::Backoff);
+        }
+    }
+}
+
+impl Permissions<'_> {
+    /// Lets the permissions of all waiting starts expire now.
+    pub(super) fn expire_permissions(&mut self) {
+        for key in self.table.unstable() {
+            let permission = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut());
+            permission.into_iter().for_each(|permission| permission.until = Time::ZERO);
         }
     }
 }

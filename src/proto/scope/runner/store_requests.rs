@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::Runner;
+use super::{Runner, Stops};
 use crate::error::{LoadError, SaveError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
@@ -28,7 +28,7 @@ impl Runner<'_> {
         if may_start {
             store.journal.forget_runner(key);
         } else {
-            self.begin_wait(cx, key, reason, Wait::Store);
+            self.claims().begin_wait(cx, key, reason, Wait::Store);
         }
         !may_start
     }
@@ -121,25 +121,13 @@ impl Runner<'_> {
         }
     }
 
-    /// Passes a save or commit of a run to the store.
-    pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
-        let Some(store) = &mut self.store else { return cx.output(action.answer(run, Err(SaveError::NoStore))) };
-        if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal).filter(|_| action.needs_messages()) {
-            return cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
-        }
-        let bytes = (!action.is_bookkeeping()).then(|| action.bytes());
-        if store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), action) {
-            self.save_began(cx, run, bytes);
-        }
-    }
-
     /// Acts on what the loads and saves that have just ended mean for their runs.
     pub(crate) fn handle_findings(&mut self, cx: &mut Context, findings: Findings) {
         if let Some(store) = &mut self.store {
             store.lease.note_token(findings.highest_token);
             findings.over.iter().for_each(|key| store.journal.mark(key, None));
         }
-        findings.saves_ended.into_iter().for_each(|(run, is_committed)| self.save_ended(cx, run, is_committed));
+        findings.saves_ended.into_iter().for_each(|(run, is_committed)| self.stops().save_ended(cx, run, is_committed));
         findings.superseded.iter().for_each(|key| self.supersede(cx, key));
         findings.other_kind.iter().for_each(|key| self.remove_other_kind(cx, key));
         self.review_store(cx);
@@ -152,6 +140,20 @@ impl Runner<'_> {
         if self.table.live(key).map(|record| record.dot) == self.table.run(key).map(|run| run.version()) {
             cx.note_loss(self.table.scope(), key.id(), Loss::Child("the saved state belongs to another kind".into()));
             self.writer().remove(cx, key, Some(Notice::Idle));
+        }
+    }
+}
+
+impl Stops<'_> {
+    /// Passes a save or commit of a run to the store.
+    pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
+        let Some(store) = &mut self.store else { return cx.output(action.answer(run, Err(SaveError::NoStore))) };
+        if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal).filter(|_| action.needs_messages()) {
+            return cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
+        }
+        let bytes = (!action.is_bookkeeping()).then(|| action.bytes());
+        if store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), action) {
+            self.save_began(cx, run, bytes);
         }
     }
 }

@@ -46,7 +46,7 @@ impl Runner<'_> {
             return self.writer().remove(cx, key, None);
         }
         let (spec, version) = (record.value.spec.clone(), record.dot);
-        self.end_round(cx, key);
+        self.permissions().end_round(cx, key);
         let reason = self.start_reason(key);
         let Some(round) = self.table.round_mut(key) else { return };
         let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
@@ -83,7 +83,7 @@ impl Runner<'_> {
         reason: StartReason,
         permission: Option<Permission>,
     ) {
-        if self.waits_for_room(cx, key, &reason) || self.waits_for_store(cx, key, &reason) {
+        if self.stops().waits_for_room(cx, key, &reason) || self.waits_for_store(cx, key, &reason) {
             if let Some(wait) = self.table.run_mut(key).and_then(Run::start_wait_mut) {
                 wait.permission = permission;
             }
@@ -91,7 +91,7 @@ impl Runner<'_> {
         }
         let Some(record) = self.table.record(key) else { return };
         let (version, last) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
-        let prepared = self.take_prepared(cx, key, version);
+        let prepared = self.permissions().take_prepared(cx, key, version);
         let Some(run) = self.table.run_mut(key) else { return };
         let waited_for = run.start_wait().and_then(|wait| match &wait.published {
             Some(WaitingFor::Lock(holder)) => Some(holder.clone()),
@@ -114,8 +114,8 @@ impl Runner<'_> {
         let scope = self.table.scope();
         let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
-        self.write_claim(cx, key, ClaimState::Starting);
-        permission.iter().for_each(|permission| self.report_unconfirmed(cx, key, &permission.silent));
+        self.claims().write_claim(cx, key, ClaimState::Starting);
+        permission.iter().for_each(|permission| self.permissions().report_unconfirmed(cx, key, &permission.silent));
     }
 
     /// Tells a run to stop, unless it is stopping: then it no longer waits for its save. One that waits for a restart ends at once.
@@ -133,18 +133,19 @@ impl Runner<'_> {
     ) {
         self.transfers().note_survivor(cx, key);
         let Some(run) = self.table.run(key) else { return };
+        let id = run.id();
         match run.phase() {
-            Phase::Stopping => self.end_save_wait(cx, run.id()),
+            Phase::Stopping => self.stops().end_save_wait(cx, id),
             Phase::Waiting(_) => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
                 let shutdown = shutdown.unwrap_or(run.spec().shutdown);
-                cx.output(Output::StopChild { run: run.id(), shutdown, reason });
-                self.state.graces.remove(run.id());
+                cx.output(Output::StopChild { run: id, shutdown, reason });
+                self.state.graces.remove(id);
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.release_in_store(cx, key);
                 }
                 self.table.set_phase(key, Phase::Stopping, cx.budget_mut());
-                self.write_claim(cx, key, ClaimState::Stopping);
+                self.claims().write_claim(cx, key, ClaimState::Stopping);
             }
         }
     }
@@ -153,7 +154,7 @@ impl Runner<'_> {
     pub(super) fn end_run(&mut self, cx: &mut Context, key: &ChildKey) {
         let was_stopped = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
         let Some(mut run) = self.table.take_run(key, cx.budget_mut()) else { return };
-        self.release_claim(cx, key);
+        self.claims().release_claim(cx, key);
         self.release_in_store(cx, key);
         if was_stopped {
             let previous = PreviousRun { node: self.table.me(), end: RunEnd::Stopped };
@@ -192,12 +193,14 @@ impl Runner<'_> {
         }
         if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
             store.saves.end_run(run, key);
-            self.end_paced_stop(cx, run, key, matches!(event, ChildEvent::Exited(Outcome::Aborted)));
+            self.stops().end_paced_stop(cx, run, key, matches!(event, ChildEvent::Exited(Outcome::Aborted)));
         }
         match event {
             ChildEvent::Load => self.request_load(cx, key, run),
-            ChildEvent::Save(state) => self.request_save(cx, key, run, Action::Save(state, None)),
-            ChildEvent::Commit(state, exchange) => self.request_save(cx, key, run, Action::Save(state, Some(exchange))),
+            ChildEvent::Save(state) => self.stops().request_save(cx, key, run, Action::Save(state, None)),
+            ChildEvent::Commit(state, exchange) => {
+                self.stops().request_save(cx, key, run, Action::Save(state, Some(exchange)))
+            }
             ChildEvent::Read(number, query) => match &mut self.store {
                 Some(store) => store.reads.push(cx.now(), (run, key), number, *query),
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
@@ -212,7 +215,7 @@ impl Runner<'_> {
             ChildEvent::UsesState => self.transfers().note_stateful(key),
             ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
             ChildEvent::MayIdle => self.table.run_mut(key).into_iter().for_each(Run::note_idle_timeout),
-            ChildEvent::Idle(timeout) => self.handle_idle(cx, key, timeout),
+            ChildEvent::Idle(timeout) => self.stops().handle_idle(cx, key, timeout),
             ChildEvent::Started => self.run_started(cx, key),
             ChildEvent::Declined(error) => {
                 self.state.runs.remove(run);
@@ -239,8 +242,8 @@ impl Runner<'_> {
         run.past_mut().into_iter().for_each(|history| history.failed_starts = 0);
         self.table.set_phase(key, Phase::Running, cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
-        self.write_claim(cx, key, ClaimState::Running);
-        self.kind_works(cx, &spec.kind);
+        self.claims().write_claim(cx, key, ClaimState::Running);
+        self.kinds().kind_works(cx, &spec.kind);
         self.table.mark(key);
     }
 

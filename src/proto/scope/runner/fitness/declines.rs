@@ -9,7 +9,7 @@ use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::runner::Runner;
+use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Loss, Rule};
 use crate::status::Event;
@@ -24,7 +24,7 @@ impl Runner<'_> {
         self.state.fitness.of(&record.value.spec.kind).declined.insert(key.clone());
         match self.table.run(key) {
             Some(_) => self.decline_run(cx, key, error),
-            None => self.decline_idle(cx, key, &error),
+            None => self.kinds().decline_idle(cx, key, &error),
         }
     }
 
@@ -39,7 +39,7 @@ impl Runner<'_> {
         if self.table.run(key).is_some() {
             return self.decline_run(cx, key, error);
         }
-        self.decline_idle(cx, key, &error);
+        self.kinds().decline_idle(cx, key, &error);
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
     }
 
@@ -59,7 +59,7 @@ impl Runner<'_> {
                 self.table.declines(key, record.dot).any(|(instance, _)| instance == self.table.me())
             });
             let is_unplaced = self.table.owner(key).is_none() && !self.table.is_claimed_elsewhere(key);
-            let is_due = cx.now().since(*since) >= UNREADABLE_FOR && self.is_up_to_date(cx);
+            let is_due = cx.now().since(*since) >= UNREADABLE_FOR && self.stops().is_up_to_date(cx);
             if is_declined && is_unplaced && is_due {
                 cx.note_loss(self.table.scope(), key.id(), Loss::Child("no member can read its saved state".into()));
                 self.writer().remove(cx, key, Some(Notice::Idle));
@@ -75,18 +75,20 @@ impl Runner<'_> {
         run.history().last_error = Some(error.clone());
         if run.start_wait().is_some() {
             // A decline that replaces a claim says that a run has ended, and this one has not begun.
-            self.release_claim(cx, key);
+            self.claims().release_claim(cx, key);
         }
-        self.write_claim(cx, key, ClaimState::Declined);
+        self.claims().write_claim(cx, key, ClaimState::Declined);
         if let Some(mut run) = self.table.take_run(key, cx.budget_mut()) {
             let _ = self.state.downtimes.end(run.downtime_mut(), cx.now());
             self.release_in_store(cx, key);
             self.release_room(cx, key, &run);
         }
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
-        self.pass_to_next_owner(cx, key);
+        self.kinds().pass_to_next_owner(cx, key);
     }
+}
 
+impl Kinds<'_> {
     /// Declines a child that is idle here.
     fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         let Some(record) = self.table.record(key) else { return };
@@ -150,7 +152,7 @@ impl Runner<'_> {
     pub(super) fn withdraw_decline(&mut self, cx: &mut Context, key: &ChildKey) {
         self.state.fitness.kinds.values_mut().for_each(|health| _ = health.declined.remove(key));
         if self.table.set_declined(&OwnedKey::claim(key, self.table.me()), false) {
-            self.release_claim(cx, key);
+            self.claims().release_claim(cx, key);
             self.place(key);
         }
     }

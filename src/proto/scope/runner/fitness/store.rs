@@ -10,7 +10,7 @@ use crate::proto::base::backoff::Backoff;
 use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::{Runner, RunnerState};
+use crate::proto::scope::runner::{Kinds, Runner, RunnerState};
 use crate::proto::scope::store::Health;
 use crate::proto::{Rule, Time};
 use crate::spec::{Kind, Restart};
@@ -54,31 +54,6 @@ impl RunnerState {
 }
 
 impl Runner<'_> {
-    fn health(&self) -> Option<&Health> {
-        self.store.as_ref().map(|store| &store.saves.health)
-    }
-
-    pub(super) fn is_store_failing_for(&self, kind: &Kind) -> bool {
-        let is_failing = self.state.is_unfit_for_store() || self.health().is_some_and(Health::has_failure);
-        is_failing && self.roster.kinds().uses_store(kind)
-    }
-
-    /// Whether a child of this kind might not be able to load here now.
-    pub(super) fn doubts_store_for(&self, cx: &Context, kind: &Kind) -> bool {
-        self.health().is_some_and(|health| !health.is_confirmed(cx.now()) || self.state.is_unfit_for_store())
-            && self.roster.kinds().uses_store(kind)
-            && !cx.lacks(Rule::MovesAwaitStore)
-    }
-
-    /// Leaves a child where it is until a request to the store has succeeded.
-    pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
-        self.state.fitness.store.has_deferred = true;
-        if !self.state.is_unfit_for_store() {
-            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now()));
-        }
-        Course::Defer
-    }
-
     /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
     pub(in super::super) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         self.state.is_unfit_for_store()
@@ -89,7 +64,7 @@ impl Runner<'_> {
     /// Acts on a change of this node's requests, or of what the members say about theirs.
     pub(crate) fn review_store(&mut self, cx: &mut Context) {
         if !cx.lacks(Rule::StoreFailuresAreDeclined) {
-            self.update_standing(cx);
+            self.kinds().update_standing(cx);
         }
         if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
             let (error, is_failing) = (error.clone(), healthy_since.is_none());
@@ -98,42 +73,12 @@ impl Runner<'_> {
                 self.give_up_loads(cx, &error);
             }
             self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now() + PROBE_INTERVAL));
-        } else if self.state.fitness.store.has_deferred && self.health().is_some_and(|it| it.is_confirmed(cx.now())) {
+        } else if self.state.fitness.store.has_deferred
+            && self.kinds().health().is_some_and(|it| it.is_confirmed(cx.now()))
+        {
             self.state.fitness.store.has_deferred = false;
             let roster = self.roster;
-            self.mark_deferred(|kind| roster.kinds().uses_store(kind));
-        }
-    }
-
-    fn update_standing(&mut self, cx: &mut Context) {
-        let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
-        let other_works = || self.roster.others().any(|(_, it)| it.is_candidate() && it.is_store_working());
-        let (now, fitness) = (cx.now(), &mut self.state.fitness.store);
-        match (&mut fitness.standing, health.failing()) {
-            (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
-            (Standing::Unfit { healthy_since, period, .. }, _) => {
-                if now.since(*healthy_since.get_or_insert(now)) >= *period || !other_works() {
-                    (fitness.recovered, fitness.standing) = (Some((*period, now)), Standing::Fit);
-                    self.restore_kinds(cx);
-                }
-            }
-            (standing, failing) if failing.is_none() || !other_works() => *standing = Standing::Fit,
-            (Standing::Fit, _) => fitness.standing = Standing::Suspect(now),
-            // A request from before the other member was known to work may have failed in an outage that is over.
-            (Standing::Suspect(since), Some((error, sent))) if now.since(*since) >= GRACE && sent >= *since => {
-                let relapse = fitness.recovered.filter(|(_, at)| now.since(*at) < RELAPSE_WITHIN);
-                let period = relapse.map_or(HEALTHY.min, |(period, _)| HEALTHY.after(period));
-                fitness.standing = Standing::Unfit { error: error.clone(), healthy_since: None, period };
-                line!(
-                    SCOPE,
-                    [scope = self.table.scope_name(), error = error.clone()],
-                    warn!(
-                        scope = &*scope, %error,
-                        "loads and saves fail on this node and not on others, so children that use the store go there; see the error"
-                    )
-                );
-            }
-            (Standing::Suspect(_), _) => {}
+            self.kinds().mark_deferred(|kind| roster.kinds().uses_store(kind));
         }
     }
 
@@ -168,6 +113,65 @@ impl Runner<'_> {
         sort_by(&mut given_up, Ord::cmp);
         if let Some(store) = self.store.as_mut().filter(|_| !given_up.is_empty()) {
             store.saves.fail_loads(cx, |run| given_up.binary_search_by_key(&run, |(run, _)| *run).is_ok(), error);
+        }
+    }
+}
+
+impl Kinds<'_> {
+    fn health(&self) -> Option<&Health> {
+        self.store.as_ref().map(|store| &store.saves.health)
+    }
+
+    pub(super) fn is_store_failing_for(&self, kind: &Kind) -> bool {
+        let is_failing = self.state.is_unfit_for_store() || self.health().is_some_and(Health::has_failure);
+        is_failing && self.roster.kinds().uses_store(kind)
+    }
+
+    /// Whether a child of this kind might not be able to load here now.
+    pub(super) fn doubts_store_for(&self, cx: &Context, kind: &Kind) -> bool {
+        self.health().is_some_and(|health| !health.is_confirmed(cx.now()) || self.state.is_unfit_for_store())
+            && self.roster.kinds().uses_store(kind)
+            && !cx.lacks(Rule::MovesAwaitStore)
+    }
+
+    /// Leaves a child where it is until a request to the store has succeeded.
+    pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
+        self.state.fitness.store.has_deferred = true;
+        if !self.state.is_unfit_for_store() {
+            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now()));
+        }
+        Course::Defer
+    }
+
+    fn update_standing(&mut self, cx: &mut Context) {
+        let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
+        let other_works = || self.roster.others().any(|(_, it)| it.is_candidate() && it.is_store_working());
+        let (now, fitness) = (cx.now(), &mut self.state.fitness.store);
+        match (&mut fitness.standing, health.failing()) {
+            (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
+            (Standing::Unfit { healthy_since, period, .. }, _) => {
+                if now.since(*healthy_since.get_or_insert(now)) >= *period || !other_works() {
+                    (fitness.recovered, fitness.standing) = (Some((*period, now)), Standing::Fit);
+                    self.restore_kinds(cx);
+                }
+            }
+            (standing, failing) if failing.is_none() || !other_works() => *standing = Standing::Fit,
+            (Standing::Fit, _) => fitness.standing = Standing::Suspect(now),
+            // A request from before the other member was known to work may have failed in an outage that is over.
+            (Standing::Suspect(since), Some((error, sent))) if now.since(*since) >= GRACE && sent >= *since => {
+                let relapse = fitness.recovered.filter(|(_, at)| now.since(*at) < RELAPSE_WITHIN);
+                let period = relapse.map_or(HEALTHY.min, |(period, _)| HEALTHY.after(period));
+                fitness.standing = Standing::Unfit { error: error.clone(), healthy_since: None, period };
+                line!(
+                    SCOPE,
+                    [scope = self.table.scope_name(), error = error.clone()],
+                    warn!(
+                        scope = &*scope, %error,
+                        "loads and saves fail on this node and not on others, so children that use the store go there; see the error"
+                    )
+                );
+            }
+            (Standing::Suspect(_), _) => {}
         }
     }
 

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use super::Runner;
 use super::paced_stops::Purpose;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::{Runner, Stops};
 use crate::proto::scope::table::Phase;
 use crate::proto::{Output, Rule, RunId, Time, Wakeup};
 
@@ -20,7 +20,7 @@ const ASKS_MISSED_MAX: u32 = 3;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Graces {
+pub(in super::super) struct Graces {
     /// The grace period of each run that has one.
     periods: OrdMap<RunId, Duration>,
     /// Those that begin no new work.
@@ -36,30 +36,58 @@ struct Wait {
 }
 
 impl Graces {
-    pub(super) fn insert(&mut self, run: RunId, period: Duration) {
+    pub(in super::super) fn insert(&mut self, run: RunId, period: Duration) {
         self.periods.insert(run, period);
     }
 
     /// Forgets a run that is stopping or has ended.
-    pub(super) fn remove(&mut self, run: RunId) {
+    pub(in super::super) fn remove(&mut self, run: RunId) {
         self.periods.remove(&run);
         self.waits.remove(&run);
     }
 
     /// Whether a run finishes its work before it is stopped for the leave of this node. No member will ask for it.
-    pub(super) fn waits_to_leave(&self, run: RunId) -> bool {
+    pub(in super::super) fn waits_to_leave(&self, run: RunId) -> bool {
         self.waits.get(&run).is_some_and(|wait| wait.purpose == Purpose::Leave)
     }
 
     /// Whether that holds for any run.
-    pub(super) fn holds_leave(&self) -> bool {
+    pub(in super::super) fn holds_leave(&self) -> bool {
         self.waits.values().any(|wait| wait.purpose == Purpose::Leave && wait.until.is_some())
     }
 }
 
 impl Runner<'_> {
+    /// Continues the stop of a run whose work has ended, or whose grace period has.
+    pub(in super::super) fn end_grace(&mut self, cx: &mut Context, run: RunId) {
+        let wait = self.state.graces.waits.get_mut(&run).and_then(|wait| wait.until.take().map(|_| wait.purpose));
+        if let Some((purpose, key)) = wait.zip(self.state.runs.get(run).cloned()) {
+            self.continue_stop(cx, &key, purpose);
+        }
+    }
+
+    /// Handles the timer: ends the periods that are over, and those whose move is called off.
+    pub(crate) fn check_graces(&mut self, cx: &mut Context) {
+        self.state.graces.has_timer = false;
+        let patience = cx.config().profile.ask_ttl() * ASKS_MISSED_MAX;
+        for (run, wait) in Vec::from_iter(self.state.graces.waits.iter().map(|(run, wait)| (*run, *wait))) {
+            let is_unwanted = matches!(wait.purpose, Purpose::Move(asked) if cx.now().since(asked) >= patience);
+            if is_unwanted && !cx.is_draining() && !cx.lacks(Rule::UnwantedGracesEnd) {
+                self.state.graces.waits.remove(&run);
+                cx.output(Output::CancelGrace { run });
+            } else if wait.until.is_some_and(|until| until <= cx.now()) && !cx.lacks(Rule::GracesAreLimited) {
+                self.end_grace(cx, run);
+            }
+        }
+        if !self.state.graces.waits.is_empty() {
+            self.stops().set_grace_timer(cx);
+        }
+    }
+}
+
+impl Stops<'_> {
     /// Whether a run has to keep running for its work. If so, its stop continues when that has ended.
-    pub(super) fn waits_for_work(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
+    pub(in super::super) fn waits_for_work(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
         let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
         let run = run.filter(|_| !self.state.paced_stops.is_forced() && !cx.lacks(Rule::StopsAwaitWork));
         let graces = &mut self.state.graces;
@@ -79,7 +107,7 @@ impl Runner<'_> {
     }
 
     /// Begins the grace periods in the stages of the leave that have begun, so that they do not wait for the asks of the new owners.
-    pub(super) fn begin_graces(&mut self, cx: &mut Context) {
+    pub(in super::super) fn begin_graces(&mut self, cx: &mut Context) {
         let keys = self.state.graces.periods.keys().filter_map(|run| self.state.runs.get(*run));
         let has_begun =
             |key: &&ChildKey| self.table.run(key).is_some_and(|it| it.spec().leave_stage() <= cx.leave_stage());
@@ -88,35 +116,9 @@ impl Runner<'_> {
         }
     }
 
-    /// Continues the stop of a run whose work has ended, or whose grace period has.
-    pub(super) fn end_grace(&mut self, cx: &mut Context, run: RunId) {
-        let wait = self.state.graces.waits.get_mut(&run).and_then(|wait| wait.until.take().map(|_| wait.purpose));
-        if let Some((purpose, key)) = wait.zip(self.state.runs.get(run).cloned()) {
-            self.continue_stop(cx, &key, purpose);
-        }
-    }
-
     fn set_grace_timer(&mut self, cx: &mut Context) {
         if !std::mem::replace(&mut self.state.graces.has_timer, true) {
             cx.set_scope_timer(self.table.scope(), CHECK_INTERVAL, Wakeup::Ask, ScopeTimer::Grace);
-        }
-    }
-
-    /// Handles the timer: ends the periods that are over, and those whose move is called off.
-    pub(crate) fn check_graces(&mut self, cx: &mut Context) {
-        self.state.graces.has_timer = false;
-        let patience = cx.config().profile.ask_ttl() * ASKS_MISSED_MAX;
-        for (run, wait) in Vec::from_iter(self.state.graces.waits.iter().map(|(run, wait)| (*run, *wait))) {
-            let is_unwanted = matches!(wait.purpose, Purpose::Move(asked) if cx.now().since(asked) >= patience);
-            if is_unwanted && !cx.is_draining() && !cx.lacks(Rule::UnwantedGracesEnd) {
-                self.state.graces.waits.remove(&run);
-                cx.output(Output::CancelGrace { run });
-            } else if wait.until.is_some_and(|until| until <= cx.now()) && !cx.lacks(Rule::GracesAreLimited) {
-                self.end_grace(cx, run);
-            }
-        }
-        if !self.state.graces.waits.is_empty() {
-            self.set_grace_timer(cx);
         }
     }
 }

@@ -7,11 +7,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::Runner;
-use super::supervision::start_error;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
+use crate::proto::scope::runner::supervision::start_error;
+use crate::proto::scope::runner::{Permissions, Runner};
 use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild};
 use crate::spec::{Shutdown, Spec};
 use crate::status::Event;
@@ -40,7 +40,7 @@ impl Stage {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Preparations {
+pub(in super::super) struct Preparations {
     children: BucketMap<ChildKey, (Dot, Stage)>,
     /// How many of them are in their `init`.
     in_init: usize,
@@ -49,11 +49,11 @@ pub(super) struct Preparations {
 }
 
 impl Preparations {
-    pub(super) fn contains(&self, key: &ChildKey) -> bool {
+    pub(in super::super) fn contains(&self, key: &ChildKey) -> bool {
         self.children.contains_key(key)
     }
 
-    pub(super) fn is_decoding(&self, key: &ChildKey) -> bool {
+    pub(in super::super) fn is_decoding(&self, key: &ChildKey) -> bool {
         matches!(self.get(key), Some((_, Stage::Decoding(_))))
     }
 
@@ -76,7 +76,7 @@ impl Preparations {
 
 impl Runner<'_> {
     /// Begins to start a child that this node owns, after the preparation that it needs.
-    pub(super) fn prepare(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, spec: &Arc<Spec>) {
+    pub(in super::super) fn prepare(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, spec: &Arc<Spec>) {
         let from = spec.inits_first().then(|| self.table.up_elsewhere(key)).flatten();
         match self.state.preparations.get(key) {
             // With no run left to replace, it starts like any other child and need not queue.
@@ -91,7 +91,7 @@ impl Runner<'_> {
         if replaces_run && !cx.lacks(Rule::InitFirst) {
             self.state.preparations.set(key, version, Stage::Queued);
             self.state.preparations.queue.push_back(key.clone());
-            self.prepare_more(cx);
+            self.permissions().prepare_more(cx);
         } else if !spec.args.is_empty() && is_elsewhere() && !cx.lacks(Rule::ReadBeforeAsked) {
             let run = cx.next_run();
             self.state.runs.insert(run, key.clone());
@@ -102,38 +102,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Prepares as many children at once as may start at once.
-    fn prepare_more(&mut self, cx: &mut Context) {
-        while self.state.preparations.in_init < cx.budget().max()
-            && let Some(key) = self.state.preparations.queue.pop_front()
-        {
-            let Some((version, Stage::Queued)) = self.state.preparations.get(&key) else { continue };
-            let record = self.table.record(&key).filter(|record| record.dot == version);
-            let Some((record, from)) = record.zip(self.table.up_elsewhere(&key)) else {
-                self.state.preparations.remove(&key);
-                self.table.mark(&key);
-                continue;
-            };
-            let run = cx.next_run();
-            self.state.runs.insert(run, key.clone());
-            self.state.preparations.set(&key, version, Stage::Init(run));
-            cx.output(Output::PrepareChild(StartChild {
-                token: None,
-                waited_for: None,
-                scope: self.table.scope(),
-                run,
-                id: key.id().clone(),
-                spec: record.value.spec.clone(),
-                epoch: Epoch { birth: record.birth, run: record.value.run.saturating_add(1) },
-                reason: StartReason::Moved { from: self.roster.display_name(from) },
-                inherited: None,
-                state_status: StateStatus::Unknown,
-            }));
-        }
-    }
-
     /// Handles an event if it is from a preparation. Returns whether it has.
-    pub(super) fn handle_preparing(
+    pub(in super::super) fn handle_preparing(
         &mut self,
         cx: &mut Context,
         key: &ChildKey,
@@ -172,12 +142,44 @@ impl Runner<'_> {
             }
             Some(_) => self.table.mark(key),
         }
-        self.prepare_more(cx);
+        self.permissions().prepare_more(cx);
         true
+    }
+}
+
+impl Permissions<'_> {
+    /// Prepares as many children at once as may start at once.
+    fn prepare_more(&mut self, cx: &mut Context) {
+        while self.state.preparations.in_init < cx.budget().max()
+            && let Some(key) = self.state.preparations.queue.pop_front()
+        {
+            let Some((version, Stage::Queued)) = self.state.preparations.get(&key) else { continue };
+            let record = self.table.record(&key).filter(|record| record.dot == version);
+            let Some((record, from)) = record.zip(self.table.up_elsewhere(&key)) else {
+                self.state.preparations.remove(&key);
+                self.table.mark(&key);
+                continue;
+            };
+            let run = cx.next_run();
+            self.state.runs.insert(run, key.clone());
+            self.state.preparations.set(&key, version, Stage::Init(run));
+            cx.output(Output::PrepareChild(StartChild {
+                token: None,
+                waited_for: None,
+                scope: self.table.scope(),
+                run,
+                id: key.id().clone(),
+                spec: record.value.spec.clone(),
+                epoch: Epoch { birth: record.birth, run: record.value.run.saturating_add(1) },
+                reason: StartReason::Moved { from: self.roster.display_name(from) },
+                inherited: None,
+                state_status: StateStatus::Unknown,
+            }));
+        }
     }
 
     /// Returns the run that was prepared for this version of a child, which may now run.
-    pub(super) fn take_prepared(&mut self, cx: &mut Context, key: &ChildKey, version: Dot) -> Option<RunId> {
+    pub(in super::super) fn take_prepared(&mut self, cx: &mut Context, key: &ChildKey, version: Dot) -> Option<RunId> {
         if matches!(self.state.preparations.get(key)?, (prepared, Stage::Ready(_)) if prepared == version) {
             return self.state.preparations.remove(key)?.run();
         }
@@ -186,7 +188,7 @@ impl Runner<'_> {
     }
 
     /// Aborts the preparation of a child.
-    pub(super) fn drop_prepared(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn drop_prepared(&mut self, cx: &mut Context, key: &ChildKey) {
         let stage = self.state.preparations.remove(key);
         stage.and_then(Stage::run).into_iter().for_each(|run| _ = self.state.runs.remove(run));
         if let Some(Stage::Init(run) | Stage::Ready(run)) = stage {
@@ -197,7 +199,7 @@ impl Runner<'_> {
     }
 
     /// Aborts the preparation of a child if it is for another version.
-    pub(super) fn drop_prepared_unless_for(&mut self, cx: &mut Context, key: &ChildKey, version: Dot) {
+    pub(in super::super) fn drop_prepared_unless_for(&mut self, cx: &mut Context, key: &ChildKey, version: Dot) {
         if self.state.preparations.get(key).is_some_and(|(prepared, _)| prepared != version) {
             self.drop_prepared(cx, key);
         }

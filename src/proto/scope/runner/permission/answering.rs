@@ -1,11 +1,11 @@
 //! Answers asks. A node stops a child only for the member that it too regards as the owner, and answers Free only when the run has
 //! ended and its state has arrived there.
 
-use super::Runner;
-use super::paced_stops::Purpose;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::roster::Member;
+use crate::proto::scope::runner::Runner;
+use crate::proto::scope::runner::stops::paced_stops::Purpose;
 use crate::proto::scope::table::{Asker, Local, Phase, Run};
 use crate::proto::transport::state_transfer::Receipt;
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
@@ -45,7 +45,7 @@ impl Runner<'_> {
     }
 
     /// Stops a run for a member that asks for the child, if that member is the owner and the run may move now.
-    pub(super) fn yield_run(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> Verdict {
+    pub(in super::super) fn yield_run(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> Verdict {
         let is_recorded = self.is_being_recorded(cx, key);
         if is_recorded {
             // It has no claim yet, so its callers remind only the owner.
@@ -92,20 +92,20 @@ impl Runner<'_> {
                 && (!cx.is_draining() || self.owners().next_with_store(key, run.spec(), run.version()).is_some())
         };
         self.table.run(key).is_some_and(cannot_load) && !cx.lacks(Rule::MovesAwaitStore)
-            || self.waits_for_work(cx, key, Purpose::Move(cx.now()))
-            || self.waits_for_turn(cx, key, Purpose::Move(cx.now()))
+            || self.stops().waits_for_work(cx, key, Purpose::Move(cx.now()))
+            || self.stops().waits_for_turn(cx, key, Purpose::Move(cx.now()))
             || self.transfers().defers_stop(cx, key, to)
     }
 
     /// Continues the move of a child that has waited for its turn.
-    pub(super) fn yield_to_asker(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn yield_to_asker(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some(asker) = self.table.run(key).and_then(|run| run.asker().cloned()) {
             self.yield_run(cx, key, &asker);
         }
     }
 
     /// Sends an answer, with what this node knows of the version that was asked for.
-    pub(super) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
+    pub(in super::super) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
         let Some(to) = cx.membership().identity_of(asker.instance) else { return };
         let must_wait = verdict == Verdict::Free && self.transfers().withholds_for_state(cx, key, asker);
         let verdict = if must_wait { Verdict::Busy } else { verdict };
@@ -179,7 +179,7 @@ impl Runner<'_> {
     }
 
     /// Stops the children that move to a member, as far as the link to it has room for their states.
-    pub(super) fn resume_stops(&mut self, cx: &mut Context, to: InstanceId) {
+    pub(in super::super) fn resume_stops(&mut self, cx: &mut Context, to: InstanceId) {
         while let Some((key, asker)) = self.transfers().next_stop(cx, to) {
             let verdict = self.yield_run(cx, &key, &asker);
             debug_assert!(verdict == Verdict::Busy || cx.lacks(Rule::FreeOnlyWhenStopped));

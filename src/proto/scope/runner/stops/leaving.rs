@@ -7,10 +7,10 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::Runner;
 use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::Runner;
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::wire::Verdict;
 use crate::spec::Shutdown;
@@ -21,14 +21,14 @@ impl Runner<'_> {
     }
 
     /// Whether this node is leaving and keeps a child running until its stage begins. Not if another member runs it too.
-    pub(super) fn waits_for_stage(&self, cx: &Context, key: &ChildKey) -> bool {
+    pub(in super::super) fn waits_for_stage(&self, cx: &Context, key: &ChildKey) -> bool {
         let is_later = |run: &Run| !run.phase().is_waiting() && run.spec().leave_stage() > cx.leave_stage();
         cx.is_draining() && self.table.run(key).is_some_and(is_later) && !self.table.is_claimed_elsewhere(key)
     }
 
     /// Stops the children of the stage that has begun, as far as they have been asked for.
     pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
-        self.begin_graces(cx);
+        self.stops().begin_graces(cx);
         let is_asked = |run: &Run| run.asker().is_some() && run.phase() != Phase::Stopping;
         for key in self.runs_where(|run| is_asked(run) && run.spec().leave_stage() <= cx.leave_stage()) {
             let Some(asker) = self.table.run_mut(&key).and_then(Run::take_asker) else { continue };

@@ -3,16 +3,16 @@
 use std::collections::VecDeque;
 
 use super::ask_queue::shrink;
-use super::{Runner, RunnerState};
 use crate::proto::Time;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::{Permissions, Runner, RunnerState};
 use crate::proto::scope::table::{Phase, Slot, Wait};
 
 /// One queue for each kind of [`Attempt`], with the time since which each child has waited.
 #[derive(Debug, Default)]
-pub(super) struct SlotQueues([VecDeque<(Time, ChildKey)>; 2]);
+pub(in super::super) struct SlotQueues([VecDeque<(Time, ChildKey)>; 2]);
 
 impl RunnerState {
     /// The number of children that wait for a start slot.
@@ -32,8 +32,49 @@ impl RunnerState {
 }
 
 impl Runner<'_> {
+    /// Gives a free slot to the child that has waited longest.
+    pub(crate) fn grant_slot(&mut self, cx: &mut Context, attempt: Attempt) {
+        let queue = &mut self.state.slot_queues.0[attempt as usize];
+        let Some((_, key)) = queue.pop_front() else { return };
+        shrink(queue);
+        cx.budget_mut().grant(attempt);
+        // The child may have been removed and added since, and then waits further back in the queue or not at all.
+        if let Some(round) = self.table.round_mut(&key).filter(|round| round.slot == Slot::Awaited) {
+            round.slot = Slot::Unneeded;
+            let (number, has_asked) = (round.number, round.attempt > 0);
+            if !self.try_to_start(cx, &key, has_asked) {
+                self.permissions().take_slot(cx, &key);
+                self.ask(cx, &key, number);
+            }
+        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot)) {
+            self.restart_held(cx, &key);
+        }
+        cx.budget_mut().granted();
+    }
+
+    /// Gives a slot of the reserve to the next child that a call is waiting for.
+    pub(crate) fn grant_reserve(&mut self, cx: &mut Context) {
+        let Some(key) = self.waiters.demand_mut().admit_next(cx, self.table) else { return };
+        self.permissions().end_round(cx, &key);
+        if let Some(round) = self.table.round_mut(&key) {
+            (round.slot, round.is_requeued) = (Slot::Reserved, false);
+            let number = round.number;
+            self.ask(cx, &key, number);
+        } else {
+            self.restart_held(cx, &key);
+        }
+    }
+
+    fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(id) = self.table.run(key).map(|run| run.id()) else { return };
+        self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
+        self.end_backoff(cx, key, id);
+    }
+}
+
+impl Permissions<'_> {
     /// Whether the members that run a child may be asked to stop it. That needs a slot, so that the child can then start here at once.
-    pub(super) fn may_ask_claimers(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+    pub(in super::super) fn may_ask_claimers(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         if self.table.round(key).is_none_or(|round| round.slot.was_granted()) {
             return true;
         }
@@ -54,7 +95,7 @@ impl Runner<'_> {
     }
 
     /// Returns the slot of a round that has ended, or whose child is slow to stop where it runs.
-    pub(super) fn return_slot(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn return_slot(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some(round) = self.table.round_mut(key).filter(|round| matches!(round.slot, Slot::Taken { .. })) {
             round.slot = Slot::GivenBack;
             cx.budget_mut().give_back();
@@ -62,7 +103,7 @@ impl Runner<'_> {
     }
 
     /// Queues a round, or a run that is to be restarted, for a slot.
-    pub(super) fn wait_for_slot(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn wait_for_slot(&mut self, cx: &mut Context, key: &ChildKey) {
         let (was_queued, attempt) = if let Some(round) = self.table.round_mut(key) {
             (std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited, Attempt::First)
         } else if let Some(run) = self.table.run(key) {
@@ -82,46 +123,7 @@ impl Runner<'_> {
         }
     }
 
-    pub(super) fn waits_for_slot(&self, key: &ChildKey) -> bool {
+    pub(in super::super) fn waits_for_slot(&self, key: &ChildKey) -> bool {
         self.table.round(key).is_some_and(|round| round.slot == Slot::Awaited)
-    }
-
-    /// Gives a free slot to the child that has waited longest.
-    pub(crate) fn grant_slot(&mut self, cx: &mut Context, attempt: Attempt) {
-        let queue = &mut self.state.slot_queues.0[attempt as usize];
-        let Some((_, key)) = queue.pop_front() else { return };
-        shrink(queue);
-        cx.budget_mut().grant(attempt);
-        // The child may have been removed and added since, and then waits further back in the queue or not at all.
-        if let Some(round) = self.table.round_mut(&key).filter(|round| round.slot == Slot::Awaited) {
-            round.slot = Slot::Unneeded;
-            let (number, has_asked) = (round.number, round.attempt > 0);
-            if !self.try_to_start(cx, &key, has_asked) {
-                self.take_slot(cx, &key);
-                self.ask(cx, &key, number);
-            }
-        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot)) {
-            self.restart_held(cx, &key);
-        }
-        cx.budget_mut().granted();
-    }
-
-    /// Gives a slot of the reserve to the next child that a call is waiting for.
-    pub(crate) fn grant_reserve(&mut self, cx: &mut Context) {
-        let Some(key) = self.waiters.demand_mut().admit_next(cx, self.table) else { return };
-        self.end_round(cx, &key);
-        if let Some(round) = self.table.round_mut(&key) {
-            (round.slot, round.is_requeued) = (Slot::Reserved, false);
-            let number = round.number;
-            self.ask(cx, &key, number);
-        } else {
-            self.restart_held(cx, &key);
-        }
-    }
-
-    fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(id) = self.table.run(key).map(|run| run.id()) else { return };
-        self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
-        self.end_backoff(cx, key, id);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::runner::Runner;
+use crate::proto::scope::runner::{Claims, Runner, Stops};
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::{Loss, Output, Rule, RunId, Time};
 use crate::spec::{ChildId, Shutdown};
@@ -50,7 +50,12 @@ impl SaveWait {
 
 impl Runner<'_> {
     /// Stops a run on haulout's own decision. In a scope with a store, the stop waits for the run's save.
-    pub(in super::super) fn stop_to_save(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
+    pub(in crate::proto::scope::runner) fn stop_to_save(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        reason: StopReason,
+    ) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Stopping) else { return };
         let (run, shutdown, is_up) = (run.id(), run.spec().shutdown, !run.phase().is_waiting());
         self.stop_run(cx, key, reason);
@@ -63,13 +68,21 @@ impl Runner<'_> {
         let earlier_save = store.saves.state_bytes(run).filter(|_| store.saves.is_saving(run));
         self.state.paced_stops.waits.insert(run, wait);
         match earlier_save {
-            Some(bytes) => self.suspend_timeout(cx, run, bytes),
-            None => self.reserve_window(cx, key),
+            Some(bytes) => self.stops().suspend_timeout(cx, run, bytes),
+            None => self.stops().reserve_window(cx, key),
         }
     }
 
+    /// Whether a stop waits for a save although a later run is up elsewhere, which is about to make that save fail.
+    pub(in crate::proto::scope::runner) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
+        self.state.paced_stops.waits.get(&run.id()).is_some_and(|wait| wait.is_patient)
+            && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch())
+    }
+}
+
+impl Stops<'_> {
     /// Notes that a run has begun to save a state of this size. `None` is a fetch, behind which a save may have to wait.
-    pub(in super::super) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: Option<usize>) {
+    pub(in crate::proto::scope::runner) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: Option<usize>) {
         if let Some((wait, bytes)) = self.state.paced_stops.waits.get_mut(&run).zip(bytes) {
             (wait.is_unsaved, wait.saved_bytes) = (true, bytes);
         }
@@ -98,24 +111,13 @@ impl Runner<'_> {
     }
 
     /// Gives a stopping run only the rest of its shutdown timeout, because it now has to end for another reason too.
-    pub(in super::super) fn end_save_wait(&mut self, cx: &mut Context, run: RunId) {
+    pub(in crate::proto::scope::runner) fn end_save_wait(&mut self, cx: &mut Context, run: RunId) {
         let Some(wait) = self.state.paced_stops.waits.get_mut(&run).filter(|wait| wait.is_patient) else { return };
         if wait.is_saving {
             wait.resume(cx, run);
         }
         wait.is_patient = false;
         self.store.iter_mut().for_each(|store| store.saves.set_patient(run, false));
-    }
-
-    /// Whether a stop waits for a save although a later run is up elsewhere, which is about to make that save fail.
-    pub(in super::super) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
-        self.state.paced_stops.waits.get(&run.id()).is_some_and(|wait| wait.is_patient)
-            && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch())
-    }
-
-    /// Whether the claim on a run has to say that it waits for its save.
-    pub(in super::super) fn is_waiting_for_save(&self, run: RunId) -> bool {
-        self.state.paced_stops.waits.get(&run).is_some_and(|wait| wait.is_published)
     }
 
     /// Publishes the saves that have waited long. Returns whether there are others.
@@ -126,7 +128,7 @@ impl Runner<'_> {
             let Some(wait) = wait.filter(|wait| wait.is_suspended() && !wait.is_published) else { continue };
             wait.is_published = cx.now().since(wait.since) >= PUBLISH_AFTER;
             match self.state.runs.get(run).filter(|_| wait.is_published).cloned() {
-                Some(key) => self.reassert_claim(cx, &key),
+                Some(key) => self.claims().reassert_claim(cx, &key),
                 None => has_others = true,
             }
         }
@@ -134,7 +136,13 @@ impl Runner<'_> {
     }
 
     /// Forgets a run that has ended, and counts it if its last save is not known to be committed.
-    pub(in super::super) fn end_paced_stop(&mut self, cx: &mut Context, run: RunId, key: &ChildKey, is_aborted: bool) {
+    pub(in crate::proto::scope::runner) fn end_paced_stop(
+        &mut self,
+        cx: &mut Context,
+        run: RunId,
+        key: &ChildKey,
+        is_aborted: bool,
+    ) {
         let stops = &mut self.state.paced_stops;
         stops.queued.remove(&run);
         stops.window.remove(run);
@@ -169,5 +177,12 @@ impl Runner<'_> {
     pub(crate) fn take_unsaved(&mut self) -> Vec<ChildId> {
         self.log_unsaved();
         std::mem::take(&mut self.state.paced_stops.lost_in_leave)
+    }
+}
+
+impl Claims<'_> {
+    /// Whether the claim on a run has to say that it waits for its save.
+    pub(in crate::proto::scope::runner) fn is_waiting_for_save(&self, run: RunId) -> bool {
+        self.state.paced_stops.waits.get(&run).is_some_and(|wait| wait.is_published)
     }
 }

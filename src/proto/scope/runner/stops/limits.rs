@@ -12,13 +12,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::{Runner, RunnerState};
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::start_budget::LEVELS;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::{Runner, RunnerState, Stops};
 use crate::proto::scope::table::{Run, Wait, WaitingFor, has_run};
 use crate::proto::{Output, Rule, Time, Wakeup};
 use crate::spec::Kind;
@@ -39,7 +39,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Limits(OrdMap<Kind, Limit>);
+pub(in super::super) struct Limits(OrdMap<Kind, Limit>);
 
 #[derive(Debug, Default)]
 struct Limit {
@@ -90,12 +90,12 @@ impl Limit {
 }
 
 impl Limits {
-    pub(super) fn new(maxima: Vec<(Kind, usize)>) -> Self {
+    pub(in super::super) fn new(maxima: Vec<(Kind, usize)>) -> Self {
         Limits(maxima.into_iter().map(|(kind, max)| (kind, Limit { max: max.max(1), ..Limit::default() })).collect())
     }
 
     /// Records that a run is being stopped as idle.
-    pub(super) fn note_stopping(&mut self, run: &Run) {
+    pub(in super::super) fn note_stopping(&mut self, run: &Run) {
         if let Some(limit) = self.0.get_mut(&run.spec().kind).filter(|_| run.room().is_some()) {
             (limit.stopping, limit.retry) = (limit.stopping + 1, Duration::ZERO);
         }
@@ -110,38 +110,8 @@ impl RunnerState {
 }
 
 impl Runner<'_> {
-    /// Whether the next run of a child has to wait for room. If so, [`resume`](Self::resume) follows.
-    pub(super) fn waits_for_room(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
-        if self.state.limits.0.is_empty() || cx.lacks(Rule::OnDemandIsLimited) {
-            return false;
-        }
-        let is_new = self.table.record(key).is_some_and(|record| !has_run(record));
-        let Some(run) = self.table.run_mut(key).filter(|run| run.spec().is_on_demand()) else { return false };
-        let is_new = is_new || run.past().is_some_and(|history| history.backoffs > 0);
-        let kind = run.spec().kind.clone();
-        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room().is_none()) else { return false };
-        // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
-        let (must_wait, may_search) =
-            (is_new && limit.count >= limit.max, limit.retry <= RETRY.nth(2) || limit.timer.is_none());
-        if must_wait {
-            run.begin_wait_for_room(cx.now());
-            limit.waiting.insert((run.started(), key.clone()));
-            self.begin_wait(cx, key, reason, Wait::Room);
-            if self.waiters.demand().follows(key) {
-                self.table.mark(key);
-            }
-        } else {
-            run.set_room(Some(1));
-            limit.count += 1;
-        }
-        if may_search {
-            self.evict(cx, &kind);
-        }
-        must_wait
-    }
-
     /// Whether a waiting start has its room from the takeover of a child that has since been removed and started anew.
-    pub(super) fn has_inherited_room(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
+    pub(in super::super) fn has_inherited_room(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
         let is_taken_over = run.room().is_some() && run.epoch().run > 0;
         is_taken_over
             && self.table.record(key).is_some_and(|record| !has_run(record))
@@ -149,7 +119,7 @@ impl Runner<'_> {
     }
 
     /// Frees the room of a run that has ended, and starts the child that has waited longest.
-    pub(super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
+    pub(in super::super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
         let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return };
         if run.room().is_none() {
             if limit.waiting.remove(&(run.started(), key.clone())) {
@@ -163,7 +133,7 @@ impl Runner<'_> {
     }
 
     /// Frees the room of a child that has begun to back off.
-    pub(super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
         let run = self.table.run_mut(key).filter(|run| run.room().is_some());
         let Some(run) = run.filter(|_| !cx.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
         let kind = run.spec().kind.clone();
@@ -173,7 +143,7 @@ impl Runner<'_> {
     }
 
     /// Lets a child that waits for room go ahead, if a caller waits for it.
-    pub(super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run(key).filter(|run| run.lacks_room()) else { return };
         let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 0);
         let level = level.map(|level| if cx.lacks(Rule::AwaitedStartsExceedLimit) { 1 } else { level });
@@ -193,6 +163,56 @@ impl Runner<'_> {
             limit.count += 1;
             self.resume(cx, &next);
         }
+    }
+
+    /// Handles the timer of a kind that was at its limit.
+    pub(crate) fn check_limit(&mut self, cx: &mut Context, kind: &Kind) {
+        let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
+        if limit.timer.take_if(|due| *due <= cx.now()).is_none() {
+            return;
+        }
+        limit.retry = RETRY.after(limit.retry);
+        let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
+        for (since, key) in slow.cloned().collect::<Vec<_>>() {
+            if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key, "no room within on_demand_max") {
+                self.stops().report_full(cx, kind);
+            } else {
+                self.claims().note_wait(cx, &key, WaitingFor::Room);
+            }
+        }
+        self.stops().evict(cx, kind);
+    }
+}
+
+impl Stops<'_> {
+    /// Whether the next run of a child has to wait for room. If so, [`resume`](Self::resume) follows.
+    pub(in super::super) fn waits_for_room(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
+        if self.state.limits.0.is_empty() || cx.lacks(Rule::OnDemandIsLimited) {
+            return false;
+        }
+        let is_new = self.table.record(key).is_some_and(|record| !has_run(record));
+        let Some(run) = self.table.run_mut(key).filter(|run| run.spec().is_on_demand()) else { return false };
+        let is_new = is_new || run.past().is_some_and(|history| history.backoffs > 0);
+        let kind = run.spec().kind.clone();
+        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room().is_none()) else { return false };
+        // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
+        let (must_wait, may_search) =
+            (is_new && limit.count >= limit.max, limit.retry <= RETRY.nth(2) || limit.timer.is_none());
+        if must_wait {
+            run.begin_wait_for_room(cx.now());
+            limit.waiting.insert((run.started(), key.clone()));
+            self.claims().begin_wait(cx, key, reason, Wait::Room);
+            if self.waiters.demand().follows(key) {
+                self.table.mark(key);
+            }
+        } else {
+            run.set_room(Some(1));
+            limit.count += 1;
+        }
+        if may_search {
+            self.evict(cx, &kind);
+        }
+        must_wait
     }
 
     /// Has idle children of a kind stopped while there are too many, and checks again later.
@@ -220,29 +240,11 @@ impl Runner<'_> {
     }
 
     /// Continues the evictions that have waited for the store, or for other stops.
-    pub(super) fn continue_evictions(&mut self, cx: &mut Context) {
+    pub(in super::super) fn continue_evictions(&mut self, cx: &mut Context) {
         let waiting = self.state.limits.0.iter().filter(|(_, limit)| limit.is_held);
         for kind in waiting.map(|(kind, _)| kind.clone()).collect::<Vec<_>>() {
             self.evict(cx, &kind);
         }
-    }
-
-    /// Handles the timer of a kind that was at its limit.
-    pub(crate) fn check_limit(&mut self, cx: &mut Context, kind: &Kind) {
-        let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
-        if limit.timer.take_if(|due| *due <= cx.now()).is_none() {
-            return;
-        }
-        limit.retry = RETRY.after(limit.retry);
-        let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
-        for (since, key) in slow.cloned().collect::<Vec<_>>() {
-            if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key, "no room within on_demand_max") {
-                self.report_full(cx, kind);
-            } else {
-                self.note_wait(cx, &key, WaitingFor::Room);
-            }
-        }
-        self.evict(cx, kind);
     }
 
     fn report_full(&mut self, cx: &mut Context, kind: &Kind) {

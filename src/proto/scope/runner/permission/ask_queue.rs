@@ -6,9 +6,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::{Runner, RunnerState};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::{Permissions, Runner, RunnerState};
 use crate::proto::scope::table::Slot;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
@@ -31,7 +31,7 @@ const TICK: Duration = Duration::from_millis(2);
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct AskQueue {
+pub(in super::super) struct AskQueue {
     /// The rounds that wait for their turn.
     queue: VecDeque<ChildKey>,
     /// The number of rounds that count towards the limit.
@@ -50,11 +50,11 @@ impl RunnerState {
 }
 
 impl AskQueue {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in super::super) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 
-    pub(super) fn push(&mut self, key: &ChildKey) {
+    pub(in super::super) fn push(&mut self, key: &ChildKey) {
         self.queue.push_back(key.clone());
     }
 
@@ -64,7 +64,7 @@ impl AskQueue {
 }
 
 /// Frees the memory that a queue has needed for a large batch.
-pub(super) fn shrink<T>(queue: &mut VecDeque<T>) {
+pub(in super::super) fn shrink<T>(queue: &mut VecDeque<T>) {
     const CAPACITY_KEPT: usize = 1_024;
     if queue.capacity() > CAPACITY_KEPT && queue.len() < queue.capacity() / 4 {
         queue.shrink_to(2 * queue.len());
@@ -118,9 +118,11 @@ impl Runner<'_> {
             self.ask(cx, &key, number);
         }
     }
+}
 
+impl Permissions<'_> {
     /// Puts a round back at the head of the queue if the limit has fallen below the number that are asking. Returns whether it has.
-    pub(super) fn requeue_if_crowded(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+    pub(in super::super) fn requeue_if_crowded(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let is_crowded = self.state.ask_queue.asking > asking_max(cx);
         let is_requeued = is_crowded && self.table.round(key).is_some_and(|round| round.is_counted);
         if is_requeued {
@@ -143,14 +145,14 @@ impl Runner<'_> {
     }
 
     /// Stops counting a round that has ended, or that waits for something other than an answer in flight.
-    pub(super) fn stop_counting(&mut self, key: &ChildKey) {
+    pub(in super::super) fn stop_counting(&mut self, key: &ChildKey) {
         if self.table.round_mut(key).is_some_and(|round| std::mem::take(&mut round.is_counted)) {
             self.state.ask_queue.asking -= 1;
         }
     }
 
     /// Returns the least time that a round waits before it asks again. It is random, so that the rounds spread out.
-    pub(super) fn overload_pause(&self, cx: &mut Context) -> Duration {
+    pub(in super::super) fn overload_pause(&self, cx: &mut Context) -> Duration {
         let overload = cx.membership().stretch() - 1;
         if overload == 0 || cx.lacks(Rule::LatenessThinsAsks) {
             return Duration::ZERO;
@@ -162,7 +164,7 @@ impl Runner<'_> {
     }
 
     /// Parks a round if its child runs on a member that is busy sending states. Returns whether it has.
-    pub(super) fn park_round(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+    pub(in super::super) fn park_round(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         if self.states.senders().is_empty() || cx.lacks(Rule::AsksArePaced) {
             return false;
         }
@@ -177,7 +179,7 @@ impl Runner<'_> {
     }
 
     /// Gives the next parked round its turn, if this child's round has ended or the child no longer runs on the sending member.
-    pub(super) fn update_parking(&mut self, cx: &Context, key: &ChildKey) {
+    pub(in super::super) fn update_parking(&mut self, cx: &Context, key: &ChildKey) {
         let Some(sender) = self.states.senders().of(key) else { return };
         if self.table.round(key).is_some() && self.table.up_elsewhere(key) == Some(sender) {
             return;

@@ -5,12 +5,12 @@
 
 use smallvec::SmallVec;
 
-use super::Runner;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
+use crate::proto::scope::runner::{Permissions, Runner};
 use crate::proto::scope::table::{Round, Run, Slot};
 use crate::proto::wire::{Answer, Ask, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time};
@@ -23,12 +23,12 @@ const COUNTED_ATTEMPTS_MAX: u32 = 6;
 
 impl Runner<'_> {
     /// Begins a new round for a child. The permissions of an earlier round are void.
-    pub(super) fn begin_round(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn begin_round(&mut self, cx: &mut Context, key: &ChildKey) {
         self.begin_round_for(cx, key, None);
     }
 
     /// Like [`begin_round`](Self::begin_round), for a run that has waited and continues after the round.
-    pub(super) fn begin_round_for(&mut self, cx: &mut Context, key: &ChildKey, suspended: Option<Box<Run>>) {
+    pub(in super::super) fn begin_round_for(&mut self, cx: &mut Context, key: &ChildKey, suspended: Option<Box<Run>>) {
         let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
         self.state.rounds = self.state.rounds.wrapping_add(1);
         let number = self.state.rounds;
@@ -59,7 +59,7 @@ impl Runner<'_> {
         if cx.lacks(Rule::Ask) {
             self.start_run(cx, key, Vec::new());
         } else if may_ask {
-            if !self.requeue_if_crowded(cx, key) {
+            if !self.permissions().requeue_if_crowded(cx, key) {
                 self.ask(cx, key, number);
             }
         } else if !is_queued {
@@ -69,19 +69,9 @@ impl Runner<'_> {
 
     /// Voids all permissions, after a pause of the process or a change of this node's identity.
     pub(crate) fn void_rounds(&mut self, cx: &mut Context) {
-        self.expire_permissions();
+        self.permissions().expire_permissions();
         for key in self.table.waiting() {
             self.begin_round(cx, &key);
-        }
-    }
-
-    /// Asks a new member in all rounds that have begun to ask. Permissions that lack its answer expire.
-    pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
-        self.expire_permissions();
-        for key in self.table.waiting() {
-            if self.table.round(&key).is_some_and(|round| round.attempt > 0) {
-                self.send_asks(cx, &key, &[member]);
-            }
         }
     }
 
@@ -98,25 +88,19 @@ impl Runner<'_> {
         }
     }
 
-    /// Releases what a round holds.
-    pub(super) fn end_round(&mut self, cx: &mut Context, key: &ChildKey) {
-        self.stop_counting(key);
-        self.return_slot(cx, key);
-    }
-
     /// Gives up starting a child here.
-    pub(super) fn stop_waiting(&mut self, cx: &mut Context, key: &ChildKey) {
-        self.drop_prepared(cx, key);
-        self.end_round(cx, key);
+    pub(in super::super) fn stop_waiting(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.permissions().drop_prepared(cx, key);
+        self.permissions().end_round(cx, key);
         if let Some(mut round) = self.table.take_round(key) {
             self.end_downtime(cx, key, &mut round.downtime);
             round.suspended.iter().for_each(|run| self.release_run(cx, key, run));
         }
-        self.update_parking(cx, key);
+        self.permissions().update_parking(cx, key);
     }
 
     /// Asks the members that claim a child that runs here, and that this node owns, until they have stopped it.
-    pub(super) fn challenge(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn challenge(&mut self, cx: &mut Context, key: &ChildKey) {
         self.state.rounds = self.state.rounds.wrapping_add(1);
         let number = self.state.rounds;
         let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
@@ -131,44 +115,136 @@ impl Runner<'_> {
     pub(crate) fn next_attempt(&mut self, cx: &mut Context, key: &ChildKey, number: u32) {
         let Some(round) = self.table.any_round_mut(key).filter(|round| round.number == number) else { return };
         round.has_timer = false;
-        if round.slot != Slot::Awaited && !self.requeue_if_crowded(cx, key) {
+        if round.slot != Slot::Awaited && !self.permissions().requeue_if_crowded(cx, key) {
             self.ask(cx, key, number);
         }
     }
 
     /// Starts the child if no permission is missing, and otherwise asks for the missing ones.
-    pub(super) fn ask(&mut self, cx: &mut Context, key: &ChildKey, number: u32) {
+    pub(in super::super) fn ask(&mut self, cx: &mut Context, key: &ChildKey, number: u32) {
         let Some(round) = self.table.any_round_mut(key).filter(|round| round.number == number) else { return };
         // A member that has been silent is still asked once for this child, because it may answer by now.
         let may_excuse = round.attempt > 0;
         let targets = if self.table.round(key).is_some() {
-            if self.try_to_start(cx, key, may_excuse) || self.waits_for_slot(key) || self.park_round(cx, key) {
+            if self.try_to_start(cx, key, may_excuse)
+                || self.permissions().waits_for_slot(key)
+                || self.permissions().park_round(cx, key)
+            {
                 return;
             }
-            self.choose_targets(cx, key)
+            self.permissions().choose_targets(cx, key)
         } else if self.table.is_claimed_elsewhere(key) {
-            self.claimers(cx, key)
+            self.permissions().claimers(cx, key)
         } else {
             return self.table.set_challenge(key, None);
         };
-        if self.waits_for_slot(key) {
+        if self.permissions().waits_for_slot(key) {
             return;
         }
-        self.send_asks(cx, key, &targets);
+        self.permissions().send_asks(cx, key, &targets);
         let Some(round) = self.table.any_round_mut(key) else { return };
         round.are_claimers_asked = false;
         let attempt = round.attempt;
         let needs_timer = !cx.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.has_timer, true);
         if matches!(round.slot, Slot::Taken { since } if attempt > since + COUNTED_ATTEMPTS_MAX) {
-            self.return_slot(cx, key);
+            self.permissions().return_slot(cx, key);
         }
         if attempt > COUNTED_ATTEMPTS_MAX {
-            self.stop_counting(key);
+            self.permissions().stop_counting(key);
         }
-        let retry = cx.ask_retry(attempt).max(self.overload_pause(cx));
+        let retry = cx.ask_retry(attempt).max(self.permissions().overload_pause(cx));
         if needs_timer {
             cx.set_ask_timer(retry, self.table.scope(), (key.clone(), number));
         }
+    }
+
+    /// Starts the child if every other active member has permitted it or, with `may_excuse`, is excused. Returns whether it has.
+    pub(in super::super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
+        let Some(round) = self.table.round_mut(key) else { return false };
+        if round.frees_len() < cx.membership().active().len() && !may_excuse {
+            return false;
+        }
+        cx.count().frees_expired += round.expire_frees(cx.now()) as u64;
+        let (has_slot, active) = (round.slot.was_granted(), cx.membership().active());
+        let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
+        if cx.lacks(Rule::AskAll) {
+            silent.retain(|instance| self.roster.may_own(self.table, key, *instance));
+        }
+        if cx.lacks(Rule::ClaimsAreHints) && self.table.is_claimed_elsewhere(key) {
+            return false;
+        }
+        if cx.lacks(Rule::OnlyAnswersCount) && may_excuse {
+            silent.clear();
+        }
+        if !silent.is_empty() && (!may_excuse || !self.permissions().are_excused(cx, key, silent.iter().copied())) {
+            return false;
+        }
+        // Reconciliation holds the child back for its node.
+        if self.owners().awaited(cx.now(), key).is_some() {
+            self.table.mark(key);
+            return false;
+        }
+        if !has_slot && !cx.budget().may_take() {
+            self.permissions().wait_for_slot(cx, key);
+            return false;
+        }
+        self.start_run(cx, key, silent);
+        true
+    }
+
+    /// Handles the verdict of a member whose own members are all known here.
+    pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
+        let key = &answer.key;
+        if answer.verdict == Verdict::Busy {
+            if let Some(round) = self.table.round_mut(key) {
+                let _ = self.state.downtimes.end(&mut round.downtime, cx.now());
+                self.state.downtimes.begin(&mut round.downtime, cx.now());
+            }
+        } else if self.permissions().add_free(cx, from, answer) {
+            self.void_claim(cx, key, from);
+            let is_claimed = self.table.is_claimed_elsewhere(key);
+            if let Some(round) = self.table.round_mut(key) {
+                if !is_claimed {
+                    self.state.downtimes.begin(&mut round.downtime, cx.now());
+                }
+                if !self.try_to_start(cx, key, false) {
+                    self.permissions().ask_claimers_last(cx, key);
+                }
+            } else if !is_claimed {
+                self.table.set_challenge(key, None);
+            }
+        }
+    }
+
+    /// Removes the claim of a member that has answered Free.
+    fn void_claim(&mut self, cx: &mut Context, key: &ChildKey, member: InstanceId) {
+        let live = self.table.claim(key, member).filter(|record| record.value.claim().is_some_and(|it| it.is_live()));
+        let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.lacks(Rule::ClaimsAreHints)) else { return };
+        if let Some(round) = self.table.any_round_mut(key) {
+            round.predecessor = Some(member);
+        }
+        let owned = OwnedKey::claim(key, member);
+        if let Some(claim) = self.table.void_claim(&owned, dot).as_ref().and_then(|record| record.value.claim()) {
+            self.writer().claim_removed(cx, &owned, key, claim);
+        }
+    }
+}
+
+impl Permissions<'_> {
+    /// Asks a new member in all rounds that have begun to ask. Permissions that lack its answer expire.
+    pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
+        self.expire_permissions();
+        for key in self.table.waiting() {
+            if self.table.round(&key).is_some_and(|round| round.attempt > 0) {
+                self.send_asks(cx, &key, &[member]);
+            }
+        }
+    }
+
+    /// Releases what a round holds.
+    pub(in super::super) fn end_round(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.stop_counting(key);
+        self.return_slot(cx, key);
     }
 
     /// Returns the members whose Free is missing or expires soon. Those that claim the child are asked only when all others have
@@ -248,42 +324,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Starts the child if every other active member has permitted it or, with `may_excuse`, is excused. Returns whether it has.
-    pub(super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
-        let Some(round) = self.table.round_mut(key) else { return false };
-        if round.frees_len() < cx.membership().active().len() && !may_excuse {
-            return false;
-        }
-        cx.count().frees_expired += round.expire_frees(cx.now()) as u64;
-        let (has_slot, active) = (round.slot.was_granted(), cx.membership().active());
-        let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
-        if cx.lacks(Rule::AskAll) {
-            silent.retain(|instance| self.roster.may_own(self.table, key, *instance));
-        }
-        if cx.lacks(Rule::ClaimsAreHints) && self.table.is_claimed_elsewhere(key) {
-            return false;
-        }
-        if cx.lacks(Rule::OnlyAnswersCount) && may_excuse {
-            silent.clear();
-        }
-        if !silent.is_empty() && (!may_excuse || !self.are_excused(cx, key, silent.iter().copied())) {
-            return false;
-        }
-        // Reconciliation holds the child back for its node.
-        if self.owners().awaited(cx.now(), key).is_some() {
-            self.table.mark(key);
-            return false;
-        }
-        if !has_slot && !cx.budget().may_take() {
-            self.wait_for_slot(cx, key);
-            return false;
-        }
-        self.start_run(cx, key, silent);
-        true
-    }
-
     /// Reports a start without the permission of silent members, which may run a duplicate.
-    pub(super) fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
+    pub(in super::super) fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
         let Some(run) = self.table.run(key).filter(|_| !silent.is_empty()) else { return };
         let silent = silent.iter().filter_map(|instance| cx.membership().identity_of(*instance)).map(|member| {
             let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
@@ -308,30 +350,6 @@ impl Runner<'_> {
     pub(crate) fn void_free(&mut self, from: InstanceId, answer: &Answer) {
         if let Some(round) = self.table.any_round_mut(&answer.key).filter(|round| round.number == answer.round) {
             round.void_free(from);
-        }
-    }
-
-    /// Handles the verdict of a member whose own members are all known here.
-    pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
-        let key = &answer.key;
-        if answer.verdict == Verdict::Busy {
-            if let Some(round) = self.table.round_mut(key) {
-                let _ = self.state.downtimes.end(&mut round.downtime, cx.now());
-                self.state.downtimes.begin(&mut round.downtime, cx.now());
-            }
-        } else if self.add_free(cx, from, answer) {
-            self.void_claim(cx, key, from);
-            let is_claimed = self.table.is_claimed_elsewhere(key);
-            if let Some(round) = self.table.round_mut(key) {
-                if !is_claimed {
-                    self.state.downtimes.begin(&mut round.downtime, cx.now());
-                }
-                if !self.try_to_start(cx, key, false) {
-                    self.ask_claimers_last(cx, key);
-                }
-            } else if !is_claimed {
-                self.table.set_challenge(key, None);
-            }
         }
     }
 
@@ -370,19 +388,6 @@ impl Runner<'_> {
             if let Some(round) = self.table.any_round_mut(key) {
                 round.are_claimers_asked = true;
             }
-        }
-    }
-
-    /// Removes the claim of a member that has answered Free.
-    fn void_claim(&mut self, cx: &mut Context, key: &ChildKey, member: InstanceId) {
-        let live = self.table.claim(key, member).filter(|record| record.value.claim().is_some_and(|it| it.is_live()));
-        let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.lacks(Rule::ClaimsAreHints)) else { return };
-        if let Some(round) = self.table.any_round_mut(key) {
-            round.predecessor = Some(member);
-        }
-        let owned = OwnedKey::claim(key, member);
-        if let Some(claim) = self.table.void_claim(&owned, dot).as_ref().and_then(|record| record.value.claim()) {
-            self.writer().claim_removed(cx, &owned, key, claim);
         }
     }
 }

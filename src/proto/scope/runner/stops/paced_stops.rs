@@ -7,10 +7,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::Runner;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::runner::{Runner, Stops};
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::{Rule, RunId, Time, Wakeup};
 use crate::spec::{ChildId, Kind, Shutdown};
@@ -30,7 +30,7 @@ const FIRST_GUESS: usize = 64 << 10;
 
 /// Why a run is to be stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(in super::super) enum Purpose {
     /// It has been idle for this timeout.
     Idle(Duration),
     /// Its asker was the owner at this time.
@@ -41,7 +41,7 @@ pub(super) enum Purpose {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct PacedStops {
+pub(in super::super) struct PacedStops {
     /// The runs that wait for their turn, and their order.
     queued: OrdMap<RunId, Purpose>,
     order: VecDeque<RunId>,
@@ -88,17 +88,17 @@ impl Window {
 
 impl PacedStops {
     /// Whether a run waits for its turn to be stopped for the leave of this node. No member will ask for it again.
-    pub(super) fn waits_to_leave(&self, run: RunId) -> bool {
+    pub(in super::super) fn waits_to_leave(&self, run: RunId) -> bool {
         self.queued.get(&run) == Some(&Purpose::Leave)
     }
 
     /// Whether the leave of this node has run out of time.
-    pub(super) fn is_forced(&self) -> bool {
+    pub(in super::super) fn is_forced(&self) -> bool {
         self.is_forced
     }
 
     /// Returns how many runs of a kind may be stopped now to make room. Callers wait for those, so they get a window of their own.
-    pub(super) fn evictions_max(&self, kind: &Kind) -> usize {
+    pub(in super::super) fn evictions_max(&self, kind: &Kind) -> usize {
         let Window { runs, bytes } = &self.window;
         match self.sizes.get(kind) {
             Some(size) => (2 * WINDOW_BYTES).saturating_sub(*bytes).div_ceil((*size).max(1)),
@@ -109,9 +109,60 @@ impl PacedStops {
 }
 
 impl Runner<'_> {
+    /// Begins the stops whose turn has come.
+    pub(crate) fn continue_stops(&mut self, cx: &mut Context) {
+        self.stops().continue_evictions(cx);
+        while let Some(&run) = self.state.paced_stops.order.front() {
+            let queued = self.state.paced_stops.queued.get(&run).copied();
+            if queued.is_some_and(|purpose| !self.stops().is_turn(cx, purpose)) {
+                return;
+            }
+            self.state.paced_stops.order.pop_front();
+            self.state.paced_stops.queued.remove(&run);
+            let Some((purpose, key)) = queued.zip(self.state.runs.get(run).cloned()) else { continue };
+            self.continue_stop(cx, &key, purpose);
+        }
+    }
+
+    /// Takes up a stop that has had to wait.
+    pub(in super::super) fn continue_stop(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) {
+        match purpose {
+            Purpose::Idle(timeout) => self.stops().handle_idle(cx, key, timeout),
+            Purpose::Move(asked) if cx.now().since(asked) < cx.config().profile.ask_ttl() => {
+                self.yield_to_asker(cx, key)
+            }
+            // The owner asks again if it still wants the child.
+            Purpose::Move(_) => {}
+            Purpose::Leave => self.stop_for_leave(cx, key),
+        }
+    }
+
+    /// Stops a child of this leaving node for which no member will ask, when its turn has come.
+    pub(in super::super) fn stop_for_leave(&mut self, cx: &mut Context, key: &ChildKey) {
+        if !self.stops().waits_for_work(cx, key, Purpose::Leave)
+            && !self.stops().waits_for_turn(cx, key, Purpose::Leave)
+        {
+            self.stop_to_save(cx, key, StopReason::Leaving { to: None });
+        }
+    }
+
+    /// Handles the timer: ends old reservations, and reports long waits and losses.
+    pub(crate) fn check_stops(&mut self, cx: &mut Context) {
+        self.state.paced_stops.has_timer = false;
+        self.state.paced_stops.window.expire(cx.now());
+        let has_unpublished = self.stops().publish_save_waits(cx);
+        self.stops().log_unsaved();
+        if has_unpublished || self.state.paced_stops.window.runs.values().any(|(_, until)| until.is_some()) {
+            self.stops().set_stops_timer(cx);
+        }
+        self.continue_stops(cx);
+    }
+}
+
+impl Stops<'_> {
     /// Whether a save would be committed now, as far as this node can know. If it does not know, it probes, and
     /// [`continue_stops`](Self::continue_stops) follows.
-    pub(super) fn can_save(&mut self, cx: &Context, rule: Rule) -> bool {
+    pub(in super::super) fn can_save(&mut self, cx: &Context, rule: Rule) -> bool {
         let Some(store) = self.store.as_mut().filter(|_| !cx.lacks(rule)) else { return true };
         let can_save = store.saves.health.can_save(cx.now());
         if !can_save {
@@ -130,7 +181,7 @@ impl Runner<'_> {
     }
 
     /// Whether a run has to keep running for now. If so, it is queued, and its stop continues when its turn has come.
-    pub(super) fn waits_for_turn(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
+    pub(in super::super) fn waits_for_turn(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
         let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
         let Some(run) = run.filter(|_| self.store.is_some() && !self.state.paced_stops.is_forced) else { return false };
         // An idle child also needs the store to start again.
@@ -160,46 +211,11 @@ impl Runner<'_> {
     }
 
     /// Counts a run that is about to be stopped, or has been.
-    pub(super) fn reserve_window(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn reserve_window(&mut self, cx: &mut Context, key: &ChildKey) {
         if let Some((run, bytes)) = self.table.run(key).and_then(|run| Some((run, self.state_bytes(run)?))) {
             self.state.paced_stops.sizes.entry(run.spec().kind.clone()).or_insert(bytes);
             self.state.paced_stops.window.insert(run.id(), bytes, Some(cx.now() + RESERVED_FOR));
             self.set_stops_timer(cx);
-        }
-    }
-
-    /// Begins the stops whose turn has come.
-    pub(crate) fn continue_stops(&mut self, cx: &mut Context) {
-        self.continue_evictions(cx);
-        while let Some(&run) = self.state.paced_stops.order.front() {
-            let queued = self.state.paced_stops.queued.get(&run).copied();
-            if queued.is_some_and(|purpose| !self.is_turn(cx, purpose)) {
-                return;
-            }
-            self.state.paced_stops.order.pop_front();
-            self.state.paced_stops.queued.remove(&run);
-            let Some((purpose, key)) = queued.zip(self.state.runs.get(run).cloned()) else { continue };
-            self.continue_stop(cx, &key, purpose);
-        }
-    }
-
-    /// Takes up a stop that has had to wait.
-    pub(super) fn continue_stop(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) {
-        match purpose {
-            Purpose::Idle(timeout) => self.handle_idle(cx, key, timeout),
-            Purpose::Move(asked) if cx.now().since(asked) < cx.config().profile.ask_ttl() => {
-                self.yield_to_asker(cx, key)
-            }
-            // The owner asks again if it still wants the child.
-            Purpose::Move(_) => {}
-            Purpose::Leave => self.stop_for_leave(cx, key),
-        }
-    }
-
-    /// Stops a child of this leaving node for which no member will ask, when its turn has come.
-    pub(super) fn stop_for_leave(&mut self, cx: &mut Context, key: &ChildKey) {
-        if !self.waits_for_work(cx, key, Purpose::Leave) && !self.waits_for_turn(cx, key, Purpose::Leave) {
-            self.stop_to_save(cx, key, StopReason::Leaving { to: None });
         }
     }
 
@@ -220,17 +236,5 @@ impl Runner<'_> {
         if !std::mem::replace(&mut self.state.paced_stops.has_timer, true) {
             cx.set_scope_timer(self.table.scope(), RESERVED_FOR, Wakeup::Store, ScopeTimer::Stops);
         }
-    }
-
-    /// Handles the timer: ends old reservations, and reports long waits and losses.
-    pub(crate) fn check_stops(&mut self, cx: &mut Context) {
-        self.state.paced_stops.has_timer = false;
-        self.state.paced_stops.window.expire(cx.now());
-        let has_unpublished = self.publish_save_waits(cx);
-        self.log_unsaved();
-        if has_unpublished || self.state.paced_stops.window.runs.values().any(|(_, until)| until.is_some()) {
-            self.set_stops_timer(cx);
-        }
-        self.continue_stops(cx);
     }
 }

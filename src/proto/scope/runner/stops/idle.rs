@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use super::Runner;
 use super::paced_stops::Purpose;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::runner::{Runner, Stops};
 use crate::proto::scope::table::Phase;
 use crate::proto::{Epoch, Loss, Output, Rule};
 use crate::status::reasons::StopReason;
@@ -18,31 +18,6 @@ use crate::status::reasons::StopReason;
 const BACKOFFS_MAX: u32 = 5;
 
 impl Runner<'_> {
-    /// Whether this node can be sure enough that no other one runs its children. A removal would stop that run, which may be in use.
-    pub(super) fn is_up_to_date(&self, cx: &Context) -> bool {
-        let was_paused = cx.resumed().is_some_and(|at| cx.now().since(at) < cx.membership().suspicion_max());
-        !(was_paused || self.sync.is_resyncing()) || cx.lacks(Rule::StaleRunsRemoveNothing)
-    }
-
-    /// Whether a run may remove its child: it is of the current version, and is the only run.
-    pub(super) fn may_remove(&self, cx: &Context, key: &ChildKey) -> bool {
-        let version = self.table.run(key).map(|run| run.version());
-        self.table.live(key).is_some_and(|record| Some(record.dot) == version)
-            && self.is_up_to_date(cx)
-            && (!self.table.is_claimed_elsewhere(key) || cx.lacks(Rule::StaleRunsRemoveNothing))
-    }
-
-    /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
-    pub(super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
-        let run = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key));
-        if let Some(epoch) = run.map(|run| run.epoch())
-            && !self.waits_for_turn(cx, key, Purpose::Idle(timeout))
-        {
-            self.reserve_window(cx, key);
-            cx.output(Output::CloseIfIdle { scope: self.table.scope(), id: key.id().clone(), epoch, timeout });
-        }
-    }
-
     /// Stops a run whose inbox was closed because it is idle.
     pub(crate) fn stop_idle(&mut self, cx: &mut Context, key: &ChildKey, epoch: Epoch) {
         let is_up = |phase| matches!(phase, Phase::Starting | Phase::Running);
@@ -56,15 +31,15 @@ impl Runner<'_> {
     }
 
     /// Removes the child of a run that was stopped as idle and has ended.
-    pub(super) fn end_idle(&mut self, cx: &mut Context, key: &ChildKey) {
-        if self.may_remove(cx, key) {
+    pub(in super::super) fn end_idle(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.stops().may_remove(cx, key) {
             self.writer().remove(cx, key, Some(Notice::Idle));
         }
         self.end_run(cx, key);
     }
 
     /// Removes an on-demand child that keeps failing, and so would never become idle. Returns whether it has.
-    pub(super) fn remove_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+    pub(in super::super) fn remove_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let keeps_failing = self.table.run(key).is_some_and(|run| {
             let backoffs = run.past().map_or(0, |history| history.backoffs);
             backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec().is_on_demand()
@@ -75,13 +50,41 @@ impl Runner<'_> {
     }
 
     /// Removes a child that has no run at the moment, unless that is unsafe or the store is failing. Returns whether it has.
-    pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
-        let is_removed = self.may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now()));
+    pub(in super::super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
+        let is_removed =
+            self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now()));
         if is_removed {
             cx.note_loss(self.table.scope(), key.id(), Loss::Child(reason.into()));
             self.writer().remove(cx, key, Some(Notice::Idle));
             self.end_run(cx, key);
         }
         is_removed
+    }
+}
+
+impl Stops<'_> {
+    /// Whether this node can be sure enough that no other one runs its children. A removal would stop that run, which may be in use.
+    pub(in super::super) fn is_up_to_date(&self, cx: &Context) -> bool {
+        let was_paused = cx.resumed().is_some_and(|at| cx.now().since(at) < cx.membership().suspicion_max());
+        !(was_paused || self.sync.is_resyncing()) || cx.lacks(Rule::StaleRunsRemoveNothing)
+    }
+
+    /// Whether a run may remove its child: it is of the current version, and is the only run.
+    pub(in super::super) fn may_remove(&self, cx: &Context, key: &ChildKey) -> bool {
+        let version = self.table.run(key).map(|run| run.version());
+        self.table.live(key).is_some_and(|record| Some(record.dot) == version)
+            && self.is_up_to_date(cx)
+            && (!self.table.is_claimed_elsewhere(key) || cx.lacks(Rule::StaleRunsRemoveNothing))
+    }
+
+    /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
+    pub(in super::super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
+        let run = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key));
+        if let Some(epoch) = run.map(|run| run.epoch())
+            && !self.waits_for_turn(cx, key, Purpose::Idle(timeout))
+        {
+            self.reserve_window(cx, key);
+            cx.output(Output::CloseIfIdle { scope: self.table.scope(), id: key.id().clone(), epoch, timeout });
+        }
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::Runner;
 use crate::proto::Wakeup;
 use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::scope::runner::Permissions;
 use crate::proto::scope::table::Activity;
 use crate::status::Event;
 
@@ -12,13 +12,13 @@ use crate::status::Event;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(in super::super) struct Progress {
     has_timer: bool,
     /// Whether progress was reported, so that the end is reported too.
     is_reported: bool,
 }
 
-impl Runner<'_> {
+impl Permissions<'_> {
     /// Sets the timer for a report if starts are queued.
     pub(crate) fn watch_progress(&mut self, cx: &mut Context) {
         if self.has_queued_starts() && !std::mem::replace(&mut self.state.progress.has_timer, true) {
