@@ -4,7 +4,7 @@
 //! keeps an inbox for each child that accepts requests (`inboxes.rs`). The two sides talk over dedicated connections and bypass the
 //! protocol loop, which only looks up where a child runs. Local children are called in the same way, without a connection. A client has
 //! lanes too. They all lead to one node, which relays the requests (`relays.rs`). A request can be answered by a stream, which
-//! the host sends (`replies.rs`) and the caller buffers (`subscriptions.rs`).
+//! the host sends (`replies/streams.rs`) and the caller buffers (`subscriptions.rs`).
 //!
 //! This module does not decide where a child runs, or interpret requests.
 
@@ -16,11 +16,11 @@ mod inboxes;
 mod keepalive;
 mod lanes;
 mod load;
-mod messages;
 mod metadata;
 mod relays;
 mod replies;
 mod subscriptions;
+mod wire;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,14 +40,14 @@ use inboxes::Inboxes;
 pub use inboxes::{OtherKinds, ReplyAddress, Taken};
 use lanes::{Calling, Lanes};
 pub use load::InboxLoad;
-pub use messages::{
-    Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
-};
 pub use metadata::{METADATA_BYTES_MAX, Metadata};
 use relays::Relays;
 use replies::Replies;
-pub use replies::{ItemResult, WINDOW_BYTES};
+pub use replies::streams::{ItemResult, WINDOW_BYTES};
 use subscriptions::Subscriptions;
+pub use wire::{
+    Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
+};
 
 /// The largest request and the largest reply, in bytes.
 pub const BODY_BYTES_MAX: usize = 16 << 20;

@@ -13,13 +13,13 @@
 //! | `delivery` | sending changes until they are acknowledged |
 //! | `desired` | writing and merging the records of children; start-up lists |
 //! | `compat` | arguments that 0.1.0 and 0.1.1 nodes can read |
-//! | `store` | the lease, the locks and the requests for the store |
+//! | `store_client` | the lease, the locks and the requests for the store |
 //! | `runner` | start permission, supervision, restarts |
 //! | `api` | the commands of users |
 //! | `durability` | keeping the scope and its store in step |
 //!
 //! Most parts are used through a short-lived view, such as [`Runner`], which borrows exactly what that part may read and change. What has
-//! to go the other way is a return value, which the `Scope` passes on at once: here, in `messages` and in `timers`.
+//! to go the other way is a return value, which the `Scope` passes on at once: here, in `routing` and in `timers`.
 //!
 //! A change only marks children as dirty. [`Scope::reconcile_dirty`] acts on them at the end of each input.
 
@@ -63,12 +63,12 @@ mod compat;
 mod delivery;
 mod desired;
 mod durability;
-mod messages;
 mod placement;
 mod roster;
+mod routing;
 mod runner;
 mod state;
-mod store;
+mod store_client;
 mod sync;
 mod table;
 #[cfg(test)]
@@ -85,7 +85,7 @@ use placement::Placement;
 use roster::Roster;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};
-use store::StoreState;
+use store_client::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
 use table::{Phase, Table};

@@ -1,11 +1,11 @@
 //! Running children on tokio: the `Child` trait, its context and inbox, and the task of each run.
 
 pub(crate) mod context;
+pub(crate) mod durable_messages;
 pub(crate) mod handler_monitor;
 mod idle_timer;
 pub(crate) mod inbox;
 pub(crate) mod kinds;
-pub(crate) mod messages;
 pub(crate) mod reply_to;
 mod rows;
 pub(crate) mod saved_state;

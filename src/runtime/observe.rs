@@ -11,6 +11,7 @@ pub(crate) mod history;
 pub(crate) mod log_writer;
 #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
 pub(crate) mod metrics;
+mod prometheus;
 pub(crate) mod snapshot;
 pub(crate) mod tasks;
 pub(crate) mod workers;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::Metadata;
 use super::framing::{Outgoing, Sequence};
 use super::keepalive::{Keepalive, Usage};
-use super::messages::{Answer, CallNo, Question, Request};
+use super::wire::{Answer, CallNo, Question, Request};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{Capabilities, Capability};

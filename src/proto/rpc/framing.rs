@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Malformed;
-use super::messages::{CallNo, Target};
+use super::wire::{CallNo, Target};
 use crate::proto::base::ordered::OrdMap;
 
 /// The largest message: a request or a reply with its metadata, which may include a spec.

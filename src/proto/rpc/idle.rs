@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::messages::{RunMark, Target};
+use super::wire::{RunMark, Target};
 use super::{Calls, unsure};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::store::mailbox::Mailbox;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::idle::{Candidates, Usage};
 use super::load::{InboxLoad, LONG_MIN, Rate, Unopened};
-use super::messages::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
+use super::wire::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
 use crate::proto::base::ordered::{OrdMap, OrdSet};

@@ -10,7 +10,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use super::messages::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
+use super::wire::{Answer, CallNo, MarkState, Question, Request, Returned, RunMark, Target};
 use super::{CallOutput, CheckMark, Connections, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
 use crate::proto::base::ordered::{OrdMap, OrdSet};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Calls;
-use super::messages::Target;
+use super::wire::Target;
 use crate::admin::ChildLoad;
 use crate::proto::{ScopeId, ScopeStats, Time};
 use crate::spec::{ChildId, Kind};

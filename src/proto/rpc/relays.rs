@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use super::inboxes::RETURNING_MAX;
 use super::lanes::{Calling, Lanes, Relayed};
-use super::messages::{Answer, CallNo, Ended, MarkState, Question, Returned, RunMark, Target};
 use super::subscriptions::RELAYED_MAX;
+use super::wire::{Answer, CallNo, Ended, MarkState, Question, Returned, RunMark, Target};
 use super::{CallOutput, Calls, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::{OrdMap, OrdSet};

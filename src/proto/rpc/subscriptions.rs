@@ -6,8 +6,8 @@ use std::task::Poll;
 
 use bytes::Bytes;
 
-use super::messages::{Answer, CallNo, Question, Target};
-use super::replies::{WINDOW_BYTES, cost_of};
+use super::replies::streams::{WINDOW_BYTES, cost_of};
+use super::wire::{Answer, CallNo, Question, Target};
 use super::{Calls, unsure};
 use crate::error::StreamError;
 use crate::proto::base::ordered::OrdMap;

@@ -5,7 +5,7 @@
 //! adds the erasing of a state to that. `merge` takes rows from the
 //! store, and `compare` does that for all children. `backfill` stores what members without a store have changed. `session` renews the
 //! lease and changes locks, and `closing` ends it. `status` decides whether this node may use its store, and reports on it.
-//! `messages` wakes the receivers of durable messages, and moves those from outside.
+//! `waking` wakes the receivers of durable messages, and moves those from outside.
 
 use super::api::{Api, ApiState};
 use super::delivery::DeliveryState;
@@ -14,7 +14,7 @@ use super::placement::Placement;
 use super::roster::Roster;
 use super::runner::{Runner, RunnerState};
 use super::state::States;
-use super::store::{Channel, StoreState, Sweeps, Wakes};
+use super::store_client::{Channel, StoreState, Sweeps, Wakes};
 use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
@@ -30,9 +30,9 @@ mod commands;
 mod compare;
 mod deletions;
 mod merge;
-mod messages;
 mod session;
 mod status;
+mod waking;
 
 use applies::Applies;
 use backfill::Backfill;

@@ -11,7 +11,7 @@ use super::desired::{Declarations, Writer};
 use super::placement::{Owners, Placement};
 use super::roster::Roster;
 use super::state::{States, Transfers};
-use super::store::StoreState;
+use super::store_client::StoreState;
 use super::sync::SyncState;
 use super::table::{Downtimes, Table};
 use super::waiters::Waiters;

@@ -5,7 +5,6 @@ macro_rules! named {
     ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])+ $variant:ident,)* }) => {
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        #[repr(u8)]
         $vis enum $name {
             $($(#[doc = $doc])+ $variant,)*
         }

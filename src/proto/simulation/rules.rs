@@ -7,12 +7,115 @@
 use crate::proto::simulation::named::named;
 
 named! {
-/// A protocol rule that can be disabled.
+/// A protocol rule that can be disabled. The groups are the sections of `docs/internals/`.
 pub enum Rule {
+    // Replicated state
+
+    /// The logical clock of a write is higher than any that its writer has seen.
+    BirthAboveTop,
+    /// Versions are ordered by a logical clock, not by wall-clock time.
+    BirthIsNoClock,
+    /// A record names the record that it replaced.
+    OverReplaced,
+    /// Seen dots are stored as ranges, not as a maximum.
+    SeenAsRanges,
+    /// A record that was seen and is no longer held counts as removed, and is never accepted again.
+    RemovedStaysRemoved,
+    /// A removal is remembered even if its record never arrived.
+    RememberUnheld,
+    /// Of two concurrent writes, the one with the higher logical clock wins.
+    HigherBirthWins,
+    /// Of two concurrent starts with the same logical clock, the winner continues the run numbers of the loser.
+    WinnerCountsOn,
+    /// Of two concurrent writes with the same logical clock, the one with the higher dot wins.
+    TiesByDot,
+    /// Seen dots are not forgotten when their writer dies.
+    NeverPrune,
+    /// The peer's seen dots are adopted only when the pull is complete.
+    AdoptAtEnd,
+    /// During a pull, direct records that the peer has seen are ignored.
+    IgnoreWhilePulling,
+    /// During a pull, direct records are also ignored while it is unclear whether the peer has seen them.
+    IgnoreUnclear,
+    /// Changes made since a pull began are compared again after the peer has taken its snapshot.
+    CompareAgain,
+    /// An exchange removes the records that the peer has seen and no longer holds.
+    ExchangeRemoves,
+    /// A node that learns that its version of a child was replaced keeps it until the new version arrives.
+    ReplacedIsNotGone,
+    /// A packet names the scope whenever its messages switch to another one.
+    ScopesAreNamed,
+
+    // Start-up children
+
+    /// Start-up children follow the members' lists.
+    ListsAreFollowed,
+    /// A start-up child that was removed and is listed again gets a new version.
+    ListedAgainIsNew,
+    /// A start-up child that a user has terminated leaves a placeholder.
+    EndedHoldsItsPlace,
+    /// A start-up child that disappears is started again only after the node has compared its state with another member's.
+    RelistAfterSync,
+    /// A start-up child has the same dot on every node.
+    StartupIsOneLife,
+
+    // Sets
+
+    /// A revision of a set is applied only when no node is still applying a lower one.
+    AppliedInTurn,
+    /// The starts of an unacknowledged batch are sent again one by one.
+    ParcelsAreRepeated,
+    /// Deltas are sent only to members that have announced that they read them.
+    SequelsOnlyToReaders,
+
+    // Claims and member records
+
+    /// The claims of a member are void once it is down.
+    DownVoidsClaims,
+    /// Only claims of active members are accepted.
+    ClaimsOfActiveOnly,
+    /// The highest run of a version is remembered after its claim is gone, so that epochs rise after a failover.
+    RunOutlivesClaim,
+
+    // Settling
+
+    /// If other members have settled, a node settles only after it has pulled the state of one.
+    SettleByExchange,
+
+    // Joining the cluster
+
+    /// A node that its seeds refuse, or whose datagrams do not get through, does not form its own cluster.
+    ShutOutWaits,
+    /// A node does not form its own cluster right after a connection has broken to a seed that refuses it.
+    RefusalOutlastsResets,
+    /// A node that has members does not start a cluster with them right after a seed that is not among them has accepted it.
+    AcceptingSeedsAreAwaited,
+    /// A node joins a seed only after datagrams have passed in both directions.
+    DatagramsBeforeJoin,
+    /// A node that dials to join is admitted only if datagrams reach it.
+    DiallersAreHeard,
+    /// If its seeds do not call back, a node joins only after it has received an unsolicited datagram from another member.
+    GreetedBeforeJoin,
+    /// While DNS does not answer, seeds are contacted at their last resolved addresses.
+    KnownSeedsAreVisited,
+    /// A node that can use no address of the other nodes that its seeds name runs nothing.
+    UnusableSeedsAreAwaited,
+    /// The first child is not placed until `members_min` members are present.
+    MembersAreAwaited,
+
+    // Exchanges
+
+    /// An exchange carries the member table.
+    ExchangeTable,
+
+    // Start permission
+
     /// The owner asks for permission before it starts a child.
     Ask,
     /// The owner asks every active member, not only those that could own the child.
     AskAll,
+    /// Only an answer counts. Having sent the request does not, because it may be lost.
+    OnlyAnswersCount,
     /// A node that runs the child answers Free only after the child has stopped.
     FreeOnlyWhenStopped,
     /// A node stops a child only when the owner asks, not when it sees that it is no longer the owner.
@@ -29,241 +132,73 @@ pub enum Rule {
     FreeExpires,
     /// A pause of the process voids every start round.
     PauseVoidsRounds,
-    /// After a pause of the process, a member that SWIM suspects gets its full time to answer again.
-    PauseRenewsSuspicions,
-    /// Probes that went unanswered before a pause of the process do not count after it.
-    PauseRestartsDoubts,
-    /// A crash check that began before a pause of the process proves nothing after it.
-    PauseEndsLooks,
-    /// A pause of the process restarts the wait before a node settles alone.
-    PauseRestartsWait,
-    /// A node that was paused and declared down stops the children that others may have taken over, before it compares states.
-    PauseEndsRuns,
-    /// A crash check waits for a witness that is alive and has not reported yet.
-    WitnessIsHeard,
-    /// A member that probes this node for a crash counts as alive, even if its answers are lost.
-    WhoLooksLives,
-    /// Under overload, a node extends its timeouts and probes less often.
-    LatenessStretches,
-    /// Expired start permissions still update the round-trip estimate, and so the retry interval.
-    LateAnswersTeach,
-    /// Asks are not relayed to a member that is answering other requests.
-    BusyAreAskedOnce,
-    /// After a pause, a node asks several members at once whether it was declared down.
-    PauseAsks,
-    /// An owner that runs a child asks other members that claim it to stop.
-    Challenge,
-    /// Unanswered Asks are repeated.
-    RetryAsks,
-    /// A gossiped claim never blocks a start.
-    ClaimsAreHints,
-    /// A running Temporary child is not stopped just because another node wants to run it.
-    TemporaryStays,
-    /// A run yields to a later run that is known to be running.
-    YieldToLaterRun,
-    /// Seen dots are stored as ranges, not as a maximum.
-    SeenAsRanges,
-    /// The logical clock of a write is higher than any that its writer has seen.
-    BirthAboveTop,
-    /// A record names the record that it replaced.
-    OverReplaced,
-    /// A removal is remembered even if its record never arrived.
-    RememberUnheld,
-    /// The peer's seen dots are adopted only when the pull is complete.
-    AdoptAtEnd,
-    /// During a pull, direct records that the peer has seen are ignored.
-    IgnoreWhilePulling,
-    /// During a pull, direct records are also ignored while it is unclear whether the peer has seen them.
-    IgnoreUnclear,
-    /// Changes made since a pull began are compared again after the peer has taken its snapshot.
-    CompareAgain,
-    /// Seen dots are not forgotten when their writer dies.
-    NeverPrune,
-    /// A suspicion that was refuted in time has no effect.
-    SuspectTimerFilter,
-    /// Suspected members are notified.
-    BuddyMessages,
-    /// A node without other members keeps looking for some.
-    KeepSeeking,
-    /// A member whose port refuses connections is declared crashed only if it also answers no probe.
-    CrashIsSilent,
-    /// A member that answers no probe is declared crashed only if its port also refuses connections.
-    CrashIsRefused,
-    /// A member is declared crashed only if a second member observes the same.
-    CrashHasTwoWitnesses,
-    /// A node whose witnesses are silent declares no crash. One witness may be missing, but only out of three.
-    UnwellAccusesNobody,
-    /// A member that any witness can still reach is not declared crashed.
-    OneWhoReachesItSuffices,
-    /// A death report is accepted only if the member does not answer this node either.
-    ObituariesAreChecked,
-    /// A node that hears no member accuses none, as long as the fault may be its own.
-    DeafAccusesNobody,
-    /// A silent member is declared down before its suspicion expires only if other members can't reach it either.
-    SilenceIsConfirmed,
-    /// An exchange carries the member table.
-    ExchangeTable,
-    /// A child that has completed is never started again.
-    CompletedIsDone,
-    /// Only an answer counts. Having sent the request does not, because it may be lost.
-    OnlyAnswersCount,
     /// A node that was declared down voids every start round. Its permissions have expired by then in every profile, so this is a second
     /// line of defence.
     RejoinVoidsRounds,
-    /// The claims of a member are void once it is down.
-    DownVoidsClaims,
-    /// Only claims of active members are accepted.
-    ClaimsOfActiveOnly,
-    /// The highest run of a version is remembered after its claim is gone, so that epochs rise after a failover.
-    RunOutlivesClaim,
-    /// A local restart raises the epoch.
-    RestartRaisesEpoch,
-    /// A child that fails too often backs off.
-    IntensityIsLimited,
-    /// A run ends when its spec is replaced.
-    UpdateEndsRun,
-    /// A node leaves only after all its children have stopped.
-    LeaveWaitsForChildren,
-    /// If other members have settled, a node settles only after it has pulled the state of one.
-    SettleByExchange,
-    /// A start-up child has the same dot on every node.
-    StartupIsOneLife,
-    /// Versions are ordered by a logical clock, not by wall-clock time.
-    BirthIsNoClock,
-    /// Of two concurrent writes, the one with the higher logical clock wins.
-    HigherBirthWins,
-    /// Of two concurrent writes with the same logical clock, the one with the higher dot wins.
-    TiesByDot,
-    /// A node that learns that its version of a child was replaced keeps it until the new version arrives.
-    ReplacedIsNotGone,
-    /// A record that was seen and is no longer held counts as removed, and is never accepted again.
-    RemovedStaysRemoved,
-    /// An encrypted packet is accepted only once.
-    ReplayWindow,
-    /// A sender that no member vouches for is trusted only after it has proven that it is alive.
-    LivesProveThemselves,
-    /// An exchange removes the records that the peer has seen and no longer holds.
-    ExchangeRemoves,
-    /// After dead witnesses were replaced, a crash is declared only while far more members are alive than dead.
-    MostLiveToReplace,
-    /// A packet names the scope whenever its messages switch to another one.
-    ScopesAreNamed,
-    /// A node that its seeds refuse, or whose datagrams do not get through, does not form its own cluster.
-    ShutOutWaits,
-    /// A node joins a seed only after datagrams have passed in both directions.
-    DatagramsBeforeJoin,
-    /// A node that dials to join is admitted only if datagrams reach it.
-    DiallersAreHeard,
-    /// A command that removes or replaces a child is answered only when every settled member knows of it.
-    CallsKeepOrder,
-    /// A terminate also removes a version that a concurrent update or start has created.
-    TerminateFollows,
-    /// The first child is not placed until `members_min` members are present.
-    MembersAreAwaited,
-    /// If its seeds do not call back, a node joins only after it has received an unsolicited datagram from another member.
-    GreetedBeforeJoin,
-    /// Start-up children follow the members' lists.
-    ListsAreFollowed,
-    /// A start-up child that was removed and is listed again gets a new version.
-    ListedAgainIsNew,
-    /// A start-up child that a user has terminated leaves a placeholder.
-    EndedHoldsItsPlace,
-    /// A child that fails to start on one node moves to another.
-    FailingIsDeclined,
-    /// A node on which no child of a kind has started yet takes over only a few that run elsewhere.
-    FewAreTried,
-    /// A child that has failed on two nodes stays on the second.
-    TroubleStays,
-    /// If all nodes have declined a child, those on which it failed to start withdraw their refusal.
-    LastTakesBack,
-    /// A revision of a set is applied only when no node is still applying a lower one.
-    AppliedInTurn,
-    /// A node asks to take over a child only if it can decode the child's arguments.
-    ReadBeforeAsked,
-    /// A node that holds handed-over state permits the next start only after the state has arrived there.
-    StateGoesFirst,
-    /// Handed-over state goes to the next run, and to no later one.
-    LastRunLeaves,
-    /// The children of a group are spread evenly.
-    GroupsAreSpread,
-    /// A child that is configured to stay is not moved while its node can run it.
-    StayingStays,
-    /// A child may be prepared on its new node before the old one is asked to stop.
-    InitFirst,
-    /// A node of a new version takes the place of a leaving node.
-    PlacesAreTaken,
-    /// A leaving node drains its children stage by stage.
-    LeaveInStages,
-    /// A request that may have reached a run is not sent again.
-    SentIsNotRepeated,
-    /// After a request is returned, later ones are returned too, until the caller acknowledges that.
-    ReturnsKeepOrder,
-    /// A request that was withdrawn or has timed out is not delivered.
-    WithdrawnIsNotTaken,
-    /// No run replies after a later run of the same child has.
-    OlderRunsAreSilent,
-    /// A child that is configured to wait for its node does not start elsewhere meanwhile.
-    NodesAreAwaited,
-    /// A joining node learns which nodes are absent.
-    AbsencesAreTold,
-    /// The watchers of a child are notified when other members' claims on it change.
-    ClaimsWakeWatchers,
-    /// Before a child is reported as gone to a watcher, the members are asked for its outcome.
-    EndsAreAsked,
-    /// The outcome of a child is forgotten when it is started again.
-    NewLifeEndsOutcome,
+    /// Unanswered Asks are repeated.
+    RetryAsks,
+    /// A node permits no start of a version that it has not merged, if the one that it holds has the same logical clock and more runs.
+    AnswersAwaitRunNumbers,
+    /// Asks are not relayed to a member that is answering other requests.
+    BusyAreAskedOnce,
+    /// Expired start permissions still update the round-trip estimate, and so the retry interval.
+    LateAnswersTeach,
     /// Under overload, starts and commands wait longer for members that have not answered.
     LatenessDelaysExcuses,
-    /// Under overload, fewer start rounds run at once, and they retry less often the more there are.
-    LatenessThinsAsks,
-    /// The starts of an unacknowledged batch are sent again one by one.
-    ParcelsAreRepeated,
-    /// Deltas are sent only to members that have announced that they read them.
-    SequelsOnlyToReaders,
-    /// A pause of the process is also detected if it begins between an input and its outputs.
-    PauseInTurnCounts,
-    /// While DNS does not answer, seeds are contacted at their last resolved addresses.
-    KnownSeedsAreVisited,
-    /// A member that was heard from since the last probe of a crash check is probed again before it is declared crashed.
-    WhoSpeaksIsProbed,
-    /// The state of a failed start is sent again, even to a node that has a copy from before that start.
-    StateIsOfferedAgain,
-    /// A start that follows a removal is safe from that terminate, even if the node learnt of it from an answer or a pull.
-    IndirectRemovalsCount,
-    /// Time in which the next owner does not ask for a child counts only in part towards the timeout for its state.
-    StateTimeoutNeedsAsks,
-    /// Of two concurrent starts with the same logical clock, the winner continues the run numbers of the loser.
-    WinnerCountsOn,
-    /// A start-up child that disappears is started again only after the node has compared its state with another member's.
-    RelistAfterSync,
-    /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
-    RefusalExpires,
-    /// Calls to a member that is declared down end at once, and no reply from it is accepted.
-    DownEndsCalls,
-    /// No call is routed to a run while a later one of the same child is known.
-    CallsAwaitLaterRun,
-    /// After a long pause, runs get no requests until a member has said whether the node was declared down.
-    PauseHoldsRequests,
-    /// Runs get no requests from a connection whose replies are backed up.
-    BacklogHoldsRequests,
-    /// A node that leaves waits for its calls in flight.
-    LeaveDrainsCalls,
     /// A child that a call waits for starts from a reserve beyond `starting_max`.
     CalledChildrenStart,
     /// A child that an `init` waits for may use more of that reserve than its caller.
     DependenciesGoFirst,
     /// Starts after a backoff leave most start slots to first attempts.
     RetriesYield,
-    /// A leaving node gives its place only to a node of another version, and not while it is waiting for a place itself.
-    SuccessorsAreOfAnotherVersion,
-    /// Late answers slow a node down only if they persist and come from more than one member.
-    OneLateMemberIsNoOverload,
-    /// A node probes a member that announces far fewer heartbeats than the node itself sends.
-    HeartbeatsAreExpectedSoon,
-    /// A node that can use no address of the other nodes that its seeds name runs nothing.
-    UnusableSeedsAreAwaited,
-    /// A new identity that only overtakes an earlier process at this address is not reported as a rejoin.
-    RestartsRaiseNoAlarm,
+    /// Under overload, fewer start rounds run at once, and they retry less often the more there are.
+    LatenessThinsAsks,
+    /// A gossiped claim never blocks a start.
+    ClaimsAreHints,
+    /// An owner that runs a child asks other members that claim it to stop.
+    Challenge,
+    /// A run yields to a later run that is known to be running.
+    YieldToLaterRun,
+    /// A running Temporary child is not stopped just because another node wants to run it.
+    TemporaryStays,
+    /// A child that is configured to stay is not moved while its node can run it.
+    StayingStays,
+    /// A child may be prepared on its new node before the old one is asked to stop.
+    InitFirst,
+    /// A child that has completed is never started again.
+    CompletedIsDone,
+    /// A run ends when its spec is replaced.
+    UpdateEndsRun,
+    /// A local restart raises the epoch.
+    RestartRaisesEpoch,
+    /// A child that fails too often backs off.
+    IntensityIsLimited,
+    /// A node leaves only after all its children have stopped.
+    LeaveWaitsForChildren,
+    /// A pause of the process does not count towards the time after which a leave reports a child as stuck.
+    PausedChildrenAreNotStuck,
+
+    // Unreadable arguments
+
+    /// A node asks to take over a child only if it can decode the child's arguments.
+    ReadBeforeAsked,
+
+    // State transfer
+
+    /// A node that holds handed-over state permits the next start only after the state has arrived there.
+    StateGoesFirst,
+    /// The state of a failed start is sent again, even to a node that has a copy from before that start.
+    StateIsOfferedAgain,
+    /// Time in which the next owner does not ask for a child counts only in part towards the timeout for its state.
+    StateTimeoutNeedsAsks,
+    /// Handed-over state goes to the next run, and to no later one.
+    LastRunLeaves,
+    /// A state survives when its child gets a new record that continues the old one.
+    StateFollowsRecord,
+    /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
+    SurvivorHasNewestState,
+    /// A state that a failed start could not decode is dropped.
+    UnreadableStateIsDropped,
     /// A node announces the capabilities that were added after 0.1.1, and transfers state in chunks.
     StateIsChunked,
     /// At most one window of state is unacknowledged on the way to a member.
@@ -280,12 +215,212 @@ pub enum Rule {
     StateIsAnnounced,
     /// A start waits for a silent member that has begun to send the child's state.
     StateSenderIsAwaited,
-    /// A state that a failed start could not decode is dropped.
-    UnreadableStateIsDropped,
-    /// A state survives when its child gets a new record that continues the old one.
-    StateFollowsRecord,
-    /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
-    SurvivorHasNewestState,
+
+    // Leave stages
+
+    /// A leaving node drains its children stage by stage.
+    LeaveInStages,
+
+    // Waiting for a node
+
+    /// A child that is configured to wait for its node does not start elsewhere meanwhile.
+    NodesAreAwaited,
+    /// A joining node learns which nodes are absent.
+    AbsencesAreTold,
+
+    // Failed starts
+
+    /// A child that fails to start on one node moves to another.
+    FailingIsDeclined,
+    /// A node on which no child of a kind has started yet takes over only a few that run elsewhere.
+    FewAreTried,
+    /// A child that has failed on two nodes stays on the second.
+    TroubleStays,
+    /// If all nodes have declined a child, those on which it failed to start withdraw their refusal.
+    LastTakesBack,
+
+    // Commands
+
+    /// A command that removes or replaces a child is answered only when every settled member knows of it.
+    CallsKeepOrder,
+    /// A start that follows a removal is safe from that terminate, even if the node learnt of it from an answer or a pull.
+    IndirectRemovalsCount,
+    /// A terminate also removes a version that a concurrent update or start has created.
+    TerminateFollows,
+
+    // Groups
+
+    /// The children of a group are spread evenly.
+    GroupsAreSpread,
+
+    // Places
+
+    /// A node of a new version takes the place of a leaving node.
+    PlacesAreTaken,
+    /// A leaving node gives its place only to a node of another version, and not while it is waiting for a place itself.
+    SuccessorsAreOfAnotherVersion,
+
+    // Plans and drains
+
+    /// A plan does not move children that stay where they run.
+    PlansKeepStayingChildren,
+    /// A child that waits for its node does not wait for one that an operator has drained.
+    DrainedNodesAreNotAwaited,
+    /// A child is not restarted on request if no member could start it again.
+    RestartNeedsOwner,
+
+    // Failure detection
+
+    /// Under overload, a node extends its timeouts and probes less often.
+    LatenessStretches,
+    /// A member whose port refuses connections is declared crashed only if it also answers no probe.
+    CrashIsSilent,
+    /// A member that answers no probe is declared crashed only if its port also refuses connections.
+    CrashIsRefused,
+    /// A member is declared crashed only if a second member observes the same.
+    CrashHasTwoWitnesses,
+    /// A node whose witnesses are silent declares no crash. One witness may be missing, but only out of three.
+    UnwellAccusesNobody,
+    /// A member that any witness can still reach is not declared crashed.
+    OneWhoReachesItSuffices,
+    /// A crash check waits for a witness that is alive and has not reported yet.
+    WitnessIsHeard,
+    /// A member that probes this node for a crash counts as alive, even if its answers are lost.
+    WhoLooksLives,
+    /// A member that was heard from since the last probe of a crash check is probed again before it is declared crashed.
+    WhoSpeaksIsProbed,
+    /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
+    RefusalExpires,
+    /// After dead witnesses were replaced, a crash is declared only while far more members are alive than dead.
+    MostLiveToReplace,
+    /// Late answers slow a node down only if they persist and come from more than one member.
+    OneLateMemberIsNoOverload,
+    /// A node probes a member that announces far fewer heartbeats than the node itself sends.
+    HeartbeatsAreExpectedSoon,
+    /// A silent member is declared down before its suspicion expires only if other members can't reach it either.
+    SilenceIsConfirmed,
+    /// A node that hears no member accuses none, as long as the fault may be its own.
+    DeafAccusesNobody,
+    /// A death report is accepted only if the member does not answer this node either.
+    ObituariesAreChecked,
+
+    // After a pause of the process
+
+    /// After a pause of the process, a member that SWIM suspects gets its full time to answer again.
+    PauseRenewsSuspicions,
+    /// Probes that went unanswered before a pause of the process do not count after it.
+    PauseRestartsDoubts,
+    /// A crash check that began before a pause of the process proves nothing after it.
+    PauseEndsLooks,
+    /// A pause of the process restarts the wait before a node settles alone.
+    PauseRestartsWait,
+    /// A node that was paused and declared down stops the children that others may have taken over, before it compares states.
+    PauseEndsRuns,
+    /// After a pause, a node asks several members at once whether it was declared down.
+    PauseAsks,
+    /// A pause of the process is also detected if it begins between an input and its outputs.
+    PauseInTurnCounts,
+
+    // Differences from foca
+
+    /// A suspicion that was refuted in time has no effect.
+    SuspectTimerFilter,
+    /// Suspected members are notified.
+    BuddyMessages,
+    /// A node without other members keeps looking for some.
+    KeepSeeking,
+    /// A new identity that only overtakes an earlier process at this address is not reported as a rejoin.
+    RestartsRaiseNoAlarm,
+
+    // Wire format
+
+    /// An encrypted packet is accepted only once.
+    ReplayWindow,
+    /// A sender that no member vouches for is trusted only after it has proven that it is alive.
+    LivesProveThemselves,
+
+    // Calls: requests
+
+    /// A request that may have reached a run is not sent again.
+    SentIsNotRepeated,
+    /// After a request is returned, later ones are returned too, until the caller acknowledges that.
+    ReturnsKeepOrder,
+    /// A request that was withdrawn or has timed out is not delivered.
+    WithdrawnIsNotTaken,
+    /// No run replies after a later run of the same child has.
+    OlderRunsAreSilent,
+    /// Calls to a member that is declared down end at once, and no reply from it is accepted.
+    DownEndsCalls,
+    /// No call is routed to a run while a later one of the same child is known.
+    CallsAwaitLaterRun,
+    /// After a long pause, runs get no requests until a member has said whether the node was declared down.
+    PauseHoldsRequests,
+    /// Runs get no requests from a connection whose replies are backed up.
+    BacklogHoldsRequests,
+    /// A node that leaves waits for its calls in flight.
+    LeaveDrainsCalls,
+    /// A leaving node welcomes no more callers, and waits for the handshakes of those that it has welcomed.
+    LeaveAwaitsWelcomedCallers,
+    /// A caller that was welcomed may finish its handshake with a key that has been removed since. Its connection is drained at once.
+    HandshakesKeepTheirKeys,
+    /// Requests go to a child's next node only when the previous one has answered those in flight.
+    MovesAwaitReplies,
+
+    // Calls: children on demand
+
+    /// A call whose on-demand child has ended before it took the request starts the child again.
+    EndedChildIsStartedAgain,
+    /// A member that was asked for a version that it has not merged permits no start against its own on-demand version, and writes none.
+    /// A node that has just joined searches before it writes one.
+    UnmergedAsksCount,
+    /// A node that is asked for a version sends the one of its own that has replaced it, even if that is large.
+    LargeWinnersAreSent,
+    /// A node whose call has waited long sends its version of an on-demand child to the owner, which answers if it has been removed.
+    CallersCheckTheirVersion,
+    /// A run is not idle while a caller waits for a reply or a stream.
+    OpenRepliesPreventIdle,
+    /// An on-demand run is not idle before its first request, for a second.
+    FirstRequestIsAwaited,
+    /// A run is stopped as idle only after the store has answered.
+    IdleStopsAwaitStore,
+    /// A run that may have been replaced does not remove its child as idle.
+    StaleRunsRemoveNothing,
+    /// A run whose child may have been removed as idle is not told that it was terminated.
+    IdleIsNoTerminate,
+    /// A new on-demand child waits for room on its node.
+    OnDemandIsLimited,
+    /// A child that backs off does not count towards `on_demand_max`.
+    FailedChildrenTakeNoRoom,
+    /// A new child does not inherit the room that the takeover of an earlier one with its id was given.
+    RoomIsNotInherited,
+    /// A child that another child waits for may start beyond `on_demand_max`.
+    AwaitedStartsExceedLimit,
+
+    // Calls: kinds
+
+    /// An on-demand call reaches neither a child nor a saved state of another type.
+    KindsDoNotMix,
+
+    // Calls: streams
+
+    /// A stream sends only while it has credit.
+    StreamsNeedCredit,
+    /// The streams of a run end with it, even if its tasks still hold them.
+    StreamsEndWithRun,
+    /// A stream whose connection ends fails.
+    LostStreamsFail,
+
+    // Calls: watches
+
+    /// The watchers of a child are notified when other members' claims on it change.
+    ClaimsWakeWatchers,
+    /// Before a child is reported as gone to a watcher, the members are asked for its outcome.
+    EndsAreAsked,
+    /// The outcome of a child is forgotten when it is started again.
+    NewLifeEndsOutcome,
+
+    // The store: durable children
+
     /// The store remembers a removed version that it never held.
     StoreRemembersRemovals,
     /// A command reads its child from the store before it is decided.
@@ -302,18 +437,23 @@ pub enum Rule {
     DurableAwaitsBackfill,
     /// A leaving node compares its children with the store's and repairs it, unless another member with the store stays.
     LastNodeRepairsStore,
+
+    // The store: sessions and locks
+
     /// The store ignores a renewal whose number is not higher than the last one.
     RenewalsAreOrdered,
-    /// A lease counts from when its renewal was sent, not from the answer.
-    LeaseCountsFromSending,
     /// The holder of a lease uses only nine tenths of it.
     LeaseHasMargin,
-    /// Another session's lease counts from when its number arrived, not from the request.
-    ExpiryCountsFromArrival,
+    /// A lease counts from when its renewal was sent, not from the answer.
+    LeaseCountsFromSending,
     /// Another session expires after its own lease, not after the observer's.
     ExpiryUsesHoldersLease,
+    /// Another session's lease counts from when its number arrived, not from the request.
+    ExpiryCountsFromArrival,
     /// The store deletes an expired session only if it has not been renewed since.
     ExpiryIsConditional,
+    /// A pause of the process does not count towards the expiry of other sessions, because it may be a jump of the clock.
+    ExpirySkipsPauses,
     /// The store grants no lock that another session holds.
     LockIsExclusive,
     /// The store grants no lock for a version that has ended.
@@ -326,83 +466,54 @@ pub enum Rule {
     ReleaseAwaitsCommit,
     /// A member without a lease owns no exclusive children.
     OwnersNeedLease,
+    /// The answer to a renewal extends the lease even if the next renewal has been sent meanwhile.
+    LateRenewalsCount,
+
+    // The store: saved state
+
     /// While a session holds a child's lock, no other run can load its state.
     LoadRespectsLock,
     /// A save applies only with the current token.
     SavesAreFenced,
     /// A late save does not overwrite a later one of the same run.
     SavesAreOrdered,
-    /// A new token is higher than any that the asking node has seen.
-    TokensHaveFloor,
-    /// A node begins no cluster while the store shows a live one that it can't reach.
-    LiveClusterIsAwaited,
     /// A job that has returned `Ok` before its stop signal is complete, even if its token was outdated.
     SupersededJobsComplete,
-    /// A node whose store is not that of the other members runs nothing.
-    OneStorePerScope,
-    /// A call whose on-demand child has ended before it took the request starts the child again.
-    EndedChildIsStartedAgain,
-    /// A member that was asked for a version that it has not merged permits no start against its own on-demand version, and writes none.
-    /// A node that has just joined searches before it writes one.
-    UnmergedAsksCount,
-    /// A run is not idle while a caller waits for a reply or a stream.
-    OpenRepliesPreventIdle,
-    /// An on-demand run is not idle before its first request, for a second.
-    FirstRequestIsAwaited,
-    /// A run is stopped as idle only after the store has answered.
-    IdleStopsAwaitStore,
-    /// A run that may have been replaced does not remove its child as idle.
-    StaleRunsRemoveNothing,
-    /// A run whose child may have been removed as idle is not told that it was terminated.
-    IdleIsNoTerminate,
-    /// A new on-demand child waits for room on its node.
-    OnDemandIsLimited,
-    /// A stream sends only while it has credit.
-    StreamsNeedCredit,
-    /// The streams of a run end with it, even if its tasks still hold them.
-    StreamsEndWithRun,
-    /// A stream whose connection ends fails.
-    LostStreamsFail,
-    /// A plan does not move children that stay where they run.
-    PlansKeepStayingChildren,
-    /// A child that waits for its node does not wait for one that an operator has drained.
-    DrainedNodesAreNotAwaited,
-    /// A child is not restarted on request if no member could start it again.
-    RestartNeedsOwner,
-    /// A pause of the process does not count towards the time after which a leave reports a child as stuck.
-    PausedChildrenAreNotStuck,
-    /// A leaving node welcomes no more callers, and waits for the handshakes of those that it has welcomed.
-    LeaveAwaitsWelcomedCallers,
-    /// Requests go to a child's next node only when the previous one has answered those in flight.
-    MovesAwaitReplies,
-    /// A node that is asked for a version sends the one of its own that has replaced it, even if that is large.
-    LargeWinnersAreSent,
-    /// A node whose call has waited long sends its version of an on-demand child to the owner, which answers if it has been removed.
-    CallersCheckTheirVersion,
-    /// A node does not form its own cluster right after a connection has broken to a seed that refuses it.
-    RefusalOutlastsResets,
-    /// A caller that was welcomed may finish its handshake with a key that has been removed since. Its connection is drained at once.
-    HandshakesKeepTheirKeys,
+    /// A new token is higher than any that the asking node has seen.
+    TokensHaveFloor,
+    /// A delete ends the child once more after it has erased the state, which a new run may have loaded meanwhile.
+    DeletesEndLaterRuns,
+
+    // The store: timeouts
+
     /// A request to the store does not time out while it makes progress.
     ProgressIsNoTimeout,
-    /// The answer to a renewal extends the lease even if the next renewal has been sent meanwhile.
-    LateRenewalsCount,
+
+    // The store: stops that wait for a save
+
     /// A run that has loaded is stopped for a move or a leave only when its node can save.
     MovesAwaitStore,
     /// Only a few runs that may save are stopped at a time.
     SavingStopsArePaced,
     /// The shutdown timeout of a run that haulout has chosen to stop does not run while it saves.
     StopsAwaitSaves,
+    /// A stop waits for its save until the lease has ended, because a late renewal may still succeed.
+    SavesOutlastLateRenewals,
+
+    // The store: a node whose loads and saves fail
+
     /// A node whose loads and saves fail while another's work declines the children that use the store.
     StoreFailuresAreDeclined,
-    /// A child that backs off does not count towards `on_demand_max`.
-    FailedChildrenTakeNoRoom,
-    /// A child that another child waits for may start beyond `on_demand_max`.
-    AwaitedStartsExceedLimit,
-    /// An on-demand call reaches neither a child nor a saved state of another type.
-    KindsDoNotMix,
-    /// A delete ends the child once more after it has erased the state, which a new run may have loaded meanwhile.
-    DeletesEndLaterRuns,
+
+    // The store: membership
+
+    /// A node begins no cluster while the store shows a live one that it can't reach.
+    LiveClusterIsAwaited,
+    /// A node whose store is not that of the other members runs nothing.
+    OneStorePerScope,
+
+    // Durable messages
+
     /// A commit whose save is refused changes no messages.
     MessagesAreFenced,
     /// A repeated commit does not send or cancel its messages again.
@@ -417,6 +528,8 @@ pub enum Rule {
     CancelsReachFetched,
     /// A message that was taken before a load can't be acknowledged after it.
     LoadsVoidDeliveries,
+    /// A run that fetches or holds durable messages is not idle.
+    MessagesPreventIdle,
     /// After a commit with messages was dropped or has failed, its run can't save until it has loaded again.
     OpenCommitsBlockSaves,
     /// A repeated fetch returns the same messages, and counts no attempt.
@@ -425,72 +538,72 @@ pub enum Rule {
     FirstAttemptsKeepTheirPlace,
     /// A message whose last attempt had no result is fetched alone.
     InterruptedAreFetchedAlone,
-    /// A fetch takes only messages that are due by the store's clock.
-    OnlyDueAreFetched,
     /// A new message lowers the wake time of its receiver.
     SendsLowerWakes,
     /// A claim postpones a wake time, and never deletes it.
     ClaimsOnlyPostpone,
     /// A child keeps a wake time for the messages that it has fetched.
     WakesCoverFetched,
-    /// Deleting the state of a child cancels its alarms.
-    DeletesCancelAlarms,
+    /// A fetch takes only messages that are due by the store's clock.
+    OnlyDueAreFetched,
     /// A node has a limited number of open knocks.
     KnocksAreBounded,
-    /// A member that does not know durable messages gets no knocks.
-    KnocksNeedCapability,
-    /// A run that fetches or holds durable messages is not idle.
-    MessagesPreventIdle,
     /// An on-demand run that finds no request fetches once, because the knock that has started it may have timed out.
     UncalledRunsFetch,
-    /// A new child does not inherit the room that the takeover of an earlier one with its id was given.
-    RoomIsNotInherited,
-    /// A node permits no start of a version that it has not merged, if the one that it holds has the same logical clock and more runs.
-    AnswersAwaitRunNumbers,
-    /// A stop waits for its save until the lease has ended, because a late renewal may still succeed.
-    SavesOutlastLateRenewals,
-    /// A pause of the process does not count towards the expiry of other sessions, because it may be a jump of the clock.
-    ExpirySkipsPauses,
+    /// A member that does not know durable messages gets no knocks.
+    KnocksNeedCapability,
+    /// Deleting the state of a child cancels its alarms.
+    DeletesCancelAlarms,
     /// Each kind has its own limit of open knocks, and claims pass over the backlog of a kind that has reached it.
     KindsKnockApart,
-    /// Claims go back to the start from time to time, for the rows that have appeared behind their cursor.
-    ClaimsSweep,
     /// At `on_demand_max`, a child that a caller waits for starts before those that only have durable messages.
     CallersGoFirst,
     /// A run that stops gives back the messages that it has not taken, and their attempt does not count.
     StopsGiveBack,
+    /// Claims go back to the start from time to time, for the rows that have appeared behind their cursor.
+    ClaimsSweep,
+
+    // Tasks
+
+    /// A run that has work is neither idle nor evicted.
+    WorkPreventsIdle,
     /// A move or a leave waits for the work of a run that has a grace period.
     StopsAwaitWork,
     /// That wait ends with the grace period.
     GracesAreLimited,
     /// A run whose move is called off may begin work again.
     UnwantedGracesEnd,
-    /// A run that has work is neither idle nor evicted.
-    WorkPreventsIdle,
+
+    // Rows
+
     /// The rows of an actor change only in a commit that passes the fence of its state.
     RowsAreFenced,
-    /// Deleting a state drops the tables of its actor.
-    DeletesDropTables,
     /// A read of rows needs the current token.
     ReadsAreFenced,
     /// A read of rows is refused if the store has lost a commit that it has confirmed to the run.
     ReadsNoticeRestores,
-    /// A message from outside is dropped if its receiver has had its key.
-    KeysStopRepeats,
-    /// An expired key stays while a message from outside that was sent before its expiry is not moved.
-    KeysOutlastCopies,
-    /// A message with a generated key is refused after its deadline, when that key may be gone.
-    LateSendsAreRefused,
+    /// Deleting a state drops the tables of its actor.
+    DeletesDropTables,
+
+    // Keys and messages from outside
+
     /// A claim reports that messages from outside wait.
     ClaimsReportOutside,
-    /// A node that has members does not start a cluster with them right after a seed that is not among them has accepted it.
-    AcceptingSeedsAreAwaited,
+    /// A message from outside is dropped if its receiver has had its key.
+    KeysStopRepeats,
+    /// A message with a generated key is refused after its deadline, when that key may be gone.
+    LateSendsAreRefused,
+    /// An expired key stays while a message from outside that was sent before its expiry is not moved.
+    KeysOutlastCopies,
 }
 }
 
 /// The set of disabled rules. It is empty by default, and always in production.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub struct Rules([u128; 2]);
+pub struct Rules([u64; WORDS]);
+
+/// One bit for each rule.
+const WORDS: usize = Rule::ALL.len().div_ceil(64);
 
 impl Rules {
     /// Every rule that can be disabled.
@@ -498,19 +611,19 @@ impl Rules {
 
     /// Returns a set in which only this rule is disabled.
     pub const fn without(rule: Rule) -> Self {
-        Rules([0; 2]).and(rule)
+        Rules([0; WORDS]).and(rule)
     }
 
     /// Disables this rule too.
     #[must_use]
     pub const fn and(mut self, rule: Rule) -> Self {
-        self.0[rule as usize / 128] |= 1 << (rule as usize % 128);
+        self.0[rule as usize / 64] |= 1 << (rule as usize % 64);
         self
     }
 
     /// Whether a rule is disabled.
     pub(crate) const fn lacks(self, rule: Rule) -> bool {
-        cfg!(feature = "simulation") && self.0[rule as usize / 128] & (1 << (rule as usize % 128)) != 0
+        cfg!(feature = "simulation") && self.0[rule as usize / 64] & (1 << (rule as usize % 64)) != 0
     }
 }
 

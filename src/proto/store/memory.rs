@@ -1,6 +1,6 @@
 //! A store in memory, for the simulator, the test kit, and as the reference in tests. A clone is a backup.
 
-mod messages;
+mod message_queues;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use super::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Row, Session};
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, Rules, ScopeId};
 use crate::spec::Kind;
-pub use messages::MemoryMessages;
+pub use message_queues::MemoryMessages;
 pub use rows::MemoryRows;
 
 /// A store with any number of scopes.

@@ -1,13 +1,13 @@
 //! What each operation does to the tables of a store. The simulator's store and SQLite run this code. PostgreSQL has a copy in SQL, which a
 //! test compares with it.
 
-mod messages;
+mod commits;
 mod outside;
 mod rows;
 
 use bytes::Bytes;
 
-pub use messages::{MessageTables, Visit};
+pub use commits::{MessageTables, Visit};
 pub use outside::OutsideTables;
 pub use rows::{RowTables, TableHead, TableId};
 

@@ -10,7 +10,7 @@ use crate::error::{MessageError, SendError};
 use crate::proto::rpc::Metadata;
 use crate::proto::store::outside::OutsideRow;
 use crate::runtime::admin::send_outside;
-use crate::runtime::child::messages::Message;
+use crate::runtime::child::durable_messages::Message;
 use crate::runtime::rpc::{CALL_TIMEOUT, ChildRef};
 use crate::runtime::store::outside::checked_key;
 use crate::runtime::sync::BoxCall;

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
 use super::context::ChildContext;
+use super::durable_messages::Delivery;
 use super::idle_timer::IdleTimer;
-use super::messages::Delivery;
 use super::reply_to::{Answering, ReplyTo};
 use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::store::request_keys::{Digest, RequestKey};

@@ -9,7 +9,7 @@ mod commits;
 mod connect;
 mod errors;
 mod install;
-mod messages;
+mod message_queries;
 mod operations;
 mod outside;
 mod pool;

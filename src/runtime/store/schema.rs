@@ -7,7 +7,9 @@
 //! - Nodes that do not know it keep writing the other tables, and what it records must stay correct when they do.
 //! - A node works without it, because a service may lack the right to create it. A node accepts additions that it does not know.
 //!
-//! Add it to both back ends, and add dumps to `tests/store`. Released SQL and dumps never change.
+//! The SQL files are named by subject, and the two lists below are their order of installation. A new function goes into a new file of its
+//! subject. Add it to both back ends, and add dumps to `tests/store`.
+//! Released SQL and dumps never change.
 
 use super::invalid;
 use crate::error::StoreError;
@@ -20,34 +22,43 @@ pub(super) const ADDITIONS: u32 = 4;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
-    include_str!("postgres/sql/1-tables.sql"),
-    include_str!("postgres/sql/1-children.sql"),
-    include_str!("postgres/sql/1-sessions.sql"),
-    include_str!("postgres/sql/1-states.sql"),
+    include_str!("postgres/sql/core/tables.sql"),
+    include_str!("postgres/sql/children/versions.sql"),
+    include_str!("postgres/sql/sessions/leases-and-locks.sql"),
+    include_str!("postgres/sql/sessions/check-token.sql"),
+    include_str!("postgres/sql/states/load-and-save.sql"),
 )];
 
 /// The addition at index `n` has the number `n + 1`.
 const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
-    include_str!("postgres/sql/addition-1.sql"),
     concat!(
-        include_str!("postgres/sql/addition-2-tables.sql"),
-        include_str!("postgres/sql/addition-2-commits.sql"),
-        include_str!("postgres/sql/addition-2-operators.sql")
+        include_str!("postgres/sql/core/additions.sql"),
+        include_str!("postgres/sql/states/with-kinds.sql"),
+        include_str!("postgres/sql/sessions/renew-and-acquire.sql"),
+        include_str!("postgres/sql/states/probe-and-erase.sql")
     ),
-    concat!(include_str!("postgres/sql/addition-3-commits.sql"), include_str!("postgres/sql/addition-3-claims.sql")),
     concat!(
-        include_str!("postgres/sql/addition-4-tables.sql"),
-        include_str!("postgres/sql/addition-4-rows.sql"),
-        include_str!("postgres/sql/addition-4-outside.sql"),
-        include_str!("postgres/sql/addition-4-operators.sql")
+        include_str!("postgres/sql/messages/tables-and-wakes.sql"),
+        include_str!("postgres/sql/messages/commit.sql"),
+        include_str!("postgres/sql/messages/operators.sql")
+    ),
+    concat!(
+        include_str!("postgres/sql/messages/commit-from-cursor.sql"),
+        include_str!("postgres/sql/messages/poll-from-cursor.sql")
+    ),
+    concat!(
+        include_str!("postgres/sql/actors/tables.sql"),
+        include_str!("postgres/sql/actors/rows.sql"),
+        include_str!("postgres/sql/actors/outside-messages.sql"),
+        include_str!("postgres/sql/actors/operators.sql")
     ),
 ];
 
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.
-pub(super) const PROBE_BLOCK: &str = include_str!("postgres/sql/addition-1-probe.sql");
+pub(super) const PROBE_BLOCK: &str = include_str!("postgres/sql/states/probe-block.sql");
 
 /// The same for the function `erase_states`.
-pub(super) const ERASE_BLOCK: &str = include_str!("postgres/sql/addition-1-erase.sql");
+pub(super) const ERASE_BLOCK: &str = include_str!("postgres/sql/states/erase-block.sql");
 
 /// The settings of each function that a node calls.
 ///
@@ -69,7 +80,7 @@ pub(super) fn postgres_sql(name: &str) -> Result<String, StoreError> {
             |(to, sql)| format!("IF {found} < {to} THEN\n\n{sql}\nUPDATE {{schema}}.{counter} = {to};\nEND IF;\n");
         (1..).zip(all).map(step).collect()
     };
-    let sql = include_str!("postgres/sql/migrate.sql")
+    let sql = include_str!("postgres/sql/core/migrate.sql")
         .replace("{migrations}", &steps(&POSTGRES_MIGRATIONS, "installed", "store SET version"))
         .replace("{additions}", &steps(&POSTGRES_ADDITIONS, "added", "schema_additions SET last_addition"))
         .replace("{probe}", PROBE_BLOCK.trim_end())

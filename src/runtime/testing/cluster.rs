@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use super::executor::Launches;
 use super::host::{Host, shared_config};
 use super::node::{Launcher, Service, TestNode};
-use super::store::{TestStore, child_id};
+use super::test_store::{TestStore, child_id};
 use super::world::World;
 use super::world::rng::Rng;
 use super::world::schedule::millis;

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use super::cluster::Cluster;
 use super::executor::{self, Launches, Running};
 use super::report::Report;
-use super::store::TestStore;
+use super::test_store::TestStore;
 use super::watchdog;
 use super::world::database::Database;
 use super::world::process::Process;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Calling, Lane, Lanes, Route};
 use crate::error::Undelivered;
 use crate::proto::base::backoff::Backoff;
-use crate::proto::rpc::messages::kind_hash;
+use crate::proto::rpc::wire::kind_hash;
 use crate::proto::rpc::{CallNo, CallOutput, Target};
 use crate::proto::{Epoch, InstanceId, Rule, Start, Time};
 use crate::spec::Spec;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::REQUESTS_MAX;
-use crate::proto::rpc::messages::{CallNo, Target};
+use crate::proto::rpc::wire::{CallNo, Target};
 use crate::proto::{ConnId, Time};
 
 /// Further requests are not counted.

@@ -10,7 +10,7 @@ use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, Und
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::store::{Channel, Journal, REQUEST_TIMEOUT};
+use crate::proto::scope::store_client::{Channel, Journal, REQUEST_TIMEOUT};
 use crate::proto::scope::waiters::Lookup;
 use crate::proto::store::{Answer, Difference, Operation};
 use crate::proto::{Command, Dot, Reply, RequestId, Rule, ScopeId, Time};

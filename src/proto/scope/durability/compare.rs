@@ -8,7 +8,7 @@ use super::merge::Merged;
 use crate::error::StoreError;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Seen};
-use crate::proto::scope::store::{Channel, Journal, unexpected};
+use crate::proto::scope::store_client::{Channel, Journal, unexpected};
 use crate::proto::store::{Answer, Operation, Row, Snapshot};
 use crate::proto::{Dot, Rule, Time};
 

@@ -12,7 +12,7 @@ use crate::error::{DurabilityError, StoreError};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::store::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::proto::scope::store_client::{Channel, REQUEST_TIMEOUT, unexpected};
 use crate::proto::store::{Answer, Erased, Operation};
 use crate::proto::{Reply, RequestId, Rule, Time};
 

@@ -6,7 +6,7 @@ use crate::proto::Dot;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
-use crate::proto::scope::store::unexpected;
+use crate::proto::scope::store_client::unexpected;
 use crate::proto::store::{Answer, Difference, Row};
 
 /// The result of merging a row.

@@ -9,7 +9,7 @@ use crate::error::StoreError;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim};
-use crate::proto::scope::store::unexpected;
+use crate::proto::scope::store_client::unexpected;
 use crate::proto::scope::table::WaitingFor;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
 use crate::proto::{Output, Rule, Time};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Durability, DurabilityState};
 use crate::error::StoreError;
 use crate::proto::context::Context;
-use crate::proto::scope::store::unexpected;
+use crate::proto::scope::store_client::unexpected;
 use crate::proto::store::{Answer, ID_UNKNOWN};
 use crate::proto::{Rule, Time};
 use crate::status::{Event, StoreStatus};

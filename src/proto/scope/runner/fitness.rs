@@ -1,7 +1,7 @@
 //! Which kinds this node can run. It takes no children of a kind that is *broken* here, and declines those that have failed.
 //!
 //! A kind is broken if its starts fail here while other members run it, or if it uses the store and only other members reach that
-//! (`store`). Children that run stay where they are in both cases. Deferring a takeover needs no message, because a child is stopped only
+//! (`store_failures`). Children that run stay where they are in both cases. Deferring a takeover needs no message, because a child is stopped only
 //! when its owner asks. So the node also takes over only a few running children of a kind before it has shown that it can start that kind.
 
 use std::sync::Arc;
@@ -20,9 +20,9 @@ use crate::proto::{Dot, Rule, Time};
 use crate::spec::{Kind, Restart, Spec};
 
 mod declines;
-mod store;
+mod store_failures;
 
-use store::StoreFitness;
+use store_failures::StoreFitness;
 
 /// How many consecutive starts must fail. One may have hit a broken connection, and two a database failover.
 const FAILURES_MAX: u32 = 3;

@@ -8,7 +8,7 @@ use crate::error::{LoadError, SaveError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::store::{Action, Findings, Wakes};
+use crate::proto::scope::store_client::{Action, Findings, Wakes};
 use crate::proto::scope::table::{Phase, Run, Wait};
 use crate::proto::{Loss, Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};

@@ -6,7 +6,7 @@ use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::store::Action;
+use crate::proto::scope::store_client::Action;
 use crate::proto::scope::table::{Downtime, Permission, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;

@@ -1,4 +1,4 @@
-//! The operations on durable children. Their SQL is in `sql/1-children.sql` and `sql/addition-1.sql`.
+//! The operations on durable children. Their SQL is in `sql/children/versions.sql` and `sql/states/with-kinds.sql`.
 
 use super::errors::classify;
 use super::install::{Addition, select};

@@ -1,12 +1,12 @@
-//! Saves that change and fetch messages, or write rows. Their SQL is in `sql/addition-3-commits.sql` and `sql/addition-4-rows.sql`, and for
-//! older schemas in `sql/addition-2-commits.sql`.
+//! Saves that change and fetch messages, or write rows. Their SQL is in `sql/messages/commit-from-cursor.sql` and `sql/actors/rows.sql`, and for
+//! older schemas in `sql/messages/commit.sql`.
 
 use std::collections::BTreeMap;
 
 use tokio_postgres::Row;
 
 use super::install::Addition;
-use super::messages::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
+use super::message_queries::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
 use super::rows;
 use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed, numbered};
 use crate::error::StoreError;

@@ -1,7 +1,7 @@
 //! Passes each operation to the module that has its statements.
 
 use super::statement::Caller;
-use super::{children, commits, messages, outside, rows, sessions, states};
+use super::{children, commits, message_queries, outside, rows, sessions, states};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 
@@ -24,10 +24,10 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
         Operation::Claim { count_max, counts_overdue, reports_outside, scan } => {
-            messages::claim(caller, *count_max, (*counts_overdue, *reports_outside), scan).await
+            message_queries::claim(caller, *count_max, (*counts_overdue, *reports_outside), scan).await
         }
-        Operation::ListMessages { to, after } => messages::list(caller, to.as_ref(), *after).await,
-        Operation::EditMessages(edit) => messages::edit(caller, edit).await,
+        Operation::ListMessages { to, after } => message_queries::list(caller, to.as_ref(), *after).await,
+        Operation::EditMessages(edit) => message_queries::edit(caller, edit).await,
         Operation::Scopes => children::scopes(caller).await,
         Operation::ListIds { after, before } => rows::list_ids(caller, after, before).await,
         Operation::ReadRows(reads) => rows::read(caller, reads).await,

@@ -1,10 +1,10 @@
-//! Messages from outside. Their SQL is in `sql/addition-4-outside.sql`.
+//! Messages from outside. Their SQL is in `sql/actors/outside-messages.sql`.
 
 use bytes::Bytes;
 use tokio_postgres::Row;
 use tokio_postgres::types::FromSql;
 
-use super::messages::specs;
+use super::message_queries::specs;
 use super::rows::{call, call_listing, call_one};
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::proto::store::Answer;

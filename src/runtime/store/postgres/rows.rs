@@ -1,4 +1,4 @@
-//! The rows of actors and the keys of requests. Their SQL is in `sql/addition-4-rows.sql` and `sql/addition-4-operators.sql`.
+//! The rows of actors and the keys of requests. Their SQL is in `sql/actors/rows.sql` and `sql/actors/operators.sql`.
 
 use std::fmt::Write;
 

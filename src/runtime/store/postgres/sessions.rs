@@ -1,4 +1,4 @@
-//! The operations on sessions and locks. Their SQL is in `sql/1-sessions.sql` and `sql/addition-1.sql`.
+//! The operations on sessions and locks. Their SQL is in `sql/sessions/`.
 
 use tokio_postgres::Row;
 

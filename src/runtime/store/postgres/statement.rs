@@ -17,7 +17,7 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{corrupt, dot_columns};
 use crate::runtime::store::{ScopeName, schema};
 
-// The verdicts that are not tokens. See `sql/1-sessions.sql` and `sql/addition-1.sql`.
+// The verdicts that are not tokens. See `sql/sessions/` and `sql/states/`.
 pub(super) const BUSY: i64 = -1;
 pub(super) const OVER: i64 = -2;
 pub(super) const SUPERSEDED: i64 = -3;

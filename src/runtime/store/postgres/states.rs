@@ -1,4 +1,4 @@
-//! The operations on saved state. Their SQL is in `sql/1-states.sql` and `sql/addition-1*.sql`.
+//! The operations on saved state. Their SQL is in `sql/states/`.
 
 use bytes::Bytes;
 use tokio_postgres::Row;

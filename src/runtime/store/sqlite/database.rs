@@ -17,11 +17,11 @@ use crate::runtime::store::splitting::Splitting;
 use crate::runtime::store::{ScopeName, columns, invalid, schema};
 
 /// The migration at index `n` leads from version `n` to the next.
-const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("1.sql")];
+const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("sql/core.sql")];
 
 /// The addition at index `n` has the number `n + 1`. The third has only functions, which SQLite does not need.
 const ADDITIONS: [&str; schema::ADDITIONS as usize] =
-    [include_str!("addition-1.sql"), include_str!("addition-2.sql"), "", include_str!("addition-4.sql")];
+    [include_str!("sql/state-kinds.sql"), include_str!("sql/messages.sql"), "", include_str!("sql/actors.sql")];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";

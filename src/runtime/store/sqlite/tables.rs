@@ -1,6 +1,6 @@
 //! The statements that read and write the tables of one scope in SQLite.
 
-mod messages;
+mod message_rows;
 mod rows;
 
 use bytes::Bytes;

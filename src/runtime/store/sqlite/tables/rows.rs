@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rusqlite::{Row, params};
 
-use super::messages::optional;
+use super::message_rows::optional;
 use super::{ScopeTables, bytes, classify, get, unless_missing};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::outside::OutsideRow;

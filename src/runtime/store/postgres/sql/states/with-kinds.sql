@@ -1,12 +1,5 @@
 -- The kinds of saved states, and the functions that keep them. A verdict of -5 means that another kind has saved the state.
 
--- The number of the last addition. Unlike store.version, no node refuses a number that it does not know.
-CREATE TABLE {schema}.schema_additions (
-  one boolean PRIMARY KEY DEFAULT true CHECK (one),
-  last_addition integer NOT NULL
-);
-INSERT INTO {schema}.schema_additions (last_addition) VALUES (0);
-
 -- A row counts only while its slot has this token and a state. Only a transaction that has locked the slot may change it.
 CREATE TABLE {schema}.state_kinds (
   scope integer NOT NULL,
@@ -148,67 +141,4 @@ BEGIN
     SELECT CASE WHEN u.tid IS NOT NULL THEN 1 ELSE coalesce((
       SELECT -1 FROM {schema}.slots WHERE scope = _scope AND id = u.id AND token = u.token AND number <= u.number), -3) END
     FROM unnest(_ids, _tokens, _numbers, _locked) u (id, token, number, tid));
-END $$;
-
--- As renew_session, for a renewal that acquires locks. It waits for the counter without holding its session, so that a later renewal of
--- that session gets through meanwhile.
---
--- It never waits for either row while it holds the other. renew_session takes them in the opposite order when it expires this session
--- and then acquires its locks, and that would be a deadlock. Raising HL000 rolls a block back, which releases its locks.
-CREATE FUNCTION {schema}.renew_and_acquire(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _session bigint, _number bigint, _is_settled boolean, _floor bigint,
-  _expired_ids bigint[], _expired_numbers bigint[], _release bytea[], _acquire bytea[], _writers bigint[], _serials bigint[],
-  OUT _numbers bigint[], OUT _names bytea[], OUT _addrs text[], OUT _previous bigint, OUT _checksum bigint,
-  OUT _released boolean[], OUT _verdicts bigint[], OUT _holders bigint[]
-) LANGUAGE plpgsql {settings} AS $$
-DECLARE
-  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
-  _tokens bigint[];
-BEGIN
-  LOOP
-    BEGIN
-      PERFORM {schema}.lock_counter(_floor);
-      PERFORM FROM {schema}.sessions WHERE scope = _scope AND id = _session AND number < _number FOR NO KEY UPDATE SKIP LOCKED;
-      IF NOT FOUND THEN
-        RAISE SQLSTATE 'HL000';
-      END IF;
-      _tokens := ARRAY(
-        SELECT (SELECT token FROM {schema}.slots WHERE scope = _scope AND id = u.id)
-        FROM unnest(_acquire) WITH ORDINALITY u (id, n) ORDER BY u.n);
-      SELECT * INTO _numbers, _names, _addrs, _previous, _checksum, _released, _verdicts, _holders FROM {schema}.renew_session(
-        _store, _version, _cluster, _name, _session, _number, _is_settled, _floor,
-        _expired_ids, _expired_numbers, _release, _acquire, _writers, _serials);
-      IF 0 < ANY (_tokens) THEN
-        PERFORM {schema}.carry_kinds(_scope, _acquire, _tokens, _verdicts);
-      END IF;
-      RETURN;
-    EXCEPTION WHEN SQLSTATE 'HL000' THEN
-    END;
-    BEGIN
-      SELECT number INTO _previous FROM {schema}.sessions WHERE scope = _scope AND id = _session FOR NO KEY UPDATE;
-      IF NOT FOUND OR _previous >= _number THEN
-        RETURN;
-      END IF;
-      RAISE SQLSTATE 'HL000';
-    EXCEPTION WHEN SQLSTATE 'HL000' THEN
-    END;
-  END LOOP;
-END $$;
-
-CREATE FUNCTION {schema}.probe(_store bigint, _version integer, _cluster bytea, _name bytea)
-RETURNS void LANGUAGE plpgsql {settings} AS $$
-BEGIN
-{probe}
--- Loads and saves need this table too.
-UPDATE {schema}.state_kinds SET token = token WHERE scope = 0;
-INSERT INTO {schema}.state_kinds SELECT * FROM {schema}.state_kinds WHERE scope = 0;
-END $$;
-
-CREATE FUNCTION {schema}.erase_states(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _floor bigint, _ids bytea[], _tokens bigint[], OUT _verdicts bigint[]
-) LANGUAGE plpgsql {settings} AS $$
-BEGIN
-{erase}
-PERFORM {schema}.delete_kinds({schema}.enter(_store, _version, _cluster, _name), ARRAY(
-  SELECT u.id FROM unnest(_ids, _verdicts) u (id, verdict) WHERE u.verdict = 0));
 END $$;

@@ -1,4 +1,4 @@
-//! Claims, and what operators do to messages. Their SQL is in `sql/addition-3-claims.sql` and `sql/addition-2-*.sql`.
+//! Claims, and what operators do to messages. Their SQL is in `sql/messages/`.
 
 use std::sync::Arc;
 

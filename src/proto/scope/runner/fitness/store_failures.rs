@@ -11,7 +11,7 @@ use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Kinds, Runner, RunnerState};
-use crate::proto::scope::store::Health;
+use crate::proto::scope::store_client::Health;
 use crate::proto::{Rule, Time};
 use crate::spec::{Kind, Restart};
 use crate::status::reasons::StopReason;

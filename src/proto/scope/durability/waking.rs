@@ -7,7 +7,7 @@ use super::Durability;
 use crate::error::{CallError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::store::{Findings, Outside, Sweeps, Wakes};
+use crate::proto::scope::store_client::{Findings, Outside, Sweeps, Wakes};
 use crate::proto::store::Answer;
 use crate::proto::store::outside::{AcceptedKind, OutsideStatus};
 use crate::spec::{ChildId, Spec};

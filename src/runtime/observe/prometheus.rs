@@ -1,0 +1,114 @@
+//! The text format of Prometheus.
+
+use std::fmt::{self, Display, Formatter};
+use std::sync::Arc;
+
+use super::handlers::Labels;
+use super::handlers::counters::Totals;
+use super::histogram::Durations;
+use super::snapshot::{HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, Snapshot};
+use crate::proto::{Figure, FigureKind, ScopeStats};
+
+/// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
+fn conventional(figure: &Figure) -> (String, bool) {
+    let name = figure.better_metric.unwrap_or(figure.metric);
+    let in_seconds = name.strip_suffix("_nanos").map(|stem| format!("{stem}_seconds"));
+    let in_seconds = in_seconds.or_else(|| name.strip_suffix("_nanos_max").map(|stem| format!("{stem}_max_seconds")));
+    let suffix = if figure.kind == FigureKind::Counter { "_total" } else { "" };
+    (format!("{}{suffix}", in_seconds.as_deref().unwrap_or(name)), in_seconds.is_some())
+}
+
+fn label(name: &str, value: &str) -> String {
+    format!("{name}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
+}
+
+/// Writes one metric, with a line for each set of labels.
+fn write_family<'a>(
+    f: &mut Formatter<'_>,
+    figure: &Figure,
+    values: impl Iterator<Item = (&'a str, u64)>,
+) -> fmt::Result {
+    let (name, is_nanos) = conventional(figure);
+    let help = figure.help.replace('\\', "\\\\").replace("nanoseconds", "seconds");
+    let kind = if figure.kind == FigureKind::Counter { "counter" } else { "gauge" };
+    writeln!(f, "# HELP {name} {help}\n# TYPE {name} {kind}")?;
+    for (labels, value) in values {
+        match is_nanos {
+            true => writeln!(f, "{name}{{{labels}}} {}", value as f64 / 1e9)?,
+            false => writeln!(f, "{name}{{{labels}}} {value}")?,
+        }
+    }
+    Ok(())
+}
+
+/// Writes one histogram, with the series of each set of labels.
+fn write_histogram<'a>(
+    f: &mut Formatter<'_>,
+    (name, help): (&str, &str),
+    values: impl IntoIterator<Item = (&'a String, &'a Durations)>,
+) -> fmt::Result {
+    writeln!(f, "# HELP {name} {help}\n# TYPE {name} histogram")?;
+    for (labels, durations) in values {
+        for (bound, count) in durations.buckets() {
+            writeln!(f, "{name}_bucket{{{labels},le=\"{bound}\"}} {count}")?;
+        }
+        writeln!(f, "{name}_sum{{{labels}}} {}", durations.sum_seconds())?;
+        writeln!(f, "{name}_count{{{labels}}} {}", durations.count())?;
+    }
+    Ok(())
+}
+
+fn write_handlers(f: &mut Formatter<'_>, node: &str, handlers: &[(Labels, Totals)]) -> fmt::Result {
+    let labels = Vec::from_iter(handlers.iter().map(|((scope, kind, request), _)| {
+        format!("{node},{},{},{}", label("scope", scope), label("kind", kind), label("request", request))
+    }));
+    let all = || labels.iter().zip(handlers.iter().map(|(_, totals)| totals));
+    for (at, (name, help)) in HANDLER_COUNTERS.into_iter().enumerate() {
+        writeln!(f, "# HELP {name}_total {help}\n# TYPE {name}_total counter")?;
+        all().try_for_each(|(labels, totals)| writeln!(f, "{name}_total{{{labels}}} {}", totals.counters()[at]))?;
+    }
+    write_histogram(f, HANDLER_HISTOGRAM, all().map(|(labels, totals)| (labels, &totals.durations)))
+}
+
+impl Display for Snapshot {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let node = label("node", &self.node);
+        for figure in self.stats.figures() {
+            write_family(f, &figure, [(node.as_str(), figure.value)].into_iter())?;
+        }
+        let of_scope = |(name, stats): &(Arc<str>, ScopeStats)| {
+            (format!("{node},{}", label("scope", name)), stats.figures().map(|figure| figure.value).collect())
+        };
+        let scopes: Vec<(String, Vec<u64>)> = self.scopes.iter().map(of_scope).collect();
+        for (at, figure) in ScopeStats::default().figures().enumerate() {
+            write_family(f, &figure, scopes.iter().map(|(labels, values)| (labels.as_str(), values[at])))?;
+        }
+        for (histogram, durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
+            write_histogram(f, histogram, [(&node, durations)])?;
+        }
+        write_handlers(f, &node, &self.handlers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::Stats;
+
+    #[test]
+    fn names_follow_the_conventions_and_labels_are_escaped() {
+        let stats = Stats { orphan_nanos: 1_500_000_000, calls_in_flight: 2, ..Stats::default() };
+        let scopes = vec![("a\"b\\\n".into(), ScopeStats { orphan_nanos_max: 250_000_000, ..ScopeStats::default() })];
+        let handlers = vec![(("s".into(), "k", "say \"hi\""), Totals::default())];
+        let text = Snapshot { node: "n".into(), stats, scopes, histograms: Default::default(), handlers }.to_string();
+        for line in [
+            r#"haulout_orphan_seconds_total{node="n"} 1.5"#,
+            r#"haulout_calls_in_flight{node="n"} 2"#,
+            r#"haulout_scope_orphan_max_seconds{node="n",scope="a\"b\\\n"} 0.25"#,
+            r#"haulout_call_duration_seconds_bucket{node="n",le="+Inf"} 0"#,
+            r#"haulout_handler_panics_total{node="n",scope="s",kind="k",request="say \"hi\""} 0"#,
+        ] {
+            assert!(text.lines().any(|other| other == line), "{line}");
+        }
+    }
+}
