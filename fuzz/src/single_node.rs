@@ -393,7 +393,7 @@ impl SingleNode {
             | Output::Saved { .. }
             | Output::Committed { .. }
             | Output::Found { .. }
-            | Output::Knock { .. }
+            | Output::WakeCall { .. }
             | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }
             | Output::Evict { .. }

@@ -216,8 +216,8 @@ pub enum Command {
         not: Option<Epoch>,
         /// The spec of a new child.
         spec: Arc<Spec>,
-        /// Whether only a knock waits for the child, so that children with callers go first.
-        is_knock: bool,
+        /// Whether only a wake call waits for the child, so that children with callers go first.
+        is_wake_call: bool,
     },
     /// Reply when the status of a child differs from `known`.
     Watch {
@@ -257,15 +257,15 @@ pub enum Command {
 pub struct Start {
     /// The spec of the child.
     pub spec: Arc<Spec>,
-    /// Whether only a knock waits for it.
-    pub is_knock: bool,
+    /// Whether only a wake call waits for it.
+    pub is_wake_call: bool,
 }
 
 impl Command {
     /// Returns the command for a [`CallOutput::Seek`](super::rpc::CallOutput::Seek).
     pub fn seek(scope: ScopeId, id: ChildId, not: Option<Epoch>, start: Option<Start>) -> Self {
         match start {
-            Some(Start { spec, is_knock }) => Command::SeekOrStart { scope, id, not, spec, is_knock },
+            Some(Start { spec, is_wake_call }) => Command::SeekOrStart { scope, id, not, spec, is_wake_call },
             None => Command::Seek { scope, id, not },
         }
     }
@@ -477,9 +477,9 @@ pub enum Output {
         /// What the store has.
         result: Result<Found, LoadError>,
     },
-    /// Call a child with [`Request::knock`](super::rpc::Request::knock), and pass the result to
-    /// [`Node::handle_knocked`](super::Node::handle_knocked).
-    Knock {
+    /// Call a child with [`Request::wake_call`](super::rpc::Request::wake_call), and pass the result to
+    /// [`Node::handle_wake_call_result`](super::Node::handle_wake_call_result).
+    WakeCall {
         /// The scope.
         scope: ScopeId,
         /// The child.

@@ -330,11 +330,11 @@ impl Node {
         self.after_input();
     }
 
-    /// Handles the result of an [`Output::Knock`].
-    pub fn handle_knocked(&mut self, now: Time, scope: ScopeId, id: ChildId, result: Result<(), CallError>) {
+    /// Handles the result of an [`Output::WakeCall`].
+    pub fn handle_wake_call_result(&mut self, now: Time, scope: ScopeId, id: ChildId, result: Result<(), CallError>) {
         self.before_input(now);
         if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
-            durability.handle_knocked(&mut self.cx, &ChildKey::new(id), result);
+            durability.handle_wake_call_result(&mut self.cx, &ChildKey::new(id), result);
         }
         self.after_input();
     }

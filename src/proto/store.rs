@@ -24,7 +24,7 @@ use smallvec::SmallVec;
 use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
-use messages::{Claimed, Commit, Committed, Edit, Listed, MessageId, Scan};
+use messages::{Commit, Committed, Edit, Listed, MessageId, Polled, Scan};
 use outside::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
 use request_keys::{KeyRow, RequestKey};
 use rows::{Found, ListedRow, RowPosition, RowRead, Swept};
@@ -148,7 +148,7 @@ pub enum Operation {
     /// A1: like `Save`, and also changes and fetches messages.
     Commit(Vec<Commit>),
     /// A8: returns children whose wake time has come, and postpones that.
-    Claim {
+    Poll {
         /// The most children.
         count_max: usize,
         /// Whether to count the overdue messages too.
@@ -281,8 +281,8 @@ pub enum Answer {
         /// In the order of the commits.
         results: Vec<Committed>,
     },
-    /// To `Claim`.
-    Claimed(Claimed),
+    /// To `Poll`.
+    Polled(Polled),
     /// To `ListMessages`.
     Messages {
         /// The store's time.

@@ -16,7 +16,6 @@ mod dispatcher;
 mod gateway;
 mod in_flight;
 pub(super) mod keyed;
-mod knock;
 mod loop_requests;
 mod node_server;
 mod outcomes;
@@ -25,6 +24,7 @@ mod shared_state;
 mod subscription;
 mod sweeps;
 mod timers;
+mod wake_call;
 mod watch;
 
 pub use call_each::{CallEach, Replies};

@@ -101,15 +101,15 @@ pub(crate) struct Fetch {
     pub(crate) is_returned: bool,
 }
 
-/// A node has knocked.
+/// A node has made a wake call.
 #[derive(Debug)]
-pub(crate) struct Knock {
+pub(crate) struct WakeCall {
     pub(crate) at: Time,
     pub(crate) node: NodeIdx,
     pub(crate) to: ChildId,
     /// The kind with which it starts the child.
     pub(crate) kind: Option<Kind>,
-    /// How many knocks of that kind the node then had open.
+    /// How many wake calls of that kind the node then had open.
     pub(crate) open: usize,
     pub(crate) has_failed: bool,
 }
@@ -166,9 +166,9 @@ pub(crate) struct MessageLog {
     pub(crate) late_loads: Vec<u64>,
     /// When an operator has deleted the messages to a child.
     pub(crate) deletions: Vec<(Time, ChildId)>,
-    pub(crate) knocks: Vec<Knock>,
-    /// Each knock that has arrived from another node, and whether the process knew durable messages.
-    pub(crate) knocks_received: Vec<(Time, NodeIdx, bool)>,
+    pub(crate) wake_calls: Vec<WakeCall>,
+    /// Each wake call that has arrived from another node, and whether the process knew durable messages.
+    pub(crate) wake_calls_received: Vec<(Time, NodeIdx, bool)>,
     /// Each account that was found idle, with the number of messages that it had taken and not acknowledged.
     pub(crate) idle_stops: Vec<(Time, ChildId, usize)>,
     /// The messages that were left when the time for their delivery was over.

@@ -10,15 +10,15 @@ use haulout::proto::Time;
 use super::calm::first_fault;
 use super::{Cases, Checked, Evidence};
 use crate::base::trace::At;
-use crate::checker::message_log::{Books, Knock, MessageLog, Transaction};
+use crate::checker::message_log::{Books, MessageLog, Transaction, WakeCall};
 use crate::checker::store_log::StoreLog;
 use crate::checker::verdict::Violation;
 
-/// The most open knocks of a node for one kind: the first ones, and the repeats.
-const KNOCKS_MAX: usize = 512 + 64;
-/// Without faults, a due message waits for its knock for no longer than a claim interval and a little.
-const KNOCK_WITHIN: Duration = Duration::from_millis(1_500);
-/// A node that leaves claims nothing, for up to this long before it ends.
+/// The most open wake calls of a node for one kind: the first ones, and the repeats.
+const WAKE_CALLS_MAX: usize = 512 + 64;
+/// Without faults, a due message waits for its wake call for no longer than a poll interval and a little.
+const WAKE_CALL_WITHIN: Duration = Duration::from_millis(1_500);
+/// A node that leaves makes no poll, for up to this long before it ends.
 const LEAVE_MAX: Duration = Duration::from_secs(30);
 /// How long it may take until a child's node knows that a caller waits.
 const REMINDED_WITHIN: Duration = Duration::from_millis(100);
@@ -206,21 +206,21 @@ pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Checks the first message to each on-demand receiver whose kind answers its knocks.
+/// Checks the first message to each on-demand receiver whose kind answers its wake calls.
 pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
     let ((log, store, mut cases), calm_until) = (logs(evidence), first_fault(evidence.view.cluster));
-    let failing: BTreeSet<_> = log.knocks.iter().filter(|it| it.has_failed).map(|it| it.kind.as_ref()).collect();
-    let knocked: BTreeMap<_, _> = log.knocks.iter().rev().map(|knock| (&knock.to, knock.at)).collect();
+    let failing: BTreeSet<_> = log.wake_calls.iter().filter(|it| it.has_failed).map(|it| it.kind.as_ref()).collect();
+    let woken: BTreeMap<_, _> = log.wake_calls.iter().rev().map(|wake_call| (&wake_call.to, wake_call.at)).collect();
     let (lives, mut receivers) = (&evidence.view.cluster.history().lives, BTreeSet::new());
     for (index, sent) in log.sent.iter().enumerate().filter(|(_, sent)| receivers.insert(&sent.to)) {
         let (Some(spec), Some(fetch)) = (&sent.spec, sent.fate.fetches.first()) else { continue };
         let due = sent.at + sent.delay;
-        let woken = knocked.get(&sent.to).map_or(fetch.at, |at| fetch.at.min(*at));
-        let is_excused = due + KNOCK_WITHIN >= calm_until
+        let woken = woken.get(&sent.to).map_or(fetch.at, |at| fetch.at.min(*at));
+        let is_excused = due + WAKE_CALL_WITHIN >= calm_until
             || lives.iter().any(|life| life.to.is_some_and(|to| (sent.at..woken + LEAVE_MAX).contains(&to)))
             || store.clock_steps_back.iter().any(|step| *step <= woken)
             || failing.contains(&Some(&spec.kind));
-        if cases.judges(is_excused) && woken > due + KNOCK_WITHIN {
+        if cases.judges(is_excused) && woken > due + WAKE_CALL_WITHIN {
             let what = format!("was due at {}, and its receiver was not woken until {}", At(due), At(woken));
             return violation("kinds-wake-apart", woken, log, index, what);
         }
@@ -262,23 +262,23 @@ pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
     Err(Violation::safety("messages-prevent-idle", *at, format!("it was stopped as idle with {held} messages")).of(id))
 }
 
-pub(super) fn knocks_are_bounded(evidence: &Evidence<'_>) -> Checked {
-    let knocks = &logs(evidence).0.knocks;
-    match knocks.iter().find(|knock| knock.open > KNOCKS_MAX) {
-        Some(Knock { at, node, open, .. }) => {
+pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
+    let wake_calls = &logs(evidence).0.wake_calls;
+    match wake_calls.iter().find(|wake_call| wake_call.open > WAKE_CALLS_MAX) {
+        Some(WakeCall { at, node, open, .. }) => {
             Err(Violation::safety("knocks-are-bounded", *at, format!("{open} are open")).on(*node))
         }
-        None => Ok(Cases::judged(knocks.len())),
+        None => Ok(Cases::judged(wake_calls.len())),
     }
 }
 
-pub(super) fn knocks_are_understood(evidence: &Evidence<'_>) -> Checked {
-    let knocks = &logs(evidence).0.knocks_received;
-    match knocks.iter().find(|(.., is_known)| !is_known) {
+pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
+    let wake_calls = &logs(evidence).0.wake_calls_received;
+    match wake_calls.iter().find(|(.., is_known)| !is_known) {
         Some((at, node, _)) => {
             Err(Violation::safety("knocks-are-understood", *at, "an older node got a knock").on(*node))
         }
-        None => Ok(Cases::judged(knocks.len())),
+        None => Ok(Cases::judged(wake_calls.len())),
     }
 }
 

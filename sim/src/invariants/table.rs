@@ -685,7 +685,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "messages",
         "knocks-are-bounded",
-        messages::knocks_are_bounded,
+        messages::wake_calls_are_bounded,
         "no node has more than 576 open knocks for one kind",
     )
     .of_nodes(),
@@ -693,7 +693,7 @@ pub(super) const ROWS: &[Row] = &[
         Safety,
         "messages",
         "knocks-are-understood",
-        messages::knocks_are_understood,
+        messages::wake_calls_are_understood,
         "no knock is sent to a node of a release without durable messages",
     )
     .of_nodes(),

@@ -58,13 +58,13 @@ pub enum Capability {
     Admin,
     /// Refuses an on-demand call that is for another kind than its child.
     KindChecks,
-    /// Answers the knocks that announce durable messages.
-    Knocks,
+    /// Answers the wake calls that announce durable messages.
+    WakeCalls,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Knocks;
+    const LAST: Capability = Capability::WakeCalls;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];

@@ -348,7 +348,7 @@ impl Nodes {
             | Output::Saved { .. }
             | Output::Committed { .. }
             | Output::Found { .. }
-            | Output::Knock { .. }
+            | Output::WakeCall { .. }
             | Output::StoreClock { .. } => {}
         }
     }

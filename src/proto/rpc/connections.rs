@@ -125,8 +125,8 @@ impl<W> Connections<W> {
 
     /// Returns the feature that a request needs and the peer lacks.
     fn unsupported(&self, conn: ConnId, request: &Request) -> Option<&'static str> {
-        if request.is_knock() && !self.rules.lacks(Rule::KnocksNeedCapability) {
-            return (!self.can(conn, Capability::Knocks)).then_some("durable messages");
+        if request.is_wake_call() && !self.rules.lacks(Rule::KnocksNeedCapability) {
+            return (!self.can(conn, Capability::WakeCalls)).then_some("durable messages");
         }
         (request.options.is_subscription && !self.can(conn, Capability::Streams)).then_some("streams")
     }

@@ -24,10 +24,10 @@ pub(super) struct Usage {
     open: usize,
     /// Until when its first request is expected.
     expects_until: Time,
-    /// Whether a knock has come that the run has not seen.
-    is_knocked: bool,
+    /// Whether a wake call has come that the run has not seen.
+    is_woken: bool,
     /// Whether the run has been made to fetch because its first request was missing.
-    has_assumed_knock: bool,
+    has_assumed_wake_call: bool,
     /// Whether the run fetches or holds durable messages.
     has_messages: bool,
     /// Whether it has work of its own, such as the tasks of an actor.
@@ -41,18 +41,18 @@ impl Usage {
         (self.open, self.expects_until) = (self.open + 1, Time::ZERO);
     }
 
-    pub(super) fn note_knock(&mut self) {
-        (self.is_knocked, self.expects_until) = (true, Time::ZERO);
+    pub(super) fn note_wake_call(&mut self) {
+        (self.is_woken, self.expects_until) = (true, Time::ZERO);
     }
 
-    /// Returns whether a knock has come since the last call.
-    pub(super) fn take_knock(&mut self) -> bool {
-        std::mem::take(&mut self.is_knocked)
+    /// Returns whether a wake call has come since the last call.
+    pub(super) fn take_wake_call(&mut self) -> bool {
+        std::mem::take(&mut self.is_woken)
     }
 
-    /// A11: returns `true` once for an on-demand run that has had no request, because a knock may have started it and timed out.
-    fn assume_knock(&mut self) -> bool {
-        self.expects_until != Time::ZERO && !std::mem::replace(&mut self.has_assumed_knock, true)
+    /// A11: returns `true` once for an on-demand run that has had no request, because a wake call may have started it and timed out.
+    fn assume_wake_call(&mut self) -> bool {
+        self.expects_until != Time::ZERO && !std::mem::replace(&mut self.has_assumed_wake_call, true)
     }
 
     pub(super) fn note_answered(&mut self, now: Time) {
@@ -69,7 +69,7 @@ impl Usage {
         let is_awaited = self.open > 0 && !rules.lacks(Rule::OpenRepliesPreventIdle);
         let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
         let is_working = self.has_work && !rules.lacks(Rule::WorkPreventsIdle);
-        (!is_awaited && !is_working && !self.is_knocked && !self.has_messages)
+        (!is_awaited && !is_working && !self.is_woken && !self.has_messages)
             .then(|| (self.last + timeout).max(expects_until))
     }
 }
@@ -108,13 +108,13 @@ impl<C, W> Calls<C, W> {
         }
     }
 
-    /// Passes a knock on to the mailbox of a run, and notes whether that is busy. Call it before each [`take`](Self::take), and again after
+    /// Passes a wake call on to the mailbox of a run, and notes whether that is busy. Call it before each [`take`](Self::take), and again after
     /// each change of the mailbox. Returns `false` if the inbox is closed, and the run must neither fetch nor take messages.
     pub fn check_mailbox(&mut self, now: Time, to: &Target, run: RunMark, mailbox: &mut Mailbox) -> bool {
         let is_uncalled = self.inbox_len(to) == Some(0) && !self.rules.lacks(Rule::UncalledRunsFetch);
         let Some(usage) = self.inboxes.usage_of(to, run) else { return false };
-        if usage.take_knock() || is_uncalled && usage.assume_knock() {
-            mailbox.knock();
+        if usage.take_wake_call() || is_uncalled && usage.assume_wake_call() {
+            mailbox.wake_call();
         }
         if mailbox.has_delivered() {
             // It was started for those, so it must not hold its room for a request that nobody has sent.

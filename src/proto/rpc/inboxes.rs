@@ -73,7 +73,7 @@ struct Inbox<W> {
     waker: Option<W>,
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
     unread: Vec<(ReplyAddress, Ended)>,
-    /// A11: whether the run has begun to read. Until then knocks wait, so that their limit also bounds the runs that fail to load.
+    /// A11: whether the run has begun to read. Until then wake calls wait, so that their limit also bounds the runs that fail to load.
     is_read: bool,
     usage: Usage,
     rate: Rate,
@@ -130,12 +130,12 @@ impl<W> Inbox<W> {
         Some(waiting)
     }
 
-    /// Notes that the run reads the inbox. The first time, that answers the knocks that have waited.
+    /// Notes that the run reads the inbox. The first time, that answers the wake calls that have waited.
     fn note_read(&mut self, to: &Target, conns: &mut Connections<W>) {
         if std::mem::replace(&mut self.is_read, true) {
             return;
         }
-        while let Some(at) = self.waiting.iter().position(|waiting| waiting.request.is_knock())
+        while let Some(at) = self.waiting.iter().position(|waiting| waiting.request.is_wake_call())
             && let Some(Waiting { conn, call, request, .. }) = self.remove(at, to, conns)
         {
             conns.answer(conn, Answer::Replied { call, run: self.run, body: request.body });
@@ -318,10 +318,10 @@ impl<W> Inboxes<W> {
             conns.answer(conn, Answer::Failed { call, error: Undelivered::other_kind("a child", kind).into() });
             return None;
         }
-        if waiting.request.is_knock() {
-            inbox.usage.note_knock();
+        if waiting.request.is_wake_call() {
+            inbox.usage.note_wake_call();
         }
-        if waiting.request.is_knock() && inbox.is_read {
+        if waiting.request.is_wake_call() && inbox.is_read {
             conns.answer(conn, Answer::Replied { call, run: inbox.run, body: waiting.request.body });
             return inbox.waker.take().map(CallOutput::Wake);
         }
@@ -338,7 +338,7 @@ impl<W> Inboxes<W> {
     }
 
     fn note_if_unopened(&mut self, to: Target, returned: &Waiting) {
-        if self.open.get(&to).is_none() && !returned.request.is_knock() {
+        if self.open.get(&to).is_none() && !returned.request.is_wake_call() {
             self.unopened.note(returned.since, (to, returned.conn, returned.call));
         }
     }
@@ -388,8 +388,8 @@ impl<W> Inboxes<W> {
             inbox.rate.count(now);
             return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
-        // Only a run without a mailbox has a knock left.
-        inbox.usage.take_knock();
+        // Only a run without a mailbox has a wake call left.
+        inbox.usage.take_wake_call();
         if inbox.waker.replace(waker()).is_none() {
             inbox.usage.note_waiting(now);
         }

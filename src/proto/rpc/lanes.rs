@@ -30,8 +30,8 @@ enum Route {
     /// Not looked up yet.
     #[default]
     Unknown,
-    /// A lookup is in progress, which may start a child of the kind with this hash, and may be for a knock alone.
-    LookingUp { starts: Option<u32>, is_knock: bool },
+    /// A lookup is in progress, which may start a child of the kind with this hash, and may be for a wake call alone.
+    LookingUp { starts: Option<u32>, is_wake_call: bool },
     /// To this node.
     To(InstanceId),
     /// The host has returned requests on this connection. Nothing is sent until it confirms that it has seen all that were in flight.
@@ -299,8 +299,8 @@ impl<C, W> Calling<'_, C, W> {
         if let Some(by) = call.request.options.by.filter(|_| matches!(route, Route::LookingUp { .. })) {
             self.out.push_back(CallOutput::Awaited { to: to.clone(), by });
         }
-        // The lookup of a knock may wait behind a backlog, so a caller needs one of its own.
-        let overtakes = matches!(route, Route::LookingUp { is_knock: true, .. }) && !call.request.is_knock();
+        // The lookup of a wake call may wait behind a backlog, so a caller needs one of its own.
+        let overtakes = matches!(route, Route::LookingUp { is_wake_call: true, .. }) && !call.request.is_wake_call();
         self.state.calls.insert(no, call);
         if let Some(lane) = self.state.lanes.get_mut(to) {
             lane.waiting.insert(no);

@@ -124,13 +124,13 @@ pub struct Request {
     pub options: RequestOptions,
 }
 
-/// The name of a knock. It is not UTF-8, so no request of a user has it.
-const KNOCK: &[u8] = b"\xffknock";
+/// The name of a wake call. It is not UTF-8, so no request of a user has it.
+const WAKE_CALL: &[u8] = b"\xffknock";
 
 impl Request {
     /// Returns the request that tells a child to fetch its durable messages. Its inbox answers it, however busy the child is.
-    pub fn knock(start: Option<Arc<Spec>>) -> Self {
-        let name = RequestName(ChildId::new(KNOCK).unwrap_or_else(|_| ChildId::lowest()));
+    pub fn wake_call(start: Option<Arc<Spec>>) -> Self {
+        let name = RequestName(ChildId::new(WAKE_CALL).unwrap_or_else(|_| ChildId::lowest()));
         Request {
             name,
             body: Bytes::new(),
@@ -139,9 +139,9 @@ impl Request {
         }
     }
 
-    /// Whether it is a [knock](Self::knock).
-    pub fn is_knock(&self) -> bool {
-        self.name.as_bytes() == KNOCK
+    /// Whether it is a [wake call](Self::wake_call).
+    pub fn is_wake_call(&self) -> bool {
+        self.name.as_bytes() == WAKE_CALL
     }
 }
 

@@ -172,13 +172,13 @@ impl Api<'_> {
             },
             Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
             Command::Seek { id, not, .. } => {
-                self.look_up(cx, request, ChildKey::new(id), Lookup { not, is_knock: false })
+                self.look_up(cx, request, ChildKey::new(id), Lookup { not, is_wake_call: false })
             }
-            Command::SeekOrStart { ref id, not, ref spec, is_knock, .. } => {
+            Command::SeekOrStart { ref id, not, ref spec, is_wake_call, .. } => {
                 let key = ChildKey::new(id.clone());
                 match self.table.has_store() && self.needs_start(&key, spec) {
                     true => self.state.for_store.push((request, command)),
-                    false => self.start_on_demand(cx, request, (key, Lookup { not, is_knock }), spec),
+                    false => self.start_on_demand(cx, request, (key, Lookup { not, is_wake_call }), spec),
                 }
             }
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),

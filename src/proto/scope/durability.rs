@@ -164,7 +164,7 @@ impl Durability<'_> {
         } else if self.state.comparisons.channel.awaits(ticket) {
             self.handle_snapshot(cx, result);
         } else if self.store.wakes.as_ref().is_some_and(|wakes| wakes.channel.awaits(ticket)) {
-            self.handle_claimed(cx, result);
+            self.handle_polled(cx, result);
         } else if self.store.outside.as_ref().is_some_and(|outside| outside.channel.awaits(ticket)) {
             self.handle_moved(cx, result);
         } else if let Some(sweeps) = self.store.sweeps.as_mut().filter(|sweeps| sweeps.channel.awaits(ticket)) {
@@ -204,14 +204,14 @@ impl Durability<'_> {
         let session = self.session_deadline().filter(|_| may_send);
         // Records must not reach a database that may turn out to be another than the cluster's.
         let may_send = may_send && self.state.status.knows_id();
-        let (may_claim, may_load) = (self.may_claim(cx), !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock));
+        let (may_poll, may_load) = (self.may_poll(cx), !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock));
         if may_send {
             self.send_reads(cx);
             self.send_erasures(cx);
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
-            self.store.wakes.iter_mut().for_each(|wakes| wakes.send(cx, self.table, may_claim));
-            self.store.outside.iter_mut().for_each(|outside| outside.send(cx, self.table, may_claim));
+            self.store.wakes.iter_mut().for_each(|wakes| wakes.send(cx, self.table, may_poll));
+            self.store.outside.iter_mut().for_each(|outside| outside.send(cx, self.table, may_poll));
             self.store.sweeps.iter_mut().for_each(|sweeps| sweeps.send(cx, self.table.scope()));
             self.store.reads.send(cx, self.table.scope(), &self.store.saves);
         }
@@ -225,8 +225,8 @@ impl Durability<'_> {
             store.journal.deadline(),
             state.comparisons.deadline(),
             store.saves.deadline().filter(|_| may_load),
-            store.wakes.as_ref().and_then(|wakes| wakes.deadline(cx, may_claim)),
-            store.outside.as_ref().and_then(|outside| outside.deadline(may_claim)),
+            store.wakes.as_ref().and_then(|wakes| wakes.deadline(cx, may_poll)),
+            store.outside.as_ref().and_then(|outside| outside.deadline(may_poll)),
             store.sweeps.as_ref().and_then(Sweeps::deadline),
             store.reads.deadline(),
         ];

@@ -35,7 +35,7 @@ pub(crate) struct Lookup {
     /// A run to exclude, because it no longer accepts calls.
     pub(crate) not: Option<Epoch>,
     /// Whether only durable messages wait for it, and no caller.
-    pub(crate) is_knock: bool,
+    pub(crate) is_wake_call: bool,
 }
 
 impl Waiters {

@@ -540,27 +540,27 @@ pub enum Rule {
     InterruptedAreFetchedAlone,
     /// A new message lowers the wake time of its receiver.
     SendsLowerWakes,
-    /// A claim postpones a wake time, and never deletes it.
+    /// A poll postpones a wake time, and never deletes it.
     ClaimsOnlyPostpone,
     /// A child keeps a wake time for the messages that it has fetched.
     WakesCoverFetched,
     /// A fetch takes only messages that are due by the store's clock.
     OnlyDueAreFetched,
-    /// A node has a limited number of open knocks.
+    /// A node has a limited number of open wake calls.
     KnocksAreBounded,
-    /// An on-demand run that finds no request fetches once, because the knock that has started it may have timed out.
+    /// An on-demand run that finds no request fetches once, because the wake call that has started it may have timed out.
     UncalledRunsFetch,
-    /// A member that does not know durable messages gets no knocks.
+    /// A member that does not know durable messages gets no wake calls.
     KnocksNeedCapability,
     /// Deleting the state of a child cancels its alarms.
     DeletesCancelAlarms,
-    /// Each kind has its own limit of open knocks, and claims pass over the backlog of a kind that has reached it.
+    /// Each kind has its own limit of open wake calls, and polls pass over the backlog of a kind that has reached it.
     KindsKnockApart,
     /// At `on_demand_max`, a child that a caller waits for starts before those that only have durable messages.
     CallersGoFirst,
     /// A run that stops gives back the messages that it has not taken, and their attempt does not count.
     StopsGiveBack,
-    /// Claims go back to the start from time to time, for the rows that have appeared behind their cursor.
+    /// Polls go back to the start from time to time, for the rows that have appeared behind their cursor.
     ClaimsSweep,
 
     // Tasks
@@ -587,7 +587,7 @@ pub enum Rule {
 
     // Keys and messages from outside
 
-    /// A claim reports that messages from outside wait.
+    /// A poll reports that messages from outside wait.
     ClaimsReportOutside,
     /// A message from outside is dropped if its receiver has had its key.
     KeysStopRepeats,

@@ -76,7 +76,7 @@ pub struct Mailbox {
     is_loaded: bool,
     /// Whether the run has used messages. Until then, its saves are plain ones.
     is_used: bool,
-    is_knocked: bool,
+    is_woken: bool,
     has_delivered: bool,
     /// Whether the store has said that more may be due.
     has_more: bool,
@@ -93,24 +93,20 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// Creates the mailbox of a run. It fetches without a knock, because the knocks for a child that was down or locked have backed off.
+    /// Creates the mailbox of a run. It fetches without a wake call, because the wake calls for a child that was down or locked have backed off.
     /// The first run of an on-demand child that is not exclusive saves that request.
     pub fn new(rules: Rules, spec: &Spec, epoch: Epoch) -> Self {
-        Mailbox {
-            rules,
-            is_knocked: !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1,
-            ..Mailbox::default()
-        }
+        Mailbox { rules, is_woken: !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1, ..Mailbox::default() }
     }
 
     /// Notes that messages may be due.
-    pub fn knock(&mut self) {
-        self.is_knocked = true;
+    pub fn wake_call(&mut self) {
+        self.is_woken = true;
     }
 
     /// Whether the run has messages to fetch or to finish, and so is not idle.
     pub fn is_busy(&self) -> bool {
-        let has_work = self.is_knocked || self.has_more || !self.held.is_empty() || !self.failures.is_empty();
+        let has_work = self.is_woken || self.has_more || !self.held.is_empty() || !self.failures.is_empty();
         self.is_delivering() && (has_work || self.sent.is_some()) && !self.rules.lacks(Rule::MessagesPreventIdle)
     }
 
@@ -126,7 +122,7 @@ impl Mailbox {
     /// Voids all deliveries and the open commit, because a load is being sent.
     pub fn begin_load(&mut self) {
         self.generation.0 += u64::from(!self.rules.lacks(Rule::LoadsVoidDeliveries));
-        (self.is_loaded, self.is_knocked) = (false, self.is_knocked || !self.held.is_empty());
+        (self.is_loaded, self.is_woken) = (false, self.is_woken || !self.held.is_empty());
         (self.queue, self.held, self.cursor) = Default::default();
     }
 
@@ -254,11 +250,11 @@ impl Mailbox {
             .then(|| self.send(Exchange { keeps_state: true, ..Exchange::default() }, (false, false), true))
     }
 
-    /// A7: after a retried message, the next fetch waits for its acknowledgement or for a knock. The next one may end the run again.
+    /// A7: after a retried message, the next fetch waits for its acknowledgement or for a wake call. The next one may end the run again.
     fn wants_fetch(&self, done: &BTreeSet<MessageId>) -> bool {
         let awaits_retry = || self.held.iter().any(|(id, held)| held.is_retry && !done.contains(id));
         let has_room = self.is_delivering() && self.queue.is_empty() && self.held.len() - done.len() < HELD_MAX;
-        has_room && self.stop.is_none() && (self.is_knocked || self.has_more && !awaits_retry())
+        has_room && self.stop.is_none() && (self.is_woken || self.has_more && !awaits_retry())
     }
 
     fn send(
@@ -270,7 +266,7 @@ impl Mailbox {
         let done = &exchange.changes.done;
         if may_fetch && self.wants_fetch(done) {
             exchange.fetch = Some(self.held.keys().copied().filter(|id| !done.contains(id)).collect());
-            self.is_knocked = false;
+            self.is_woken = false;
         }
         (exchange.failures, exchange.returns) = (std::mem::take(&mut self.failures), std::mem::take(&mut self.returns));
         self.cursor = if self.cursor.1 < CURSOR_USES_MAX { (self.cursor.0, self.cursor.1 + 1) } else { (0, 0) };
@@ -278,7 +274,7 @@ impl Mailbox {
         self.sent.insert(Sent { exchange: Arc::new(exchange), deletes, is_open_commit }).exchange.clone()
     }
 
-    /// Handles the result of the request in progress: `None` if it has failed. The next knock repeats a failed fetch.
+    /// Handles the result of the request in progress: `None` if it has failed. The next wake call repeats a failed fetch.
     pub fn handle_result(&mut self, fetched: Option<Fetched>) {
         let Some(Sent { exchange, deletes, is_open_commit }) = self.sent.take() else { return };
         if is_open_commit {

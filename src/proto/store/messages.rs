@@ -28,9 +28,9 @@ pub const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 
 /// The most messages in one fetch.
 pub const FETCH_MAX: usize = 256;
-/// A fetch ends at this size of its messages, and a claim at this size of its specs.
+/// A fetch ends at this size of its messages, and a poll at this size of its specs.
 pub const FETCH_BYTES_TARGET: usize = 64 << 10;
-/// A claim ends after this many wake rows, also if it has passed over all of them.
+/// A poll ends after this many wake rows, also if it has passed over all of them.
 pub const SCANNED_MAX: usize = 20_000;
 /// Overdue messages are counted up to this number.
 pub const OVERDUE_MAX: u64 = 10_000;
@@ -151,16 +151,16 @@ pub struct MessageRow {
 pub struct Wake {
     /// The time.
     pub at: u64,
-    /// How often it was claimed since the child last handled its messages.
-    pub claims: u32,
+    /// How often it was polled since the child last handled its messages.
+    pub polls: u32,
     /// The spec with which to start the child, if it is on demand.
     pub spec: Option<Arc<Spec>>,
 }
 
 impl Wake {
-    /// Returns the group in which it is claimed next.
+    /// Returns the group in which it is polled next.
     pub fn group(&self) -> WakeGroup {
-        WakeGroup { kind: self.spec.as_ref().map(|spec| spec.kind.clone()), is_repeat: self.claims > 0 }
+        WakeGroup { kind: self.spec.as_ref().map(|spec| spec.kind.clone()), is_repeat: self.polls > 0 }
     }
 }
 
@@ -169,14 +169,14 @@ impl Wake {
 pub struct WakeGroup {
     /// The kind in their spec, if they have one.
     pub kind: Option<Kind>,
-    /// Whether an earlier claim has not led to a fetch.
+    /// Whether an earlier poll has not led to a fetch.
     pub is_repeat: bool,
 }
 
 /// A place in the order of wake rows: before all rows with this time, or after the one with this time and id.
 pub type WakePosition = (u64, Option<ChildId>);
 
-/// Which of the due wake rows a claim takes. The default is all.
+/// Which of the due wake rows a poll takes. The default is all.
 #[derive(Clone, Debug, Default)]
 pub struct Scan {
     /// Where it begins.
@@ -187,7 +187,7 @@ pub struct Scan {
     pub is_inverted: bool,
 }
 
-/// How far a claim has come.
+/// How far a poll has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scanned {
     /// It has seen all due rows.
@@ -309,8 +309,8 @@ pub struct Committed {
     pub fetched: Fetched,
     /// The wake time that it has set for its own child.
     pub wake_at: Option<u64>,
-    /// A17: when the child's next message is due, if that is so soon that the node has to knock without a claim.
-    pub knock_at: Option<u64>,
+    /// A17: when the child's next message is due, if that is so soon that the node has to make a wake call without a poll.
+    pub wake_call_at: Option<u64>,
     /// W8: why the database refuses its rows. Nothing was changed then, and repeating it does not help.
     pub rejection: Option<StoreError>,
 }
@@ -324,13 +324,13 @@ impl Committed {
 
 impl From<Saved> for Committed {
     fn from(saved: Saved) -> Self {
-        Committed { saved, fetched: Fetched::default(), wake_at: None, knock_at: None, rejection: None }
+        Committed { saved, fetched: Fetched::default(), wake_at: None, wake_call_at: None, rejection: None }
     }
 }
 
-/// The answer to a claim.
+/// The answer to a poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claimed {
+pub struct Polled {
     /// The time.
     pub now: u64,
     /// The children to wake, earliest first, each with its postponed row.

@@ -75,7 +75,7 @@ pub enum Sent {
     Unknown,
 }
 
-/// What a claim reports.
+/// What a poll reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutsideStatus {
     /// The store knows of no node that has opted in, as after the restore of an older backup.

@@ -11,7 +11,7 @@ pub use commits::{MessageTables, Visit};
 pub use outside::OutsideTables;
 pub use rows::{RowTables, TableHead, TableId};
 
-use super::messages::Claimed;
+use super::messages::Polled;
 use super::{
     ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed,
     Row, Save, Saved, Session, Snapshot,
@@ -148,9 +148,9 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Commit(commits) => transaction.commit_all(commits),
-        Operation::Claim { count_max, counts_overdue, reports_outside, scan } => {
+        Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
             let outside = reports_outside.then(|| transaction.outside_status()).transpose()?;
-            Ok(Answer::Claimed(Claimed { outside, ..transaction.claim(*count_max, *counts_overdue, scan)? }))
+            Ok(Answer::Polled(Polled { outside, ..transaction.poll(*count_max, *counts_overdue, scan)? }))
         }
         Operation::ListMessages { to, after } => transaction.list_messages(to.as_ref(), *after),
         Operation::EditMessages(edit) => transaction.edit_messages(edit),

@@ -126,8 +126,8 @@ impl Driver {
             LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
             LoopRequest::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
             LoopRequest::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
-            LoopRequest::Knocked(to, result) => {
-                self.node.write().handle_knocked(now, to.scope(), to.id().clone(), result)
+            LoopRequest::Woken(to, result) => {
+                self.node.write().handle_wake_call_result(now, to.scope(), to.id().clone(), result)
             }
             LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
         }

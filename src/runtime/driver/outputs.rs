@@ -136,7 +136,7 @@ impl Driver {
             }
             Output::Committed { run, result } => self.tasks.complete(run, Completed::Save(result)),
             Output::Found { run, number, result } => self.tasks.complete_read(run, number, result),
-            Output::Knock { scope, id, start, timeout } => self.knock(Target::new(scope, id), start, timeout),
+            Output::WakeCall { scope, id, start, timeout } => self.wake_call(Target::new(scope, id), start, timeout),
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
             Output::Event { scope, event } => self.emit(now, scope, event),
@@ -205,9 +205,9 @@ impl Driver {
         }
     }
 
-    fn knock(&mut self, to: Target, start: Option<Arc<Spec>>, timeout: Duration) {
+    fn wake_call(&mut self, to: Target, start: Option<Arc<Spec>>, timeout: Duration) {
         let dispatcher = self.dispatcher.clone();
-        self.tasks.wake_batches.add(move |_| dispatcher.knock(to, start, timeout));
+        self.tasks.wake_batches.add(move |_| dispatcher.wake_call(to, start, timeout));
     }
 
     fn close_if_idle(&mut self, now: Time, (scope, id): (ScopeId, ChildId), epoch: Epoch, timeout: Duration) {

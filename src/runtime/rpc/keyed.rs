@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     fn a_request_comes_back_whole_and_a_damaged_one_stays_wrapped() {
-        let plain = Request { name: RequestName::new("pay").unwrap(), body: "\x07".into(), ..Request::knock(None) };
+        let plain = Request { name: RequestName::new("pay").unwrap(), body: "\x07".into(), ..Request::wake_call(None) };
         let mut keyed = wrap(plain.clone(), "k1").unwrap();
         assert_eq!(keyed.body, "\x03pay\x02k1\x07");
         for len in 0..7 {

@@ -41,8 +41,8 @@ pub(crate) enum LoopRequest {
     ConfirmCalls(InstanceId, u64),
     /// The `init` of a run is waiting for a child.
     Dependency(RunId, Target),
-    /// A knock has ended.
-    Knocked(Target, Result<(), CallError>),
+    /// A wake call has ended.
+    Woken(Target, Result<(), CallError>),
 }
 
 /// Handles a reply of the wrong type. That is a bug, but it must not panic in the user's process.

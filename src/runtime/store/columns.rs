@@ -195,7 +195,7 @@ pub(super) fn time(column: i64) -> u64 {
     column.max(0).cast_unsigned().min(TIME_MAX)
 }
 
-/// Reads a number of attempts or claims.
+/// Reads a number of attempts or polls.
 pub(super) fn tries(column: i64) -> u32 {
     u32::try_from(column.max(0)).unwrap_or(u32::MAX)
 }

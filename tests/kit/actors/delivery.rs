@@ -88,7 +88,7 @@ fn a_message_that_is_deleted_while_it_is_handled_has_no_effect() {
 }
 
 #[test]
-fn messages_start_more_actors_than_a_node_has_knocks_or_room_for() {
+fn messages_start_more_actors_than_a_node_has_wake_calls_or_room_for() {
     seeds(1, async |cluster| {
         cluster
             .start(1, async |host| {
@@ -104,7 +104,7 @@ fn messages_start_more_actors_than_a_node_has_knocks_or_room_for() {
 }
 
 #[test]
-fn a_message_arrives_although_every_start_takes_longer_than_a_knock() {
+fn a_message_arrives_although_every_start_takes_longer_than_a_wake_call() {
     seeds(1, async |cluster| {
         let options = || ActorOptions::default().idle_timeout(millis(1));
         cluster

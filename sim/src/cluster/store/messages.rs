@@ -11,7 +11,7 @@ use haulout::proto::{ScopeId, Time};
 use crate::checker::message_log::{Books, Fetch, TABLE, Transaction, index_in, index_of};
 use crate::cluster::Cluster;
 
-/// The longest time between two claims of a child.
+/// The longest time between two polls of a child.
 const WAKE_MAX: Duration = Duration::from_secs(30);
 /// The end of a run does not wait for messages that are due later than this.
 const HORIZON: Duration = Duration::from_secs(86_400);
@@ -42,7 +42,7 @@ impl Cluster {
         operation: &Operation,
         execute: impl FnOnce(&mut Self) -> Answer,
     ) -> Answer {
-        use Operation::{Claim, Commit, Erase, Forget, Load, Move, Save, Sweep};
+        use Operation::{Commit, Erase, Forget, Load, Move, Poll, Save, Sweep};
         if self.messages.sent.is_empty() || scope != self.scope() {
             return execute(self);
         }
@@ -54,7 +54,7 @@ impl Cluster {
         }
         if !matches!(
             operation,
-            Commit(_) | Save(_) | Erase { .. } | Forget(_) | Claim { .. } | Move { .. } | Sweep { .. }
+            Commit(_) | Save(_) | Erase { .. } | Forget(_) | Poll { .. } | Move { .. } | Sweep { .. }
         ) {
             return execute(self);
         }

@@ -73,8 +73,8 @@ impl StorePath {
 }
 
 fn is_for_states(operation: &Operation) -> bool {
-    use Operation::{Claim, Commit, Erase, Forget, Load, Move, Probe, ReadRows, Save, Sweep};
-    matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Claim { .. })
+    use Operation::{Commit, Erase, Forget, Load, Move, Poll, Probe, ReadRows, Save, Sweep};
+    matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Poll { .. })
         || matches!(operation, ReadRows(_) | Sweep { .. } | Move { .. })
 }
 

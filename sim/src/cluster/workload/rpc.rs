@@ -2,9 +2,9 @@
 
 mod accounts;
 mod jobs;
-mod knocks;
 mod on_demand;
 mod subscriptions;
+mod wake_calls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -104,8 +104,8 @@ pub(in crate::cluster) enum Due {
     SendItems(usize),
     TakeItem(usize),
     Unsubscribe(usize),
-    Knock(usize, Option<Arc<Spec>>, Duration),
-    Knocked(usize, Box<Result<(), CallError>>),
+    WakeCall(usize, Option<Arc<Spec>>, Duration),
+    Woken(usize, Box<Result<(), CallError>>),
     /// The job of the run with this index in the journal is done.
     JobEnds(usize),
 }
@@ -115,8 +115,8 @@ pub(in crate::cluster) struct RpcState {
     calls: Calls<usize, Waits>,
     lines: BTreeMap<ConnId, (Ciphers, Incoming)>,
     numbers: BTreeMap<usize, CallNo>,
-    /// The open knocks, by their number.
-    knocks: BTreeMap<usize, Target>,
+    /// The open wake calls, by their number.
+    wake_calls: BTreeMap<usize, Target>,
     /// The children for which users of this process hold a handle.
     held: BTreeSet<Target>,
     seeks: BTreeMap<RequestId, Target>,
@@ -147,7 +147,7 @@ impl RpcState {
             calls: Calls::new(instance, rules).choking_at(CHOKED_BYTES),
             lines: BTreeMap::new(),
             numbers: BTreeMap::new(),
-            knocks: BTreeMap::new(),
+            wake_calls: BTreeMap::new(),
             held: BTreeSet::new(),
             seeks: BTreeMap::new(),
             sought: 0,
@@ -247,8 +247,8 @@ impl Cluster {
             CallOutput::Wake(Waits::Subscriber(number)) => self.queue.push(now, due(Due::TakeItem(number))),
             CallOutput::Wake(Waits::Run(to)) => self.queue.push(now, due(Due::Work(to))),
             CallOutput::Wake(Waits::Sender(conn)) => self.send_calls(at, conn),
-            CallOutput::Ended { caller: caller @ knocks::FIRST_KNOCK.., result } => {
-                self.queue.push(now, due(Due::Knocked(caller, Box::new(result.map(drop)))));
+            CallOutput::Ended { caller: caller @ wake_calls::FIRST_WAKE_CALL.., result } => {
+                self.queue.push(now, due(Due::Woken(caller, Box::new(result.map(drop)))));
             }
             CallOutput::Ended { caller, result } => {
                 // A stream opens without a body.
@@ -374,7 +374,7 @@ impl Cluster {
     }
 
     fn receive_call_frame(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
-        let (mut is_broken, mut has_knock) = (false, false);
+        let (mut is_broken, mut has_wake_call) = (false, false);
         self.with_calls(at, |rpc_state, local, check_mark| {
             let Some((ciphers, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
             let (mut opened, mut questions, mut answers) = (Vec::new(), Vec::new(), Vec::new());
@@ -383,14 +383,15 @@ impl Cluster {
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
             is_broken = read.is_err();
-            has_knock = questions.iter().any(|it| matches!(it, Question::Ask { request, .. } if request.is_knock()));
+            has_wake_call =
+                questions.iter().any(|it| matches!(it, Question::Ask { request, .. } if request.is_wake_call()));
             questions
                 .into_iter()
                 .for_each(|question| rpc_state.calls.handle_question(local, conn, question, check_mark));
             answers.into_iter().for_each(|answer| rpc_state.calls.handle_answer(local, conn, answer));
         });
-        if has_knock {
-            self.note_knock_received(at);
+        if has_wake_call {
+            self.note_wake_call_received(at);
         }
         if is_broken {
             self.end_calls_on(at, boot, conn);
@@ -454,8 +455,10 @@ impl Cluster {
             Due::SendItems(number) => self.send_items(at, number),
             Due::TakeItem(number) => self.take_item(at, boot, number),
             Due::Unsubscribe(number) => self.unsubscribe(at, number),
-            Due::Knock(number, start, within) => self.send_knock((at, boot), number, Request::knock(start), within),
-            Due::Knocked(number, result) => self.end_knock(at, number, *result),
+            Due::WakeCall(number, start, within) => {
+                self.send_wake_call((at, boot), number, Request::wake_call(start), within)
+            }
+            Due::Woken(number, result) => self.end_wake_call(at, number, *result),
             Due::SeekAgain(request) => {
                 let process = self.slots[at.0].process.as_mut();
                 let sought =

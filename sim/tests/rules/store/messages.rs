@@ -20,12 +20,12 @@ fn a_message_that_has_ended_a_run_is_fetched_alone() {
 }
 
 #[test]
-fn a_backlog_does_not_flood_the_cluster_with_knocks() {
+fn a_backlog_does_not_flood_the_cluster_with_wake_calls() {
     scenario_needs(Rule::KnocksAreBounded, "messages-to-many-children");
 }
 
 #[test]
-fn an_older_node_gets_no_knock() {
+fn an_older_node_gets_no_wake_call() {
     scenario_needs(Rule::KnocksNeedCapability, "message-waits-for-an-upgrade");
 }
 
@@ -45,7 +45,7 @@ fn a_message_that_is_kept_across_a_load_counts_once() {
 }
 
 #[test]
-fn a_child_that_starts_after_its_knock_has_timed_out_gets_its_messages() {
+fn a_child_that_starts_after_its_wake_call_has_timed_out_gets_its_messages() {
     scenario_needs(Rule::UncalledRunsFetch, "message-to-a-child-that-starts-slowly");
 }
 

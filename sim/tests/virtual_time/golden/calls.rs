@@ -64,7 +64,7 @@ fn questions() -> Vec<(&'static str, Question)> {
                 kind: 300,
             },
         ),
-        ("Question::Ask", ask(None, Request::knock(None))),
+        ("Question::Ask", ask(None, Request::wake_call(None))),
     ]
 }
 

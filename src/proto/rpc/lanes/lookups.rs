@@ -40,15 +40,15 @@ impl<C, W> Calling<'_, C, W> {
         let start = self.state.first_start(to);
         let Some(lane) = self.state.lanes.get_mut(to) else { return };
         let by = lane.waiting.iter().find_map(|call| self.state.calls.get(call)?.request.options.by);
-        let is_knock = |call: &CallNo| self.state.calls.get(call).is_some_and(|call| call.request.is_knock());
-        let is_knock = start.is_some() && lane.waiting.iter().all(is_knock);
-        lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)), is_knock };
+        let is_wake_call = |call: &CallNo| self.state.calls.get(call).is_some_and(|call| call.request.is_wake_call());
+        let is_wake_call = start.is_some() && lane.waiting.iter().all(is_wake_call);
+        lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)), is_wake_call };
         // It is normal that an on-demand child has ended since its last call.
         let pause = lane.tries.checked_sub(1 + u32::from(start.is_some())).map_or(Duration::ZERO, |n| PAUSE.nth(n));
         if start.is_some() {
             lane.why = None;
         }
-        let start = start.map(|spec| Start { spec, is_knock });
+        let start = start.map(|spec| Start { spec, is_wake_call });
         self.out.push_back(CallOutput::Seek { to: to.clone(), not, pause, start, by });
     }
 

@@ -1,4 +1,4 @@
-//! Connects the claims, knocks, moves and sweeps for durable messages and actors with the rest of the scope.
+//! Connects the polls, wake calls, moves and sweeps for durable messages and actors with the rest of the scope.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +42,12 @@ impl Durability<'_> {
         }
     }
 
-    /// Whether this node wakes children for the messages of others. A claim that it could not follow up would delay them.
-    pub(super) fn may_claim(&self, cx: &Context) -> bool {
+    /// Whether this node wakes children for the messages of others. A poll that it could not follow up would delay them.
+    pub(super) fn may_poll(&self, cx: &Context) -> bool {
         self.sync.is_settled() && !cx.is_draining()
     }
 
-    pub(super) fn handle_claimed(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+    pub(super) fn handle_polled(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Some(wakes) = &mut self.store.wakes else { return };
         let sent = wakes.channel.in_flight().map_or(cx.now(), |request| request.sent);
         let outside = wakes.handle(cx, self.table, result);
@@ -80,9 +80,9 @@ impl Durability<'_> {
         }
     }
 
-    pub(crate) fn handle_knocked(&mut self, cx: &mut Context, key: &ChildKey, result: Result<(), CallError>) {
+    pub(crate) fn handle_wake_call_result(&mut self, cx: &mut Context, key: &ChildKey, result: Result<(), CallError>) {
         if let Some(wakes) = &mut self.store.wakes {
-            wakes.knocked(cx, self.table, key, result);
+            wakes.woken(cx, self.table, key, result);
         }
     }
 }

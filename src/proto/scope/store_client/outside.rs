@@ -1,6 +1,6 @@
 //! Opts in to messages from outside, and moves them to the durable messages (O1, O2).
 //!
-//! A sender's transaction notifies nobody. So each claim reports whether messages wait, and a node that has found some polls for more.
+//! A sender's transaction notifies nobody. So each poll reports whether messages wait, and a node that has found some polls for more.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl Outside {
         self.accept_at.is_some() && (self.is_refused || !is_store_out)
     }
 
-    /// Acts on what a claim has reported, or on a message that this node has sent.
+    /// Acts on what a poll has reported, or on a message that this node has sent.
     pub(crate) fn note(&mut self, now: Time, status: OutsideStatus) {
         match status {
             OutsideStatus::Closed => _ = self.accept_at.get_or_insert(now),
@@ -91,7 +91,7 @@ impl Outside {
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), operation);
     }
 
-    /// Handles the result of a request. Returns that of a move, with when it was sent. The next claim brings one again that has failed.
+    /// Handles the result of a request. Returns that of a move, with when it was sent. The next poll brings one again that has failed.
     pub(crate) fn handle(
         &mut self,
         cx: &mut Context,

@@ -1,8 +1,8 @@
-//! Wakes the children whose durable messages are due: claims them in the store, and knocks (A8 to A11). It also follows the store's clock.
+//! Wakes the children whose durable messages are due: polls the store for them, and makes wake calls (A8 to A11). It also follows the store's clock.
 //!
-//! Claims and knocks may be lost or repeated, because the store keeps a child's wake time until its messages are gone.
+//! Polls and wake calls may be lost or repeated, because the store keeps a child's wake time until its messages are gone.
 //!
-//! A14: a group of receivers whose knocks are all taken is *behind*. The usual claims pass over its rows, and it makes claims of its own
+//! A14: a group of receivers whose wake calls are all taken is *behind*. The usual polls pass over its rows, and it makes polls of its own
 //! as it gets room.
 
 use std::sync::Arc;
@@ -16,33 +16,33 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
-use crate::proto::store::messages::{Claimed, Committed, Exchange, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
+use crate::proto::store::messages::{Committed, Exchange, Polled, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
 use crate::proto::store::outside::OutsideStatus;
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, Rule, Time};
 use crate::spec::{ChildId, Spec};
 
 mod cursor;
-mod knocks;
 mod soon;
+mod wake_calls;
 
 use cursor::Cursor;
-use knocks::{Knock, Knocks};
 use soon::Soon;
+use wake_calls::{WakeCall, WakeCalls};
 
-/// The longest time between two claims. It bounds the delay of a message whose sender has crashed.
-const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest one, so that alarms which are close together share a claim.
-const CLAIM_PAUSE: Duration = Duration::from_millis(20);
-/// The most children in a claim: half of a group's knocks, so that the nodes share a backlog.
-const CLAIMED_MAX: usize = 256;
-/// How often a claim also counts the overdue messages.
+/// The longest time between two polls. It bounds the delay of a message whose sender has crashed.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest one, so that alarms which are close together share a poll.
+const POLL_PAUSE: Duration = Duration::from_millis(20);
+/// The most children in a poll: half of a group's wake calls, so that the nodes share a backlog.
+const POLLED_MAX: usize = 256;
+/// How often a poll also counts the overdue messages.
 const COUNT_INTERVAL: Duration = Duration::from_secs(5);
 /// How often a warning is logged at most, and for how many children.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 const WARNED_CHILDREN_MAX: usize = 8;
 
-/// What a claim is for.
+/// What a poll is for.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Purpose {
     /// It takes no children, and only reads the clock.
@@ -69,20 +69,20 @@ impl Starts {
 pub(crate) struct Wakes {
     pub(crate) channel: Channel,
     pub(crate) starts: Starts,
-    /// Whether claims also ask for messages from outside.
+    /// Whether polls also ask for messages from outside.
     pub(crate) reports_outside: bool,
-    /// When the last claim was sent, and for what.
-    claimed: Option<Time>,
+    /// When the last poll was sent, and for what.
+    polled: Option<Time>,
     purpose: Purpose,
-    /// When the next usual claim is due.
-    claim_at: Time,
+    /// When the next usual poll is due.
+    poll_at: Time,
     count_at: Time,
     cursor: Cursor,
-    /// The groups that are behind, each with the time of its last claim.
+    /// The groups that are behind, each with the time of its last poll.
     behind: OrdMap<WakeGroup, (Cursor, Time)>,
-    /// The earliest wake time that this node has committed since its last claim began, which may have missed it.
+    /// The earliest wake time that this node has committed since its last poll began, which may have missed it.
     committed: Option<u64>,
-    knocks: Knocks,
+    wake_calls: WakeCalls,
     soon: Soon,
     /// What the store's clock showed at [`Time::ZERO`].
     origin: Option<u64>,
@@ -101,14 +101,14 @@ impl Wakes {
             channel: Channel::default(),
             starts: Starts::default(),
             reports_outside: false,
-            claimed: None,
+            polled: None,
             purpose: Purpose::Clock,
-            claim_at: Time::ZERO,
+            poll_at: Time::ZERO,
             count_at: Time::ZERO,
             cursor: Cursor::default(),
             behind: OrdMap::new(),
             committed: None,
-            knocks: Knocks::new(LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX)),
+            wake_calls: WakeCalls::new(LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX)),
             soon: Soon::default(),
             origin: None,
             refusal: None,
@@ -133,82 +133,86 @@ impl Wakes {
         self.overdue
     }
 
-    /// Returns how many children a usual claim may take.
+    /// Returns how many children a usual poll may take.
     fn usual_room(&self, cx: &Context) -> usize {
-        if self.knocks.has_groups { CLAIMED_MAX } else { self.knocks.room(cx, &WakeGroup::default()).div_ceil(2) }
+        if self.wake_calls.has_groups {
+            POLLED_MAX
+        } else {
+            self.wake_calls.room(cx, &WakeGroup::default()).div_ceil(2)
+        }
     }
 
-    /// Returns the group that is behind, has room and has waited longest for its claim.
+    /// Returns the group that is behind, has room and has waited longest for its poll.
     fn next_behind(&self, cx: &Context) -> Option<&WakeGroup> {
-        let with_room = self.behind.iter().filter(|(group, _)| self.knocks.wants_more(cx, group));
-        with_room.min_by_key(|(_, (_, claimed))| *claimed).map(|(group, _)| group)
+        let with_room = self.behind.iter().filter(|(group, _)| self.wake_calls.wants_more(cx, group));
+        with_room.min_by_key(|(_, (_, polled))| *polled).map(|(group, _)| group)
     }
 
-    fn claim_due(&self, cx: &Context, may_claim: bool) -> Option<Time> {
-        let wanted = |last: Time| match may_claim && self.usual_room(cx) > 0 || self.awaits_clock() {
-            true if may_claim && self.next_behind(cx).is_some() => last + CLAIM_PAUSE,
-            true => self.claim_at.clamp(last + CLAIM_PAUSE, last + CLAIM_INTERVAL),
-            false => last + CLAIM_INTERVAL,
+    fn poll_due(&self, cx: &Context, may_poll: bool) -> Option<Time> {
+        let wanted = |last: Time| match may_poll && self.usual_room(cx) > 0 || self.awaits_clock() {
+            true if may_poll && self.next_behind(cx).is_some() => last + POLL_PAUSE,
+            true => self.poll_at.clamp(last + POLL_PAUSE, last + POLL_INTERVAL),
+            false => last + POLL_INTERVAL,
         };
-        self.channel.deadline(Some(self.claimed.map_or(Time::ZERO, wanted)))
+        self.channel.deadline(Some(self.polled.map_or(Time::ZERO, wanted)))
     }
 
-    /// `may_claim` says whether this node can reach children. If not, it only reads the clock.
-    pub(crate) fn deadline(&self, cx: &Context, may_claim: bool) -> Option<Time> {
-        self.claim_due(cx, may_claim).into_iter().chain(self.knocks.deadline()).chain(self.soon.deadline()).min()
+    /// `may_poll` says whether this node can reach children. If not, it only reads the clock.
+    pub(crate) fn deadline(&self, cx: &Context, may_poll: bool) -> Option<Time> {
+        self.poll_due(cx, may_poll).into_iter().chain(self.wake_calls.deadline()).chain(self.soon.deadline()).min()
     }
 
-    /// Sends a claim if one is due.
-    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_claim: bool) {
-        self.knocks.expire(cx, table);
+    /// Sends a poll if one is due.
+    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_poll: bool) {
+        self.wake_calls.expire(cx, table);
         while let Some(key) = self.soon.pop_due(cx.now()) {
-            // If the run has ended or the knock finds no room, the child's wake time follows within a second.
+            // If the run has ended or the wake call finds no room, the child's wake time follows within a second.
             if table.run(&key).is_some() {
-                _ = self.knock(cx, table, &key, Knock { start: None, claims: 0 });
+                _ = self.wake_call(cx, table, &key, WakeCall { start: None, polls: 0 });
             }
         }
-        if self.channel.is_busy() || self.claim_due(cx, may_claim).is_none_or(|due| due > cx.now()) {
+        if self.channel.is_busy() || self.poll_due(cx, may_poll).is_none_or(|due| due > cx.now()) {
             return;
         }
         if let Some(at) = self.committed.take() {
             self.cursor.rewind(at);
             self.behind.values_mut().for_each(|(cursor, _)| cursor.rewind(at));
         }
-        // Usual claims get every other turn, however many groups are behind.
-        let is_usual_due = self.claim_at <= cx.now() && self.purpose != Purpose::Usual;
+        // Usual polls get every other turn, however many groups are behind.
+        let is_usual_due = self.poll_at <= cx.now() && self.purpose != Purpose::Usual;
         self.purpose = match self.next_behind(cx).filter(|_| !is_usual_due) {
-            _ if !may_claim || self.usual_room(cx) == 0 => Purpose::Clock,
+            _ if !may_poll || self.usual_room(cx) == 0 => Purpose::Clock,
             Some(group) => Purpose::Behind(group.clone()),
             None => Purpose::Usual,
         };
         let (count_max, scan) = self.begin_scan(cx);
         let (counts_overdue, reports_outside) = (self.count_at <= cx.now(), self.reports_outside);
-        let claim = Operation::Claim { count_max, counts_overdue, reports_outside, scan };
-        self.claimed = Some(cx.now());
-        self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), claim);
+        let poll = Operation::Poll { count_max, counts_overdue, reports_outside, scan };
+        self.polled = Some(cx.now());
+        self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), poll);
     }
 
     fn begin_scan(&mut self, cx: &Context) -> (usize, Scan) {
         let may_sweep = !cx.lacks(Rule::ClaimsSweep);
         if let Purpose::Behind(group) = &self.purpose
-            && let Some((cursor, claimed)) = self.behind.get_mut(group)
+            && let Some((cursor, polled)) = self.behind.get_mut(group)
         {
-            *claimed = cx.now();
+            *polled = cx.now();
             let scan = Scan { from: cursor.begin(cx.now(), may_sweep), groups: vec![group.clone()], is_inverted: true };
-            return (self.knocks.room(cx, group).div_ceil(2), scan);
+            return (self.wake_calls.room(cx, group).div_ceil(2), scan);
         } else if self.purpose == Purpose::Clock {
-            // The claims begin as soon as they may.
-            self.claim_at = cx.now();
+            // The polls begin as soon as they may.
+            self.poll_at = cx.now();
             return (0, Scan::default());
         }
-        self.claim_at = cx.now() + CLAIM_INTERVAL;
+        self.poll_at = cx.now() + POLL_INTERVAL;
         let (from, groups) = (self.cursor.begin(cx.now(), may_sweep), self.behind.keys().cloned().collect());
         (self.usual_room(cx), Scan { from, groups, is_inverted: false })
     }
 
     fn end_scan(&mut self, cx: &Context, sent: Time, scanned: Scanned, clock: u64) {
-        self.knocks.has_groups = scanned != Scanned::Unsupported && !cx.lacks(Rule::KindsKnockApart);
-        if !self.knocks.has_groups {
+        self.wake_calls.has_groups = scanned != Scanned::Unsupported && !cx.lacks(Rule::KindsKnockApart);
+        if !self.wake_calls.has_groups {
             self.behind.clear();
         }
         let up_to = match scanned {
@@ -220,20 +224,20 @@ impl Wakes {
             Purpose::Clock => {}
             Purpose::Usual => {
                 if self.cursor.end((sent, cx.now()), up_to, clock) {
-                    self.claim_at = cx.now();
+                    self.poll_at = cx.now();
                 }
             }
             Purpose::Behind(group) => {
                 if self.behind.get_mut(group).is_some_and(|(cursor, _)| !cursor.end((sent, cx.now()), up_to, clock)) {
                     self.behind.remove(group);
-                    // The usual claims go on from where this one has ended, which includes what was committed meanwhile.
-                    self.claim_at = cx.now();
+                    // The usual polls go on from where this one has ended, which includes what was committed meanwhile.
+                    self.poll_at = cx.now();
                 }
             }
         }
     }
 
-    /// Handles the result of a claim. Returns what it reports of the messages from outside.
+    /// Handles the result of a poll. Returns what it reports of the messages from outside.
     pub(crate) fn handle(
         &mut self,
         cx: &mut Context,
@@ -241,25 +245,25 @@ impl Wakes {
         result: Result<Answer, StoreError>,
     ) -> Option<OutsideStatus> {
         let result = result.and_then(|answer| match answer {
-            Answer::Claimed(claimed) => Ok(claimed),
+            Answer::Polled(polled) => Ok(polled),
             _ => Err(unexpected()),
         });
         if let Err(error @ StoreError::Permission(_)) = &result {
             self.note_refusal(cx, table, error);
         }
-        let Some((sent, Claimed { now, wakes, scanned, next, overdue, outside })) = self.channel.finish(cx, result)
+        let Some((sent, Polled { now, wakes, scanned, next, overdue, outside })) = self.channel.finish(cx, result)
         else {
-            self.claim_at = cx.now();
+            self.poll_at = cx.now();
             return None;
         };
         self.note_clock(cx, table, sent, now);
         self.end_scan(cx, sent, scanned, now);
-        for (key, Wake { spec, claims, .. }) in wakes {
-            if let Err((group, knock)) = self.knock(cx, table, &key, Knock { start: spec, claims }) {
-                self.knocks.queue(key, &group, knock);
+        for (key, Wake { spec, polls, .. }) in wakes {
+            if let Err((group, wake_call)) = self.wake_call(cx, table, &key, WakeCall { start: spec, polls }) {
+                self.wake_calls.queue(key, &group, wake_call);
             }
         }
-        next.into_iter().for_each(|at| self.claim_by(at));
+        next.into_iter().for_each(|at| self.poll_by(at));
         overdue.into_iter().for_each(|overdue| self.note_overdue(cx, table, now, overdue));
         outside
     }
@@ -301,9 +305,9 @@ impl Wakes {
         }
     }
 
-    /// Claims again when the store's clock shows this time, at the latest.
-    fn claim_by(&mut self, at: u64) {
-        self.claim_at = self.claim_at.min(self.local(at));
+    /// Polls again when the store's clock shows this time, at the latest.
+    fn poll_by(&mut self, at: u64) {
+        self.poll_at = self.poll_at.min(self.local(at));
     }
 
     /// Returns when the store's clock shows this time.
@@ -311,17 +315,17 @@ impl Wakes {
         Time::ZERO + Duration::from_micros(at.saturating_sub(self.origin.unwrap_or(0)))
     }
 
-    /// Claims a wake time that this node has committed.
+    /// Polls a wake time that this node has committed.
     fn note_wake(&mut self, at: u64) {
         self.committed = Some(self.committed.map_or(at, |earlier| earlier.min(at)));
-        self.claim_by(at);
+        self.poll_by(at);
     }
 
     /// Acts on the times that a commit has returned for its own child. The run fetches what is due already.
     pub(crate) fn note_own_times(&mut self, now: u64, key: &ChildKey, committed: &Committed) {
         committed.wake_at.iter().filter(|at| **at > now).for_each(|at| self.note_wake(*at));
         if committed.fetched.has_more.is_some() {
-            self.soon.set(key, committed.knock_at.map(|at| self.local(at)));
+            self.soon.set(key, committed.wake_call_at.map(|at| self.local(at)));
         }
     }
 
@@ -364,37 +368,37 @@ impl Wakes {
             if due > now { self.note_wake(due) } else { _ = receivers.insert(to.clone(), spec.clone()) }
         }
         for (to, start) in receivers {
-            if self.knock(cx, table, &to, Knock { start, claims: 0 }).is_err() {
+            if self.wake_call(cx, table, &to, WakeCall { start, polls: 0 }).is_err() {
                 self.note_wake(now);
             }
         }
     }
 
-    /// Knocks, or returns the knock with its group, which is then behind.
-    fn knock(
+    /// Makes a wake call, or returns the wake call with its group, which is then behind.
+    fn wake_call(
         &mut self,
         cx: &mut Context,
         table: &Table,
         key: &ChildKey,
-        mut knock: Knock,
-    ) -> Result<(), (WakeGroup, Knock)> {
-        let kind = knock.start.as_ref().map(|spec| spec.kind.clone());
+        mut wake_call: WakeCall,
+    ) -> Result<(), (WakeGroup, WakeCall)> {
+        let kind = wake_call.start.as_ref().map(|spec| spec.kind.clone());
         // Children without a spec share their groups, so those that are down must not take the places of the others.
-        let is_down = || !table.claims(key).any(|(_, claim)| claim.state == ClaimState::Running);
-        let is_repeat = knock.claims > 1 || kind.is_none() && is_down();
-        let group = self.knocks.counted_in(WakeGroup { kind, is_repeat });
-        if knock.start.is_none() && table.live(key).is_none() {
-            knock.start = self.starts.find(key).cloned();
+        let is_down = || !table.polls(key).any(|(_, poll)| poll.state == ClaimState::Running);
+        let is_repeat = wake_call.polls > 1 || kind.is_none() && is_down();
+        let group = self.wake_calls.counted_in(WakeGroup { kind, is_repeat });
+        if wake_call.start.is_none() && table.live(key).is_none() {
+            wake_call.start = self.starts.find(key).cloned();
         }
-        let Err(knock) = self.knocks.try_knock(cx, table, (key, &group), knock) else { return Ok(()) };
-        if self.knocks.has_groups {
+        let Err(wake_call) = self.wake_calls.try_wake(cx, table, (key, &group), wake_call) else { return Ok(()) };
+        if self.wake_calls.has_groups {
             self.behind.entry(group.clone()).or_insert_with(|| (self.cursor.fork(cx.now()), Time::ZERO));
         }
-        Err((group, knock))
+        Err((group, wake_call))
     }
 
-    /// Handles the result of a knock.
-    pub(crate) fn knocked(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, result: Result<(), CallError>) {
-        self.knocks.end(cx, table, key, result);
+    /// Handles the result of a wake call.
+    pub(crate) fn woken(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, result: Result<(), CallError>) {
+        self.wake_calls.end(cx, table, key, result);
     }
 }

@@ -32,7 +32,7 @@ const WANTED_FOR: Duration = Duration::from_millis(3_500);
 /// How many children that other children have called are remembered. Further ones are at level 1.
 const DEPENDENCIES_MAX: usize = 65_536;
 /// The most slots of the reserve that one kind gets at level 0. A backlog for a kind whose starts hang would otherwise take all.
-const KNOCKED_MAX: usize = 8;
+const WOKEN_MAX: usize = 8;
 
 /// A level, and until when it applies.
 #[derive(Clone, Copy, Debug)]
@@ -123,8 +123,8 @@ impl Demand {
         let (_, _, key) = self.blocked.pop_first()?;
         let (level, _) = self.needs_reserve(cx.now(), table, &key)?;
         let kind = |key| table.record(key).map(|record| &record.value.spec.kind);
-        let knocked = self.admitted.iter().filter(|(other, admitted)| admitted.level == 0 && kind(other) == kind(&key));
-        if level == 0 && knocked.count() >= KNOCKED_MAX {
+        let woken = self.admitted.iter().filter(|(other, admitted)| admitted.level == 0 && kind(other) == kind(&key));
+        if level == 0 && woken.count() >= WOKEN_MAX {
             return None;
         }
         cx.budget_mut().take_reserve();
@@ -173,7 +173,7 @@ impl Waiters {
         let lookups = waiters.iter().filter_map(|request| self.lookups.get(request));
         match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now()) {
             Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
-            _ => lookups.map(|it| u8::from(!it.is_knock || cx.lacks(Rule::CallersGoFirst))).max(),
+            _ => lookups.map(|it| u8::from(!it.is_wake_call || cx.lacks(Rule::CallersGoFirst))).max(),
         }
     }
 

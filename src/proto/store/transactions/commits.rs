@@ -1,4 +1,4 @@
-//! What commits, claims and the edits of operators do to messages and wake times.
+//! What commits, polls and the edits of operators do to messages and wake times.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use crate::proto::Rule;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    Claimed, Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageRow, OVERDUE_AFTER,
-    Outgoing, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
+    Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageRow, OVERDUE_AFTER, Outgoing,
+    Polled, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
 };
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Saved};
 use crate::spec::Spec;
@@ -148,15 +148,15 @@ impl<T: Tables> Transaction<'_, T> {
     /// Writes a message, and lowers the wake time of its receiver. A sender's spec replaces no other, because it may be wrong.
     pub(super) fn put(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<()> {
         self.tables.set_message(row.id, Some(row))?;
-        let wake = self.tables.wake(&row.to)?.unwrap_or(Wake { at: row.next_at, claims: 0, spec: None });
+        let wake = self.tables.wake(&row.to)?.unwrap_or(Wake { at: row.next_at, polls: 0, spec: None });
         let at = if self.rules.lacks(Rule::SendsLowerWakes) { wake.at } else { wake.at.min(row.next_at) };
         self.tables.set_wake(&row.to, Some(&Wake { at, spec: wake.spec.or_else(|| spec.cloned()), ..wake }))
     }
 
     fn finish(&mut self, commit @ Commit { save, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
         let (key, mark, now) = (&save.key, (save.token, save.number), self.tables.now());
-        // A16: whatever puts a message behind the cursor lowers the wake time, and only a claim raises that again.
-        let shown = self.tables.wake(key)?.map_or(now, |wake| if wake.claims > 0 { 0 } else { wake.at.min(now) });
+        // A16: whatever puts a message behind the cursor lowers the wake time, and only a poll raises that again.
+        let shown = self.tables.wake(key)?.map_or(now, |wake| if wake.polls > 0 { 0 } else { wake.at.min(now) });
         let (cursor, mut committed) = (commit.cursor().min(shown), Committed::from(Saved::Done));
         let (mut messages, mut has_more) = (Vec::new(), None);
         match &exchange.fetch {
@@ -210,7 +210,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// A8, A17: sets the wake time of a child that commits. The result says in `has_more` whether a message is due.
     ///
-    /// A run goes on fetching by itself, and its node knocks for what is due soon. The time then matters only if the run ends, so it is
+    /// A run goes on fetching by itself, and its node makes a wake call for what is due soon. The time then matters only if the run ends, so it is
     /// moved seldom: in PostgreSQL each move leaves a dead row, which later commits pass while a snapshot is open.
     fn renew_wake(&mut self, Commit { save, spec, exchange, .. }: &Commit, cursor: u64) -> Result<Committed> {
         let (key, now, is_fetch) = (&save.key, self.tables.now(), exchange.fetch.is_some());
@@ -222,18 +222,18 @@ impl<T: Tables> Transaction<'_, T> {
         };
         let has_due = first.is_some_and(|at| at <= now);
         let next = if has_due { self.first_from(key, now + 1)? } else { first };
-        let knock_at = next.filter(|at| *at <= soon);
-        let is_covered = knock_at.is_some() || has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
-        let earliest = if has_due && !is_fetch { 0 } else { knock_at.unwrap_or(now) + micros(SLACK) };
+        let wake_call_at = next.filter(|at| *at <= soon);
+        let is_covered = wake_call_at.is_some() || has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
+        let earliest = if has_due && !is_fetch { 0 } else { wake_call_at.unwrap_or(now) + micros(SLACK) };
         let kept = old.as_ref().map(|old| old.at).filter(|at| (earliest..=latest).contains(at));
         let at = is_covered.then(|| kept.unwrap_or(latest)).into_iter().chain(next.filter(|at| *at > soon)).min();
         let spec = spec.clone().or_else(|| old.as_ref()?.spec.clone());
-        let new = at.map(|at| Wake { at, claims: 0, spec });
+        let new = at.map(|at| Wake { at, polls: 0, spec });
         if new != old {
             self.tables.set_wake(key, new.as_ref())?;
         }
         let fetched = Fetched { messages: Vec::new(), has_more: Some(has_due), cursor: first.unwrap_or(now).min(now) };
-        Ok(Committed { fetched, wake_at: at, knock_at, ..Saved::Done.into() })
+        Ok(Committed { fetched, wake_at: at, wake_call_at, ..Saved::Done.into() })
     }
 
     /// A8: sets the wake time of a child from its messages, after someone else has removed some.
@@ -242,7 +242,7 @@ impl<T: Tables> Transaction<'_, T> {
         let has_due = self.first_from(key, 0)?.is_some_and(|at| at <= now);
         let again = has_due.then(|| old.as_ref().map_or(u64::MAX, |old| old.at).min(now + micros(WAKE.min)));
         let at = again.into_iter().chain(self.first_from(key, now + 1)?).min();
-        self.tables.set_wake(key, at.map(|at| Wake { at, claims: 0, spec: old.and_then(|old| old.spec) }).as_ref())
+        self.tables.set_wake(key, at.map(|at| Wake { at, polls: 0, spec: old.and_then(|old| old.spec) }).as_ref())
     }
 
     fn first_from(&mut self, key: &ChildKey, from: u64) -> Result<Option<u64>> {
@@ -262,9 +262,9 @@ fn retry_at(now: u64, row: &MessageRow) -> u64 {
     row.due.max(now + micros(RETRY.nth(row.attempts.saturating_sub(1))))
 }
 
-// Claims and operators.
+// Polls and operators.
 impl<T: Tables> Transaction<'_, T> {
-    pub(super) fn claim(&mut self, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Claimed> {
+    pub(super) fn poll(&mut self, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Polled> {
         let (now, mut wakes, mut bytes, mut passed, mut next) = (self.tables.now(), Vec::new(), 0, 0, None);
         let mut scanned = if count_max == 0 { Scanned::UpTo(scan.from.clone()) } else { Scanned::All };
         self.tables.wakes(&scan.from, &mut |(key, wake)| {
@@ -283,7 +283,7 @@ impl<T: Tables> Transaction<'_, T> {
             true
         })?;
         for (key, wake) in &mut wakes {
-            (wake.at, wake.claims) = (now + micros(WAKE.nth(wake.claims)), wake.claims.saturating_add(1));
+            (wake.at, wake.polls) = (now + micros(WAKE.nth(wake.polls)), wake.polls.saturating_add(1));
             self.tables.set_wake(key, Some(&*wake).filter(|_| !self.rules.lacks(Rule::ClaimsOnlyPostpone)))?;
         }
         self.tables.wakes(&(now + 1, None), &mut |(_, wake)| {
@@ -292,7 +292,7 @@ impl<T: Tables> Transaction<'_, T> {
         })?;
         let overdue = counts_overdue.then(|| self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER))));
         let overdue = overdue.transpose()?.map(|(count, oldest)| (count, oldest.unwrap_or(now)));
-        Ok(Claimed { now, wakes, scanned, next, overdue, outside: None })
+        Ok(Polled { now, wakes, scanned, next, overdue, outside: None })
     }
 
     pub(super) fn list_messages(&mut self, to: Option<&ChildKey>, after: Option<(u64, MessageId)>) -> Result<Answer> {

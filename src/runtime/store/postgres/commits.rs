@@ -69,7 +69,7 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], rows: Vec<Row>) -
         |column| get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + column).map(Option::unwrap_or_default);
     let (times, with_more, unread) = (numbers(2)?, numbers(4)?, numbers(5)?);
     let newer = |column| if AFTER_MESSAGE + column < first.len() { numbers(column) } else { Ok(Vec::new()) };
-    let (knocks, cursors) = (newer(6)?, newer(7)?);
+    let (wake_calls, cursors) = (newer(6)?, newer(7)?);
     let time = |all: &[Option<i64>], at: usize| all.get(at).copied().flatten().map(columns::time);
     let cursor = |at| time(&cursors, at).unwrap_or(0);
     let has_due = get::<Option<Vec<bool>>>(first, AFTER_MESSAGE + 3)?.unwrap_or_default();
@@ -92,7 +92,7 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], rows: Vec<Row>) -
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
         messages.sort_by_key(|row| (row.due, row.id));
         let fetched = Fetched { messages, has_more: commit.touches_own().then_some(has_more), cursor: cursor(at) };
-        Ok(Committed { fetched, wake_at: time(&times, at), knock_at: time(&knocks, at), ..Saved::Done.into() })
+        Ok(Committed { fetched, wake_at: time(&times, at), wake_call_at: time(&wake_calls, at), ..Saved::Done.into() })
     };
     let results = commits.iter().enumerate().map(result).collect::<Result<_>>()?;
     Ok(Answer::Committed { now: columns::time(get(first, AFTER_MESSAGE)?), results })

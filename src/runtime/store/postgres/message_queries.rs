@@ -1,4 +1,4 @@
-//! Claims, and what operators do to messages. Their SQL is in `sql/messages/`.
+//! Polls, and what operators do to messages. Their SQL is in `sql/messages/`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    Claimed, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, SCANNED_MAX,
+    Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Polled, SCANNED_MAX,
     Scan, Scanned, Wake, WakeGroup, micros,
 };
 use crate::proto::store::outside::OutsideStatus;
@@ -93,7 +93,7 @@ fn outside_status(row: &Row) -> Result<Option<OutsideStatus>> {
     }))
 }
 
-pub(super) async fn claim(
+pub(super) async fn poll(
     caller: &Caller<'_>,
     count_max: usize,
     (counts_overdue, reports_outside): (bool, bool),
@@ -106,19 +106,19 @@ pub(super) async fn claim(
     let arguments: [&dyn Parameter; 9] =
         [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max];
     let plain = call_newest(caller, ("claim_wakes_from", &arguments), ("claim_wakes", 4));
-    // Each claim tries, because nothing else would notice that an administrator has restored the tables or the rights.
+    // Each poll tries, because nothing else would notice that an administrator has restored the tables or the rights.
     let rows = match if reports_outside { Some(caller.call("claim_with_outside", &arguments).await) } else { None } {
         None | Some(Err(StoreError::Replaced | StoreError::Permission(_))) => plain.await?,
         Some(rows) => rows?,
     };
     let row = rows.first().ok_or_else(malformed)?;
     let (targets, mut decoder) = (get::<Vec<&[u8]>>(row, 4)?, RowDecoder::default());
-    let (times, claims) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
+    let (times, polls) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
     let wake = |(n, spec): (usize, Option<&[u8]>)| {
         let spec = spec.and_then(|spec| decoder.spec(spec));
-        Ok((columns::key(targets[n])?, Wake { at: columns::time(times[n]), claims: columns::tries(claims[n]), spec }))
+        Ok((columns::key(targets[n])?, Wake { at: columns::time(times[n]), polls: columns::tries(polls[n]), spec }))
     };
-    Ok(Answer::Claimed(Claimed {
+    Ok(Answer::Polled(Polled {
         now: columns::time(get(row, 0)?),
         wakes: array(row, 7, targets.len())?.into_iter().enumerate().map(wake).collect::<Result<_>>()?,
         scanned: scanned(caller, row)?,

@@ -23,8 +23,8 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
-        Operation::Claim { count_max, counts_overdue, reports_outside, scan } => {
-            message_queries::claim(caller, *count_max, (*counts_overdue, *reports_outside), scan).await
+        Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
+            message_queries::poll(caller, *count_max, (*counts_overdue, *reports_outside), scan).await
         }
         Operation::ListMessages { to, after } => message_queries::list(caller, to.as_ref(), *after).await,
         Operation::EditMessages(edit) => message_queries::edit(caller, edit).await,

@@ -1,6 +1,6 @@
 //! Opens the dump of the schema without additions, and with each. `tests/store/README.md` says how to make new dumps.
 
-use super::messages::{CLAIM, message, setting_alarm};
+use super::messages::{POLL, message, setting_alarm};
 use super::support::*;
 use crate::InstanceId;
 use crate::messages::OutsideMessage;
@@ -76,8 +76,8 @@ async fn check_messages(scope: &Scope) {
     let (rows, sent) = (scope.messages().await, [message("account"), setting_alarm("sender").sends.remove(0)]);
     assert!(rows.iter().map(|it| (&it.to, &it.content)).eq(sent.iter().map(|it| (&it.to, &it.content))), "{rows:?}");
     assert_eq!(Some(rows[1].due), sent[1].due);
-    let Ok(Answer::Claimed(claimed)) = scope.run(CLAIM).await else { panic!("no claim") };
-    assert_eq!((claimed.wakes.len(), &claimed.wakes[0].1.spec), (1, &sent[0].spec));
+    let Ok(Answer::Polled(polled)) = scope.run(POLL).await else { panic!("no claim") };
+    assert_eq!((polled.wakes.len(), &polled.wakes[0].1.spec), (1, &sent[0].spec));
     let committed = scope.commit("account", scope.load("account", 5).await.0, 1, Default::default()).await;
     assert_eq!(committed.fetched.messages[0].id, rows[0].id);
 }

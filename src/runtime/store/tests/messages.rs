@@ -12,9 +12,9 @@ use crate::proto::store::messages::{
 };
 use crate::proto::store::{Answer, Operation, Save, Saved};
 
-super::for_each_back_end!(the_largest_commit_is_stored_whole, a_claim_passes_over_a_backlog_in_bounded_steps);
+super::for_each_back_end!(the_largest_commit_is_stored_whole, a_poll_passes_over_a_backlog_in_bounded_steps);
 
-pub(super) const CLAIM: Operation = Operation::Claim {
+pub(super) const POLL: Operation = Operation::Poll {
     count_max: 10,
     counts_overdue: true,
     reports_outside: false,
@@ -64,7 +64,7 @@ async fn the_largest_commit_is_stored_whole(place: Place) {
     assert_eq!(stored as usize, COMMIT_MESSAGES_MAX * send.content.body.len());
 }
 
-async fn a_claim_passes_over_a_backlog_in_bounded_steps(place: Place) {
+async fn a_poll_passes_over_a_backlog_in_bounded_steps(place: Place) {
     let (scope, mut send) = (place.connect().await, message("other"));
     (send.spec, send.due) = (None, Some(SCANNED_MAX as u64 + 10));
     scope.commit("a", scope.load("a", 1).await.0, 1, Changes { sends: vec![send], ..Changes::default() }).await;
@@ -74,14 +74,14 @@ async fn a_claim_passes_over_a_backlog_in_bounded_steps(place: Place) {
          INSERT INTO @wakes SELECT (SELECT scope FROM @wakes), {id}, n, 1, NULL FROM ids"
     );
     place.sql(&fill).await;
-    let claim = async |from| {
+    let poll = async |from| {
         let scan = Scan { from, groups: vec![WakeGroup { kind: None, is_repeat: true }], is_inverted: false };
-        match scope.run(Operation::Claim { count_max: 10, counts_overdue: false, reports_outside: false, scan }).await {
-            Ok(Answer::Claimed(claimed)) => (Vec::from_iter(claimed.wakes.into_iter().map(|it| it.0)), claimed.scanned),
+        match scope.run(Operation::Poll { count_max: 10, counts_overdue: false, reports_outside: false, scan }).await {
+            Ok(Answer::Polled(polled)) => (Vec::from_iter(polled.wakes.into_iter().map(|it| it.0)), polled.scanned),
             other => panic!("{other:?}"),
         }
     };
     let last = (SCANNED_MAX as u64 - 1, Some(key((SCANNED_MAX - 1).to_string()).id().clone()));
-    assert_eq!(claim((0, None)).await, (vec![], Scanned::UpTo(last.clone())));
-    assert_eq!(claim(last).await, (vec![key("other")], Scanned::All));
+    assert_eq!(poll((0, None)).await, (vec![], Scanned::UpTo(last.clone())));
+    assert_eq!(poll(last).await, (vec![key("other")], Scanned::All));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio_postgres::Client;
 
 use super::logs::output_of_connecting;
-use super::messages::{CLAIM, setting_alarm};
+use super::messages::{POLL, setting_alarm};
 use super::support::*;
 use crate::error::StoreError;
 use crate::proto::InstanceId;
@@ -118,7 +118,7 @@ async fn only_a_service_that_uses_messages_needs_their_tables() {
         Scope::connect(url.clone()).await.run(Operation::Save(vec![delete.clone()])).await.unwrap();
         assert_eq!(scope.store.saved_states("shop", "bank").get("a").await, Ok(None));
         assert_eq!(scope.erase("a", delete.token).await, Erased::Done);
-        let error = scope.run(CLAIM).await.unwrap_err();
+        let error = scope.run(POLL).await.unwrap_err();
         assert!(
             matches!(error, StoreError::Permission(_)) && error.to_string().contains("Store::schema_sql"),
             "{error}"
@@ -396,7 +396,7 @@ async fn an_alarm_that_is_due_soon_leaves_its_wake_row_alone() {
     for number in 1..=3 {
         changes.sends[0].due = Some(5_100_000 + number);
         let committed = scope.commit("a", token, number, changes.clone()).await;
-        assert_eq!((committed.knock_at, committed.wake_at), (changes.sends[0].due, Some(6_000_000)));
+        assert_eq!((committed.wake_call_at, committed.wake_at), (changes.sends[0].due, Some(6_000_000)));
         versions.push(place.number("SELECT xmin::text::bigint FROM @wakes").await);
     }
     assert_eq!(versions, [versions[0]; 3]);

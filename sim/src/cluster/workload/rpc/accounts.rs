@@ -187,7 +187,9 @@ impl Cluster {
         };
         let mut next = self.now;
         match (output, entry.and_then(|entry| self.accounts.runs.get_mut(&entry))) {
-            (Output::Knock { scope, id, start, timeout }, _) => self.knock(at, Target::new(scope, id), start, timeout),
+            (Output::WakeCall { scope, id, start, timeout }, _) => {
+                self.wake_call(at, Target::new(scope, id), start, timeout)
+            }
             (Output::StoreClock { origin, .. }, _) => self.accounts.clocks.extend(self.instance(at).zip(Some(origin))),
             (Output::Loaded { result, .. }, Some(account)) => {
                 let books = |state: Option<&[u8]>| state.and_then(Books::decode).unwrap_or_default();

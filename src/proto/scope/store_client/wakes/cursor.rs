@@ -1,4 +1,4 @@
-//! Where the next claim begins (A16). A claim from the start would pass the backlog of other groups each time, and in PostgreSQL the rows
+//! Where the next poll begins (A16). A poll from the start would pass the backlog of other groups each time, and in PostgreSQL the rows
 //! that a long snapshot keeps.
 //!
 //! A row can appear behind a cursor: its due time was in the past, or its commit was slow. So a sweep from the start follows each second,
@@ -11,7 +11,7 @@ use crate::proto::store::messages::{WakePosition, micros};
 
 /// How far a cursor stays behind the store's clock, for the rows that were locked or not yet committed when it came by.
 const MARGIN: Duration = Duration::from_millis(250);
-/// The next sweep begins after this many times the duration of the last one's claims, within these limits.
+/// The next sweep begins after this many times the duration of the last one's polls, within these limits.
 const SWEEP_PAUSE_FACTOR: u32 = 10;
 const SWEEP_PAUSE_MIN: Duration = Duration::from_secs(1);
 const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -20,10 +20,10 @@ const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
     position: WakePosition,
-    /// How far the sweep under way has come, and how long its claims have taken.
+    /// How far the sweep under way has come, and how long its polls have taken.
     sweep: Option<(WakePosition, Duration)>,
     sweep_at: Time,
-    /// Whether the last claim was part of the sweep. They alternate, so that a long sweep holds up nothing.
+    /// Whether the last poll was part of the sweep. They alternate, so that a long sweep holds up nothing.
     is_sweeping: bool,
 }
 
@@ -40,7 +40,7 @@ impl Cursor {
         }
     }
 
-    /// Returns where a claim begins that is sent now.
+    /// Returns where a poll begins that is sent now.
     pub(super) fn begin(&mut self, now: Time, may_sweep: bool) -> WakePosition {
         let begins_sweep = may_sweep && self.sweep.is_none() && now >= self.sweep_at;
         if begins_sweep {
@@ -50,7 +50,7 @@ impl Cursor {
         self.sweep.as_ref().filter(|_| self.is_sweeping).map_or(&self.position, |(position, _)| position).clone()
     }
 
-    /// Notes that this claim has come up to a position, or to the end at the store's time `clock`. Returns whether rows may be left.
+    /// Notes that this poll has come up to a position, or to the end at the store's time `clock`. Returns whether rows may be left.
     pub(super) fn end(&mut self, (sent, now): (Time, Time), up_to: Option<WakePosition>, clock: u64) -> bool {
         let is_cut = up_to.is_some();
         let reached = up_to.unwrap_or((clock.saturating_sub(micros(MARGIN)), None));
@@ -78,17 +78,17 @@ mod tests {
         Time::ZERO + Duration::from_millis(millis)
     }
 
-    /// Goal: claims continue where the last one ended, and a sweep that needs several claims takes every other one.
+    /// Goal: polls continue where the last one ended, and a sweep that needs several polls takes every other one.
     #[test]
-    fn a_long_sweep_alternates_with_claims_of_new_rows() {
+    fn a_long_sweep_alternates_with_polls_of_new_rows() {
         let (mut cursor, clock) = (Cursor::default(), |millis: u64| 5_000_000 + millis * 1_000);
-        let mut claim = |millis, up_to: Option<u64>| {
+        let mut poll = |millis, up_to: Option<u64>| {
             let from = cursor.begin(at(millis), true).0;
             (from, cursor.end((at(millis), at(millis + 100)), up_to.map(|it| (it, None)), clock(millis)))
         };
-        assert_eq!([claim(0, Some(7)), claim(100, None)], [(0, true), (7, false)]);
-        assert_eq!([claim(1_000, Some(7)), claim(1_100, None)], [(0, true), (clock(100) - 250_000, true)]);
-        assert_eq!([claim(1_200, None), claim(3_100, None)], [(7, false), (clock(1_200) - 250_000, false)]);
-        assert_eq!(claim(3_200, None), (0, false), "ten times the 200 ms of the last sweep have passed");
+        assert_eq!([poll(0, Some(7)), poll(100, None)], [(0, true), (7, false)]);
+        assert_eq!([poll(1_000, Some(7)), poll(1_100, None)], [(0, true), (clock(100) - 250_000, true)]);
+        assert_eq!([poll(1_200, None), poll(3_100, None)], [(7, false), (clock(1_200) - 250_000, false)]);
+        assert_eq!(poll(3_200, None), (0, false), "ten times the 200 ms of the last sweep have passed");
     }
 }

@@ -1,4 +1,4 @@
-//! A17: the runs on this node whose next message is due within half a second. The node knocks for them without a claim.
+//! A17: the runs on this node whose next message is due within half a second. The node wakes them without a poll.
 
 use crate::proto::Time;
 use crate::proto::base::ordered::{OrdMap, OrdSet};

@@ -19,7 +19,7 @@ fn message(row: &Row<'_>) -> Result<MessageRow> {
 
 fn wake(row: &Row<'_>, decoder: &mut RowDecoder) -> Result<Wake> {
     let spec = optional(row, 4)?.and_then(|spec| decoder.spec(spec));
-    Ok(Wake { at: columns::time(get(row, 2)?), claims: columns::tries(get(row, 3)?), spec })
+    Ok(Wake { at: columns::time(get(row, 2)?), polls: columns::tries(get(row, 3)?), spec })
 }
 
 impl ScopeTables<'_> {
@@ -100,13 +100,13 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()> {
-        let Some(Wake { at, claims, spec }) = wake else {
+        let Some(Wake { at, polls, spec }) = wake else {
             return self.execute("DELETE FROM haulout_wakes WHERE scope = ? AND target = ?", self.of(key));
         };
         let ((scope, to), spec) = (self.of(key), spec.as_deref().map(columns::spec_column).transpose()?);
         self.execute(
             "INSERT OR REPLACE INTO haulout_wakes VALUES (?, ?, ?, ?, ?)",
-            (scope, to, ordered(*at), claims, spec),
+            (scope, to, ordered(*at), polls, spec),
         )
     }
 

@@ -1,10 +1,10 @@
-//! Senders, receivers, claims and an operator at the same time, each with its own connection.
+//! Senders, receivers, polls and an operator at the same time, each with its own connection.
 
 use std::collections::BTreeSet;
 
 use tokio::task::JoinSet;
 
-use super::{CLAIM, message, setting_alarm};
+use super::{POLL, message, setting_alarm};
 use crate::proto::store::messages::{Changes, Edit, MessageId};
 use crate::proto::store::{Answer, Operation, Saved};
 use crate::runtime::store::tests::support::*;
@@ -14,7 +14,7 @@ crate::runtime::store::tests::for_each_back_end!(no_message_or_wake_up_is_lost);
 const CHILDREN: u64 = 4;
 const ROUNDS: u64 = 40;
 
-/// Fails each transaction that leaves a wake row without a message, or a message without a wake time within the backoff of claims. The
+/// Fails each transaction that leaves a wake row without a message, or a message without a wake time within the backoff of polls. The
 /// next commit would repair that, so a check at the end misses it.
 const WATCH: &str = "
     CREATE FUNCTION @watch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -41,18 +41,18 @@ async fn nothing_is_lost_above_read_committed() {
 
 /// A deadlock would fail one of the operations.
 async fn exchange(place: &Place, url: String) {
-    let (claimer, operator) = (Scope::connect(url.clone()).await, Scope::connect(url.clone()).await);
+    let (poller, operator) = (Scope::connect(url.clone()).await, Scope::connect(url.clone()).await);
     if !place.is_sqlite() {
         place.sql(WATCH).await;
     }
     let scopes = JoinSet::from_iter((0..CHILDREN).map(|_| Scope::connect(url.clone()))).join_all().await;
     let children = JoinSet::from_iter((0..).zip(scopes).map(|(own, scope)| child(scope, own)));
-    let claims = async {
+    let polls = async {
         for _ in 0..3 * ROUNDS {
-            claimer.run(CLAIM).await.unwrap();
+            poller.run(POLL).await.unwrap();
         }
     };
-    let (children, deleted, ()) = tokio::join!(children.join_all(), operate(&operator), claims);
+    let (children, deleted, ()) = tokio::join!(children.join_all(), operate(&operator), polls);
     let (sent, done): (Vec<usize>, Vec<Vec<MessageId>>) = children.into_iter().unzip();
     let (done, left) =
         (done.concat(), place.number("SELECT count(*) FROM @durable_messages WHERE alarm IS NULL").await);

@@ -72,8 +72,8 @@ fn is_equal(one: &Answer, other: &Answer) -> bool {
 fn cases(answer: &Answer) -> Vec<&'static str> {
     let results = match answer {
         Answer::Committed { results, .. } => results,
-        Answer::Claimed(claimed) if matches!(claimed.scanned, Scanned::UpTo((1.., _))) => return vec!["cut"],
-        Answer::Claimed(claimed) if claimed.wakes.len() > 1 => return vec!["claimed"],
+        Answer::Polled(polled) if matches!(polled.scanned, Scanned::UpTo((1.., _))) => return vec!["cut"],
+        Answer::Polled(polled) if polled.wakes.len() > 1 => return vec!["claimed"],
         Answer::Edited(2..) => return vec!["edited"],
         _ => return Vec::new(),
     };
@@ -83,7 +83,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
             (rows.iter().any(|row| row.content.body.len() >= 32_768), "large"),
             (!rows.is_empty() && result.wake_at.is_none(), "repeated"),
             (rows.iter().any(|row| row.error.is_some() && row.attempts > 1), "retried"),
-            (result.knock_at.is_some(), "soon"),
+            (result.wake_call_at.is_some(), "soon"),
             (result.saved == Saved::Superseded, "superseded"),
         ]
     });
@@ -111,7 +111,7 @@ impl Generator {
                 let loads = self.each(|_, key| Load { key, ..first_load("a", step) });
                 Operation::Load { instance: InstanceId::new(1), floor: FLOOR, loads }
             }
-            3..7 => Operation::Claim {
+            3..7 => Operation::Poll {
                 reports_outside: self.below(2) == 0,
                 count_max: self.pick(&[0, 2, 9]),
                 counts_overdue: self.below(2) == 0,

@@ -69,8 +69,8 @@ fn comparable(answer: Answer) -> String {
         Answer::Committed { results, .. } => {
             format!("{:?}", Vec::from_iter(results.iter().map(|it| (it.saved, &it.rejection))))
         }
-        // In PostgreSQL, deleting the mark of a table counts as cancelling an alarm, which ends the backoff of claims.
-        Answer::Claimed(claimed) => format!("{:?} {:?}", claimed.outside, claimed.overdue),
+        // In PostgreSQL, deleting the mark of a table counts as cancelling an alarm, which ends the backoff of polls.
+        Answer::Polled(polled) => format!("{:?} {:?}", polled.outside, polled.overdue),
         Answer::Swept(_) => "swept".into(),
         other => format!("{other:?}"),
     }
@@ -141,7 +141,7 @@ impl Generator {
                 let spec = record(dot(1, 1), &[self.below(2) as u8]).value.spec;
                 Operation::Accept([AcceptedKind { spec, requests: vec![self.name()] }].into())
             }
-            1 => Operation::Claim { count_max: 9, counts_overdue: true, reports_outside: true, scan: Scan::default() },
+            1 => Operation::Poll { count_max: 9, counts_overdue: true, reports_outside: true, scan: Scan::default() },
             2 => Operation::PutKeys(self.each(|it, to| KeyRow {
                 to,
                 key: it.request_key(),

@@ -1,4 +1,4 @@
-//! The open knocks of a node. Each group of receivers has a limit of its own, so one that does not answer holds up no other (A11, A14).
+//! The open wake calls of a node. Each group of receivers has a limit of its own, so one that does not answer holds up no other (A11, A14).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,121 +15,121 @@ use crate::proto::store::messages::WakeGroup;
 use crate::proto::{Output, Rule, Time};
 use crate::spec::Spec;
 
-/// The most open knocks of a group. Repeats get fewer, because their receivers have failed before and cost a start each time.
-const KNOCKS_MAX: usize = 512;
+/// The most open wake calls of a group. Repeats get fewer, because their receivers have failed before and cost a start each time.
+const WAKE_CALLS_MAX: usize = 512;
 const REPEATS_MAX: usize = 64;
-/// The most claimed children of a group that wait for their knock. One claim brings fewer, and the next ones pass over the group.
+/// The most polled children of a group that wait for their wake call. One poll brings fewer, and the next ones pass over the group.
 const WAITING_MAX: usize = 1_024;
 /// The most groups. Further kinds share one.
 const GROUPS_MAX: usize = 256;
-/// Enough for a start or a move. A child that can't start takes one of the open knocks for this long.
-const KNOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// A knock that fails at once keeps its place for this long, or a backlog for a missing kind would keep the node busy.
+/// Enough for a start or a move. A child that can't start takes one of the open wake calls for this long.
+const WAKE_CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// A wake call that fails at once keeps its place for this long, or a backlog for a missing kind would keep the node busy.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// A failed knock is logged from this claim on, 15 s after the first. A failover takes less.
-const CLAIMS_REPORTED: u32 = 5;
+/// A failed wake call is logged from this poll on, 15 s after the first. A failover takes less.
+const POLLS_REPORTED: u32 = 5;
 
-/// A reason to knock.
+/// A reason for a wake call.
 #[derive(Debug)]
-pub(super) struct Knock {
+pub(super) struct WakeCall {
     pub(super) start: Option<Arc<Spec>>,
-    /// How often the child was claimed since it last handled its messages.
-    pub(super) claims: u32,
+    /// How often the child was polled since it last handled its messages.
+    pub(super) polls: u32,
 }
 
 #[derive(Debug)]
 struct Open {
-    knock: Knock,
+    wake_call: WakeCall,
     group: WakeGroup,
     sent: Time,
-    /// Whether another message has become due, which the fetch for this knock may miss.
+    /// Whether another message has become due, which the fetch for this wake call may miss.
     is_repeated: bool,
 }
 
 #[derive(Debug, Default)]
 struct Group {
-    /// Its open knocks, and the failed ones that keep their place.
+    /// Its open wake calls, and the failed ones that keep their place.
     taken: usize,
-    waiting: VecDeque<(ChildKey, Knock)>,
+    waiting: VecDeque<(ChildKey, WakeCall)>,
 }
 
 /// See the module.
 #[derive(Debug)]
-pub(super) struct Knocks {
+pub(super) struct WakeCalls {
     open: OrdMap<ChildKey, Open>,
     groups: OrdMap<WakeGroup, Group>,
-    /// Until when each failed knock keeps its place.
+    /// Until when each failed wake call keeps its place.
     failed: VecDeque<(Time, WakeGroup)>,
-    /// Whether claims can pass over a group. If not, all knocks are in one.
+    /// Whether polls can pass over a group. If not, all wake calls are in one.
     pub(super) has_groups: bool,
     warnings: LogThrottle<ChildKey>,
 }
 
 fn limit(group: &WakeGroup) -> usize {
-    if group.is_repeat { REPEATS_MAX } else { KNOCKS_MAX }
+    if group.is_repeat { REPEATS_MAX } else { WAKE_CALLS_MAX }
 }
 
-impl Knocks {
+impl WakeCalls {
     pub(super) fn new(warnings: LogThrottle<ChildKey>) -> Self {
-        Knocks { open: OrdMap::new(), groups: OrdMap::new(), failed: VecDeque::new(), has_groups: true, warnings }
+        WakeCalls { open: OrdMap::new(), groups: OrdMap::new(), failed: VecDeque::new(), has_groups: true, warnings }
     }
 
-    /// Returns the group that counts a knock for this one.
+    /// Returns the group that counts a wake call for this one.
     pub(super) fn counted_in(&self, group: WakeGroup) -> WakeGroup {
         let fits = self.groups.len() < GROUPS_MAX || self.groups.contains_key(&group);
         if self.has_groups && fits { group } else { WakeGroup::default() }
     }
 
-    /// Returns how many more knocks a group may open.
+    /// Returns how many more wake calls a group may open.
     pub(super) fn room(&self, cx: &Context, group: &WakeGroup) -> usize {
         let taken = self.groups.get(group).filter(|_| !cx.lacks(Rule::KnocksAreBounded)).map_or(0, |it| it.taken);
         limit(group).saturating_sub(taken)
     }
 
-    /// Whether a group has enough room to be worth a claim.
+    /// Whether a group has enough room to be worth a poll.
     pub(super) fn wants_more(&self, cx: &Context, group: &WakeGroup) -> bool {
         self.room(cx, group) >= limit(group) / 8
     }
 
-    /// Knocks, or notes that an open knock has to be repeated. Returns the knock if its group has no room.
-    pub(super) fn try_knock(
+    /// Makes a wake call, or notes that an open wake call has to be repeated. Returns the wake call if its group has no room.
+    pub(super) fn try_wake(
         &mut self,
         cx: &mut Context,
         table: &Table,
         (key, group): (&ChildKey, &WakeGroup),
-        knock: Knock,
-    ) -> Result<(), Knock> {
-        if let Some(Open { knock: open, is_repeated, .. }) = self.open.get_mut(key) {
-            *open = Knock { start: knock.start.or(open.start.take()), claims: knock.claims.max(open.claims) };
+        wake_call: WakeCall,
+    ) -> Result<(), WakeCall> {
+        if let Some(Open { wake_call: open, is_repeated, .. }) = self.open.get_mut(key) {
+            *open = WakeCall { start: wake_call.start.or(open.start.take()), polls: wake_call.polls.max(open.polls) };
             *is_repeated = true;
         } else if self.room(cx, group) == 0 {
-            return Err(knock);
+            return Err(wake_call);
         } else {
-            let (id, start) = (key.id().clone(), knock.start.clone());
-            cx.output(Output::Knock { scope: table.scope(), id, start, timeout: KNOCK_TIMEOUT });
+            let (id, start) = (key.id().clone(), wake_call.start.clone());
+            cx.output(Output::WakeCall { scope: table.scope(), id, start, timeout: WAKE_CALL_TIMEOUT });
             self.groups.entry(group.clone()).or_default().taken += 1;
-            self.open.insert(key.clone(), Open { knock, group: group.clone(), sent: cx.now(), is_repeated: false });
+            self.open.insert(key.clone(), Open { wake_call, group: group.clone(), sent: cx.now(), is_repeated: false });
         }
         Ok(())
     }
 
-    /// Keeps a knock until its group has room. If too many wait, a later claim brings it again.
-    pub(super) fn queue(&mut self, key: ChildKey, group: &WakeGroup, knock: Knock) {
+    /// Keeps a wake call until its group has room. If too many wait, a later poll brings it again.
+    pub(super) fn queue(&mut self, key: ChildKey, group: &WakeGroup, wake_call: WakeCall) {
         if let Some(group) = self.groups.get_mut(group).filter(|group| group.waiting.len() < WAITING_MAX) {
-            group.waiting.push_back((key, knock));
+            group.waiting.push_back((key, wake_call));
         }
     }
 
-    /// Handles the result of a knock. A later claim repeats one that has failed.
+    /// Handles the result of a wake call. A later poll repeats one that has failed.
     pub(super) fn end(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, result: Result<(), CallError>) {
-        let Some(Open { knock, group, sent, is_repeated }) = self.open.remove(key) else { return };
+        let Some(Open { wake_call, group, sent, is_repeated }) = self.open.remove(key) else { return };
         let Err(error) = result else {
-            let again = is_repeated.then(|| (key.clone(), knock));
+            let again = is_repeated.then(|| (key.clone(), wake_call));
             self.groups.get_mut(&group).into_iter().zip(again).for_each(|(it, again)| it.waiting.push_front(again));
             return self.release(cx, table, &group);
         };
         cx.count().knocks_failed += 1;
-        if knock.claims >= CLAIMS_REPORTED && self.warnings.note(cx.now(), key.clone()).is_some() {
+        if wake_call.polls >= POLLS_REPORTED && self.warnings.note(cx.now(), key.clone()).is_some() {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), child = key.id().clone(), error],
@@ -147,7 +147,7 @@ impl Knocks {
         self.failed.front().map(|(until, _)| *until)
     }
 
-    /// Frees the places of failed knocks.
+    /// Frees the places of failed wake calls.
     pub(super) fn expire(&mut self, cx: &mut Context, table: &Table) {
         while self.deadline().is_some_and(|until| until <= cx.now())
             && let Some((_, group)) = self.failed.pop_front()
@@ -156,13 +156,13 @@ impl Knocks {
         }
     }
 
-    /// Frees a place in a group, for the knock that has waited longest.
+    /// Frees a place in a group, for the wake call that has waited longest.
     fn release(&mut self, cx: &mut Context, table: &Table, group: &WakeGroup) {
         self.groups.get_mut(group).into_iter().for_each(|it| it.taken -= 1);
         while self.room(cx, group) > 0
-            && let Some((key, knock)) = self.groups.get_mut(group).and_then(|it| it.waiting.pop_front())
+            && let Some((key, wake_call)) = self.groups.get_mut(group).and_then(|it| it.waiting.pop_front())
         {
-            _ = self.try_knock(cx, table, (&key, group), knock);
+            _ = self.try_wake(cx, table, (&key, group), wake_call);
         }
         if self.groups.get(group).is_some_and(|it| it.taken == 0) {
             self.groups.remove(group);

@@ -10,13 +10,13 @@ use crate::runtime::sync::erased;
 use crate::spec::Spec;
 
 impl Dispatcher {
-    /// Knocks, and reports the result to the protocol loop. The metrics of calls leave it out.
-    pub(in crate::runtime) fn knock(self: Arc<Self>, to: Target, start: Option<Arc<Spec>>, within: Duration) {
+    /// Makes a wake call, and reports the result to the protocol loop. The metrics of calls leave it out.
+    pub(in crate::runtime) fn wake_call(self: Arc<Self>, to: Target, start: Option<Arc<Spec>>, within: Duration) {
         self.user.clone().spawn(erased(async move {
             let handle = Access::of_node(&self, to.scope()).target(to.clone()).handle;
-            let call = PreparedCall { handle, request: Ok(Request::knock(start)), within, is_idempotent: false };
+            let call = PreparedCall { handle, request: Ok(Request::wake_call(start)), within, is_idempotent: false };
             let result = async { call.start()?.wait().await.map(drop) }.await;
-            self.send_to_loop(LoopRequest::Knocked(to, result));
+            self.send_to_loop(LoopRequest::Woken(to, result));
         }));
     }
 }
