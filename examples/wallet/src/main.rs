@@ -1,0 +1,37 @@
+mod account;
+#[cfg(test)]
+mod tests;
+mod web;
+
+use std::env;
+use std::time::Duration;
+
+use haulout::{BoxError, Config, Node, Store};
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().init();
+    let mut terminate = signal(SignalKind::terminate())?;
+    let config = Config::from_env()?;
+    let port = env::var("PORT").map_or(Ok(8080), |port| port.parse())?;
+    let listener = TcpListener::bind((config.bind.ip(), port)).await?;
+
+    let store = Store::from_env().await?;
+    let node = Node::builder(config).start().await?;
+    let scope = node.scope("bank").store(store).actor::<account::Account>();
+    let bank = scope.version(env::var("SERVICE_VERSION").unwrap_or_default()).join().await?;
+
+    println!("process {} serves {}", std::process::id(), listener.local_addr()?);
+    let (close, closed) = tokio::sync::oneshot::channel::<()>();
+    let server = axum::serve(listener, web::routes(bank)).with_graceful_shutdown(async { _ = closed.await });
+    let server = tokio::spawn(server.into_future());
+    tokio::select! {
+        _ = terminate.recv() => tokio::time::sleep(Duration::from_secs(2)).await, // until the load balancer has noticed
+        _ = tokio::signal::ctrl_c() => {}
+    }
+    drop(close);
+    _ = tokio::time::timeout(Duration::from_secs(6), server).await; // requests in progress still need the node
+    Ok(node.leave().await?)
+}
