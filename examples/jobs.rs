@@ -1,15 +1,18 @@
-//! A service for containers. It reads its configuration from the environment, answers Kubernetes probes, and moves its jobs to other
-//! nodes when it receives SIGTERM.
+//! A service for containers. It reads its configuration from the environment, answers Kubernetes probes, and moves its children to other
+//! nodes when it receives SIGTERM. It has twelve jobs and, if `HAULOUT_STORE` is set, an actor for each that counts its runs.
 //!
 //! `docs/kubernetes.md` explains it, and `docs/deploy/` has its manifests.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node};
+use haulout::actor::{Actor, ActorContext, Handle};
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Store};
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
 
 /// The port for probes, on the same interfaces as the node.
 const PROBES_PORT: u16 = 8080;
@@ -20,6 +23,9 @@ const LATENESS_MAX: Duration = Duration::from_secs(10);
 /// The timeout for reading a probe's request and for writing the response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The pause before a node that was refused is asked again whether it is ready.
+const READY_RETRY: Duration = Duration::from_millis(100);
+
 /// The work that the cluster supervises.
 #[derive(Serialize, Deserialize)]
 struct Job {}
@@ -29,9 +35,45 @@ impl Child for Job {
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
         println!("{} begins on {}", ctx.id(), ctx.node());
-        ctx.stopping().await; // your work goes here
+        tokio::select! {
+            () = ctx.stopping() => {}
+            () = work(&ctx) => {}
+        }
         println!("{} ends on {}", ctx.id(), ctx.node());
         Ok(())
+    }
+}
+
+async fn work(ctx: &ChildContext) {
+    if variable("HAULOUT_STORE").is_some() {
+        match ctx.actor::<Runs>(ctx.id()).call(Count {}).await {
+            Ok(count) => println!("{} has run {count} times", ctx.id()),
+            Err(error) => tracing::warn!(%error, "failed to count a run"),
+        }
+    }
+    std::future::pending().await // your work goes here
+}
+
+/// How often a job has begun. It is kept in the store, so it survives the loss of all nodes.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Runs {
+    pub(crate) count: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Count {}
+
+haulout::impl_request!(Count as "count" => u64);
+
+impl Actor for Runs {
+    const KIND: &'static str = "runs";
+    type Requests = (Count,);
+}
+
+impl Handle<Count> for Runs {
+    async fn handle(&mut self, _: Count, _: &mut ActorContext<Self>) -> Result<u64, BoxError> {
+        self.count += 1;
+        Ok(self.count)
     }
 }
 
@@ -43,14 +85,28 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     let config = Config::from_env()?;
     let probes = TcpListener::bind((config.bind.ip(), PROBES_PORT))?;
     let node = Node::builder(config).start().await?;
-    answer_probes(probes, node.clone());
+    let ready = Arc::new(OnceLock::new());
+    answer_probes(probes, node.clone(), ready.clone());
 
     let jobs =
         (1..=12).map(|number| ChildSpec::new(format!("job-{number}"), &Job {})).collect::<Result<Vec<_>, _>>()?;
-    // No job runs before two pods have found each other. Never ask for more than you always start.
-    let scope = node.scope("jobs").kind::<Job>().children(jobs).members_min(2).version(version());
-    let _supervisor = scope.join().await?;
+    // The version changes with every deployment, so that each child moves only once.
+    let scope = node.scope("jobs").kind::<Job>().children(jobs).version(variable("JOBS_VERSION").unwrap_or_default());
+    let scope = match variable("HAULOUT_STORE") {
+        // Lazily, so that a pod which starts during an outage of the database waits for it, and is not restarted.
+        Some(url) => scope.store(Store::builder(&url).connect_lazy()?).actor::<Runs>(),
+        // Without a store, only a majority keeps the pods from forming two clusters.
+        None => scope.members_min(2),
+    };
+    let supervisor = scope.join().await?;
 
+    let joining = supervisor.clone();
+    tokio::spawn(async move {
+        while joining.ready().await.is_err() {
+            sleep(READY_RETRY).await;
+        }
+        _ = ready.set(());
+    });
     run_until(terminate.recv(), &node).await
 }
 
@@ -64,25 +120,24 @@ pub(crate) async fn run_until(terminated: impl Future, node: &Node) -> Result<()
     }
 }
 
-/// Returns the service version. The operator sets a new one for every deployment, so that each job moves only once.
 #[allow(clippy::disallowed_methods, reason = "the library reads no variables but its own")]
-fn version() -> String {
-    std::env::var("JOBS_VERSION").unwrap_or_default()
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
 }
 
 /// Answers probes on a dedicated thread, which no job can block.
 #[allow(clippy::disallowed_methods, reason = "a job may block every thread that jobs run on")]
-fn answer_probes(listener: TcpListener, node: Node) {
+fn answer_probes(listener: TcpListener, node: Node, ready: Arc<OnceLock<()>>) {
     std::thread::spawn(move || {
         for probe in listener.incoming().flatten() {
-            if let Err(error) = answer(&probe, &node) {
+            if let Err(error) = answer(&probe, &node, ready.get().is_some()) {
                 tracing::debug!(%error, "failed to answer a probe");
             }
         }
     });
 }
 
-fn answer(mut probe: &TcpStream, node: &Node) -> io::Result<()> {
+fn answer(mut probe: &TcpStream, node: &Node, is_ready: bool) -> io::Result<()> {
     probe.set_read_timeout(Some(PROBE_TIMEOUT))?;
     probe.set_write_timeout(Some(PROBE_TIMEOUT))?;
     // Read only once, so that a slow client can't block the others for long. Probes are small and arrive in one piece.
@@ -90,7 +145,7 @@ fn answer(mut probe: &TcpStream, node: &Node) -> io::Result<()> {
     let length = probe.read(&mut request)?;
     let status = match String::from_utf8_lossy(&request[..length]).split(' ').nth(1) {
         Some("/live") if node.lateness().is_ok_and(|late| late < LATENESS_MAX) => "200 OK",
-        Some("/ready") if node.standing().borrow().is_let_in() => "200 OK",
+        Some("/ready") if is_ready => "200 OK",
         Some("/live" | "/ready") => "503 Service Unavailable",
         _ => "404 Not Found",
     };

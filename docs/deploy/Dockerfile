@@ -2,9 +2,11 @@
 FROM rust:1-slim-trixie AS build
 WORKDIR /haulout
 COPY . .
-RUN cargo build --release --example jobs
+RUN cargo build --release --features postgres --example jobs
 
 FROM debian:trixie-slim
+# For sslrootcert=system in the URL of the store.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -r /var/lib/apt/lists
 COPY --from=build /haulout/target/release/examples/jobs /usr/local/bin/jobs
 # Exec form, because a shell would not forward SIGTERM.
 ENTRYPOINT ["/usr/local/bin/jobs"]

@@ -8,14 +8,29 @@ services:
     deploy:
       replicas: 3
     restart: unless-stopped
+    # Also makes Compose stop the database last, so that the actors can save.
+    depends_on:
+      - db
     # Must exceed leave_timeout (10 s by default) plus the time that the remaining jobs take to stop.
     stop_grace_period: 30s
     environment:
       HAULOUT_BIND: 0.0.0.0:7946
       HAULOUT_SEEDS: jobs:7946
       HAULOUT_SECURITY_FILE: /run/secrets/haulout.keys
+      HAULOUT_STORE: postgres://jobs:${DB_PASSWORD:?}@db/jobs
+      JOBS_VERSION: ${JOBS_VERSION:-1}
     secrets:
       - haulout.keys
+  db:
+    image: postgres:17
+    restart: unless-stopped
+    environment:
+      POSTGRES_USER: jobs
+      POSTGRES_PASSWORD: ${DB_PASSWORD:?}
+    volumes:
+      - db:/var/lib/postgresql/data
+volumes:
+  db: {}
 secrets:
   haulout.keys:
     file: haulout.keys

@@ -44,7 +44,12 @@ spec:
               value: 0.0.0.0:7946
             - name: HAULOUT_ADVERTISE
               value: $(POD_IP):7946
-            - name: HAULOUT_SEEDS
+            - name: HAULOUT_STORE
+              valueFrom:
+                secretKeyRef:
+                  name: jobs-store
+                  key: url
+            - name: HAULOUT_SEEDS # lets a pod join the others while the database is down
               value: jobs:7946
             - name: HAULOUT_LEAVE_TIMEOUT
               value: 15s

@@ -21,7 +21,7 @@ kind: PodDisruptionBudget
 metadata:
   name: jobs
 spec:
-  maxUnavailable: 1 # children started at run time are lost if all pods stop at once
+  maxUnavailable: 1 # the other pods take over its children
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

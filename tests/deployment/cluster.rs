@@ -7,11 +7,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use haulout::{Config, Store};
 use tokio::task::JoinSet;
 
 use crate::dns::Records;
+use crate::jobs::Runs;
 use crate::journal::Journal;
-use crate::manifests::{Container, Kind, Manifests, Probe};
+use crate::manifests::{Container, Kind, Manifests, Probe, STORE};
 use crate::pod::Pod;
 
 /// The timeout of every wait. It is generous, for loaded machines.
@@ -30,6 +32,8 @@ pub(crate) struct Cluster {
     pub(crate) journal: Journal,
     /// Whether pods listen on every interface, as the manifest says. They share one network here, so only a single pod can.
     pub(crate) binds_all: bool,
+    /// Whether pods get the store of the manifest.
+    pub(crate) has_store: bool,
     folder: PathBuf,
     started: u8,
     /// The number of deployments so far.
@@ -46,6 +50,7 @@ impl Cluster {
             pods: Vec::new(),
             journal: Journal(folder.join("journal")),
             binds_all: false,
+            has_store: true,
             folder,
             started: 0,
             revision: 1,
@@ -81,6 +86,9 @@ impl Cluster {
         let mut environment = container.environment(&name, &addr.to_string(), self.revision, &self.folder);
         if !self.binds_all {
             environment.insert("HAULOUT_BIND".into(), environment["HAULOUT_ADVERTISE"].clone());
+        }
+        if !self.has_store {
+            environment.remove(STORE);
         }
         self.pods.push(Pod::start(name, addr, environment, &self.journal, &self.folder));
         self.publish();
@@ -183,6 +191,27 @@ impl Cluster {
         .await;
     }
 
+    /// Waits until the actor of each job has counted its latest run. It must have saved that count, and no reply may have repeated one.
+    async fn every_count_is_saved(&self) {
+        let store =
+            Store::connect(&format!("sqlite:{}", self.folder.join("jobs.db").display())).await.expect("it opens");
+        let states = store.saved_states(&Config::default().cluster, "jobs");
+        until("every run is counted", async || {
+            let counts = self.journal.counts();
+            for (job, counts) in &counts {
+                assert!(counts.is_sorted_by(|one, next| one < next), "{job} has lost its count: {counts:?}");
+                let saved = states.get(format!("runs/{job}")).await.expect("it is readable").expect("it is saved");
+                assert!(Some(&saved.decode::<Runs>().expect("it fits").count) >= counts.last(), "{job}: {counts:?}");
+            }
+            if counts.len() == JOBS && self.journal.uncounted().is_empty() {
+                Ok(())
+            } else {
+                Err(format!("{:?}", self.journal.uncounted()))
+            }
+        })
+        .await;
+    }
+
     /// Waits until every pod is ready and every job runs, and fails if one ever ran twice.
     pub(crate) async fn every_job_once(&self, when: &str) {
         self.ready().await;
@@ -193,6 +222,9 @@ impl Cluster {
             if places.len() == JOBS && places.values().all(is_here) { Ok(()) } else { Err(format!("{places:?}")) }
         })
         .await;
+        if self.has_store {
+            self.every_count_is_saved().await;
+        }
         self.live().await;
         println!("{when}: {} pods run {JOBS} jobs, each once", self.pods.len());
     }

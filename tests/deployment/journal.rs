@@ -27,6 +27,24 @@ impl Journal {
     pub(crate) fn read(&self) -> (Places, Vec<String>) {
         check(&read_to_string(&self.0).unwrap_or_default())
     }
+
+    /// Returns for each job the counts that its actor has replied with, in order.
+    pub(crate) fn counts(&self) -> BTreeMap<String, Vec<u64>> {
+        let mut counts = BTreeMap::<_, Vec<_>>::new();
+        for line in read_to_string(&self.0).unwrap_or_default().lines() {
+            if let ["times", count, "run", "has", job] = Vec::from_iter(line.split(' ').rev().take(5))[..] {
+                counts.entry(job.to_owned()).or_default().push(count.parse().expect("a number"));
+            }
+        }
+        counts
+    }
+
+    /// Returns the jobs whose latest run has had no reply yet.
+    pub(crate) fn uncounted(&self) -> Vec<String> {
+        let text = read_to_string(&self.0).unwrap_or_default();
+        let is_uncounted = |job: &String| text.rfind(&format!("{job} has run")) < text.rfind(&format!("{job} begins"));
+        self.read().0.into_keys().filter(is_uncounted).collect()
+    }
 }
 
 fn check(text: &str) -> (Places, Vec<String>) {

@@ -10,6 +10,9 @@ use serde_json::Value;
 
 use crate::yaml;
 
+/// The variable with the URL of the store.
+pub(crate) const STORE: &str = "HAULOUT_STORE";
+
 /// Labels, and environments.
 pub(crate) type Names = BTreeMap<String, String>;
 
@@ -167,7 +170,14 @@ struct Variable {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ValueFrom {
-    field_ref: FieldRef,
+    field_ref: Option<FieldRef>,
+    secret_key_ref: Option<SecretKeyRef>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct SecretKeyRef {
+    pub(crate) name: String,
+    pub(crate) key: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -215,13 +225,22 @@ impl Container {
         self.ports.iter().find(|port| port.name == *name).unwrap_or_else(|| panic!("no port is called {name}")).port
     }
 
+    /// Returns the secret that has the URL of the store.
+    pub(crate) fn store_secret(&self) -> Option<&SecretKeyRef> {
+        self.env.iter().find(|variable| variable.name == STORE)?.value_from.as_ref()?.secret_key_ref.as_ref()
+    }
+
     /// Returns the environment of a container in a pod with this name, address and template revision, whose volumes are below this folder.
     pub(crate) fn environment(&self, pod: &str, addr: &str, revision: u8, volumes: &Path) -> Names {
         let mut known = Names::new();
         for Variable { name, value, value_from } in &self.env {
             let value = match (value, value_from) {
                 (Some(value), None) => expand(value, &known),
-                (None, Some(from)) => match &*from.field_ref.field_path {
+                // The pods share one machine here, and their network has no PostgreSQL.
+                (None, Some(ValueFrom { secret_key_ref: Some(_), .. })) if name == STORE => {
+                    format!("sqlite:{}", volumes.join("jobs.db").display())
+                }
+                (None, Some(ValueFrom { field_ref: Some(field), .. })) => match &*field.field_path {
                     "metadata.name" => pod.to_owned(),
                     "status.podIP" => addr.to_owned(),
                     "metadata.labels['pod-template-hash']" | "metadata.labels['controller-revision-hash']" => {

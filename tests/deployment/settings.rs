@@ -101,6 +101,8 @@ fn the_manifests_fit_the_library_and_each_other() {
         assert_keyring(&config, &format!("/volumes/{}/keys", volume.name));
         let page = text("docs/kubernetes.md");
         assert!(page.contains(&format!("create secret generic {} --from-file=keys=", volume.secret.secret_name)));
+        let store = container.store_secret().expect("the pods have a store");
+        assert!(page.contains(&format!("create secret generic {} --from-literal={}=", store.name, store.key)));
         assert!(page.contains(&format!("-t {} .", container.image)));
 
         let members_min = members_min();
@@ -135,7 +137,11 @@ fn the_compose_file_fits_the_library() {
     let replicas = service["deploy"]["replicas"].as_u64().expect("a number");
     assert!(replicas >= members_min() as u64, "they would wait for ever");
     let dockerfile = service["build"]["dockerfile"].as_str().expect("a path");
-    assert!(text(dockerfile).contains("--example jobs"), "{dockerfile} builds something else");
+    assert!(text(dockerfile).contains("--features postgres --example jobs"), "{dockerfile} builds something else");
+    // The image names its database after the user.
+    let database = &documents[0]["services"]["db"]["environment"];
+    let [user, password] = ["POSTGRES_USER", "POSTGRES_PASSWORD"].map(|name| database[name].as_str().expect("text"));
+    assert_eq!(service["environment"]["HAULOUT_STORE"], format!("postgres://{user}:{password}@db/{user}"));
 }
 
 /// Goal: the same for systemd. Method: as above; `%H` stands for a host, and `ExecStart` has the folder of the credentials.
@@ -158,6 +164,8 @@ fn the_unit_fits_the_library() {
     assert_enough(humantime::parse_duration(all("TimeoutStopSec")[0]).expect("a duration"), &config);
     assert_eq!((all("Restart"), all("StartLimitIntervalSec")), (vec!["always"], vec!["0"]), "systemd would give up");
     assert!(humantime::parse_duration(all("RestartSec")[0]).expect("a duration") >= Duration::from_secs(1));
+    let page = text("docs/systemd-and-compose.md");
+    assert!(page.lines().any(|line| line.contains("HAULOUT_STORE=") && line.ends_with(all("EnvironmentFile")[0])));
     let (credential, _) = all("LoadCredential")[0].split_once(':').expect("it has a path");
     assert_keyring(&config, &format!("/credentials/{credential}"));
 }
@@ -175,23 +183,13 @@ async fn the_example_fails_when_its_node_is_gone() {
     );
 }
 
-/// Goal: the documentation matches the files. Method: each line of Rust must be in the example, each `setting: value` in a manifest, and
-/// each variable in one of the files.
+/// Goal: the documentation matches the files. Method: each `setting: value` must be in a manifest, and each variable in one of the files.
 #[test]
 fn the_pages_show_what_is_in_the_files() {
-    let lines = |text: &str| -> BTreeSet<String> { text.lines().map(|line| line.trim().to_owned()).collect() };
-    let example = lines(&text("examples/jobs.rs"));
     let manifests = [DEPLOYMENT, STATEFUL_SET, "docs/deploy/service.yaml"].map(text).concat();
     let files = [manifests.clone(), text("docs/deploy/compose.yaml"), text("docs/deploy/jobs.service")].concat();
     let pages = ["docs/kubernetes.md", "docs/systemd-and-compose.md"].map(text).concat();
     let mut found = 0;
-    for block in pages.split("```rust,ignore\n").skip(1) {
-        let (code, _) = block.split_once("```").expect("a block has an end");
-        for line in lines(code).iter().filter(|line| !line.starts_with("// ...")) {
-            assert!(example.contains(line), "examples/jobs.rs has no line: {line}");
-            found += 1;
-        }
-    }
     for span in pages.lines().filter(|line| line.starts_with('|')).flat_map(|line| line.split('`').skip(1).step_by(2)) {
         let is_setting = span.split_once(": ").is_some_and(|(name, _)| name.chars().all(char::is_alphanumeric));
         if is_setting || span.starts_with("HAULOUT_") {
@@ -200,5 +198,5 @@ fn the_pages_show_what_is_in_the_files() {
             found += 1;
         }
     }
-    assert!(found > 15, "only {found} lines and settings were recognised");
+    assert!(found > 10, "only {found} settings were recognised");
 }

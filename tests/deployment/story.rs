@@ -2,20 +2,21 @@
 
 use std::path::PathBuf;
 
-use haulout::{Client, Config, Key, Node, Security};
+use haulout::{Client, Config, Key, Security};
 
 use crate::cluster::{Cluster, until};
 use crate::dns::Answers;
 use crate::manifests::Manifests;
 use crate::namespace;
 
-/// Goal: with the settings of the manifest, every job runs exactly once after each routine operation, and never twice at once. Method: pods
+/// Goal: with the settings of the manifest, every job runs exactly once after each routine operation, and never twice at once. The actors keep their
+/// counts. Method: pods
 /// start before their name resolves, and then see one pod each. One is killed, deployments also rotate the key, and the workload is scaled
 /// to zero and back.
 #[test]
 fn pods_of_a_deployment_run_every_job_once() {
     namespace::run("story::pods_of_a_deployment_run_every_job_once", |folder| {
-        story("docs/deploy/deployment.yaml", folder)
+        story("docs/deploy/deployment.yaml", folder, true)
     });
 }
 
@@ -23,19 +24,28 @@ fn pods_of_a_deployment_run_every_job_once() {
 #[test]
 fn pods_of_a_stateful_set_run_every_job_once() {
     namespace::run("story::pods_of_a_stateful_set_run_every_job_once", |folder| {
-        story("docs/deploy/statefulset.yaml", folder)
+        story("docs/deploy/statefulset.yaml", folder, true)
     });
 }
 
-async fn story(manifest: &str, folder: PathBuf) {
+/// The same without a store, where the pods can find each other only by DNS.
+#[test]
+fn pods_without_a_store_run_every_job_once() {
+    namespace::run("story::pods_without_a_store_run_every_job_once", |folder| {
+        story("docs/deploy/deployment.yaml", folder, false)
+    });
+}
+
+async fn story(manifest: &str, folder: PathBuf, has_store: bool) {
     let mut cluster = Cluster::new(Manifests::with(manifest), folder).await;
+    cluster.has_store = has_store;
     let replicas = cluster.manifests.workload.spec.replicas;
     let [old, new] = [Key::new([1; 32]), Key::new([2; 32])].map(|key| key.to_base64());
 
     cluster.set_keys(&old);
     cluster.scale(replicas).await;
     cluster.live().await;
-    for pod in &cluster.pods {
+    for pod in cluster.pods.iter().filter(|_| !has_store) {
         assert!(!cluster.is_ready(pod).await, "{} can't have found the others", pod.name);
     }
     cluster.records.answer_with(Answers::OneOf);
@@ -90,7 +100,7 @@ fn a_pod_with_a_wrong_key_is_not_ready_before_it_is_the_last() {
 }
 
 /// Goal: a client can connect through `kubectl port-forward`, which dials 127.0.0.1 inside the pod. Method: one pod with the environment of
-/// the manifest, and a node in the test as the second member that it waits for.
+/// the manifest.
 #[test]
 fn a_client_reaches_a_pod_on_loopback() {
     namespace::run("story::a_client_reaches_a_pod_on_loopback", |folder| async move {
@@ -107,9 +117,6 @@ fn a_client_reaches_a_pod_on_loopback() {
             security: Security::Keyring { keys: vec![key.clone()], file: None, env: None },
             ..Config::default()
         };
-        let second = Config { bind: ([10, 42, 0, 1], 0).into(), ..config("jobs:7946") };
-        let second = Node::builder(second).start().await.expect("it starts");
-        let _supervisor = second.scope("jobs").members_min(2).join().await.expect("it joins");
         cluster.every_job_once("one pod on every interface").await;
         until("a client lists the jobs", async || {
             let client = Client::connect(config("127.0.0.1:7946"), "jobs").await.map_err(|error| error.to_string())?;
