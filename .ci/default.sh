@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The steps of `.ci/run` that every commit must pass. Nothing here may depend on the date, on the commit hash or on new random seeds.
 
-# Commands use `--workspace` even for one test, because that enables all features and so shares one build.
+# Except for those of the README, commands use `--workspace` even for one test, because that enables all features and so shares one build.
 
 step_format() {
   cargo fmt --all --check
@@ -38,11 +38,17 @@ step_docs() {
 
 step_test() {
   # Build first, so that the timeout covers only the run.
-  cargo test --workspace --no-run
-  from_readme cargo test --workspace
+  cargo test --features sqlite,testing --no-run
+  from_readme cargo test --features sqlite,testing
   # Where this fails, `a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use` returns early and counts as passed.
   unshare -rm mount --bind Cargo.toml Cargo.toml 2>/dev/null ||
     skip part "the test of an SQLite file that is mounted alone needs Linux and permission to create mount namespaces"
+}
+
+step_workspace() {
+  local tests=(--workspace --lib --bins --test chat --test metrics --test operator --test rules --test tutorial)
+  cargo test "${tests[@]}" --no-run
+  timeout 1200 cargo test "${tests[@]}"
 }
 
 step_store() {

@@ -1,6 +1,11 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
+step_all_tests() {
+  cargo test --workspace --no-run
+  timeout 1200 cargo test --workspace
+}
+
 step_operator() {
   need_operator_tools
   .ci/postgres timeout 600 cargo test --workspace --test operator -- --ignored

@@ -87,4 +87,4 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - run: cargo run --example service_monitor
       - if: ${{ !cancelled() }}
-        run: cargo test --workspace --no-fail-fast
+        run: cargo test --features sqlite,testing --no-fail-fast
