@@ -55,11 +55,11 @@ with_more_requests() {
                 }
             }"
     done
-    block rust docs/actors.md | sed "s/= (Credit, Transfer)/= (Credit, Transfer$listed)/; s/Ok(node.leave/$calls&/"
+    block rust docs/messages.md | sed "s/= (Credit, Transfer)/= (Credit, Transfer$listed)/; s/Ok(node.leave/$calls&/"
 }
 
 block rust README.md | package footprint README.md
-block rust docs/actors.md | package actor docs/store.md
+block rust docs/messages.md | package actor docs/store.md
 with_more_requests | package requests docs/store.md
 rm -f {footprint,actor,requests}/times
 cargo clean --quiet --release --manifest-path footprint/Cargo.toml -p haulout -p tokio

@@ -2,7 +2,7 @@
 //!
 //! An actor is a child on demand with the id `KIND/key`. One handler runs at a time. Its changes to the state, its messages and its alarms
 //! are committed together or not at all, and its caller gets the reply after that. Slow work goes into a [`Task`], and data that grows
-//! into a [`Table`]. See `docs/actors.md`.
+//! into a [`Table`]. See [`manual::actors`](crate::manual::actors).
 //!
 //! # Example
 //! ```no_run

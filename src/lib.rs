@@ -11,6 +11,7 @@
 
 | to | use |
 |---|---|
+| build a first service | the [tutorial](manual::tutorial) |
 | start a node | [`Config`], [`Node`], [`NodeBuilder`] |
 | join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
 | write a child | [`Child`], [`ChildContext`], [`BoxError`] |
@@ -161,27 +162,8 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! # Further reading
 //!
 //! - [`operations`]: metrics and log messages, and how to respond to them.
-//! - `docs/operating.md`, `docs/console.md`: the program `haulout` and its console. [`admin`] has the same answers for programs.
-//! - `docs/monitoring.md`: Prometheus, alerts and traces.
-//! - `docs/configuration.md`: every field of [`Config`], keys and key rotation, profiles, limits, `haulout-doctor`.
-//! - `docs/calls.md`: how to call a child from any node, and what to do when a call fails.
-//! - `docs/streams.md`: how a child answers with a stream of items.
-//! - `docs/on-demand.md`, `docs/chat-tutorial.md`: children that are started by their first request and removed when idle.
-//! - `docs/clients.md`: how to call and manage children from outside the cluster.
-//! - `docs/store.md`, `docs/store-databases.md`: durable and exclusive children and saved state, in PostgreSQL or SQLite.
-//! - `docs/actors.md`, `docs/messages.md`: actors, and the durable messages and alarms that they are built on.
-//! - `docs/testing.md`: how to test children through crashes and deploys, in virtual time.
-//! - `docs/placement.md`: where children run, how to spread a few heavy ones evenly, and how to keep them from moving.
-//! - `docs/deployments.md`: how a new version of a service adds, updates and terminates children.
-//! - `docs/arguments.md`: how the arguments of children may change between versions of a service.
-//! - `docs/kubernetes.md`, `docs/systemd-and-compose.md`: running a service in containers and on hosts, with manifests.
-//! - `docs/failure-detection.md`: how quickly a failed node is detected; firewalls, NAT and proxies.
-//! - `docs/upgrading.md`: running a cluster with nodes of different haulout versions.
-//! - `docs/performance.md`: benchmark results.
-//! - `docs/glossary.md`: the terms that these pages use.
-//! - `SECURITY.md`: the trust model, and what attackers can and cannot do.
-//!
-//! These pages are in the repository and in the packaged crate.
+//! - [`manual`]: a [tutorial](manual::tutorial), guides for one job each, a [checklist for production](manual::production), and the reference.
+//! - [`admin`]: the answers of the [program `haulout`](manual::operating), for your own programs.
 //!
 //! # Features
 //!
@@ -194,65 +176,14 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! | `testing` | The `testing` module, which runs your children through crashes and deploys in virtual time. |
 //! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
 
-// Compiles the examples of the README with the other documentation tests.
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../README.md")]
-mod readme {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/calls.md")]
-mod calls_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/clients.md")]
-mod clients_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/store.md")]
-mod store_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/on-demand.md")]
-mod on_demand_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/streams.md")]
-mod streams_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/testing.md")]
-mod testing_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/actors.md")]
-mod actors_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/actor-state.md")]
-mod actor_state_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/messages.md")]
-mod messages_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/tasks.md")]
-mod tasks_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/tables.md")]
-mod tables_page {}
-
-#[cfg(all(doctest, feature = "runtime"))]
-#[doc = include_str!("../docs/sql.md")]
-mod sql_page {}
-
 #[cfg(feature = "runtime")]
 pub mod actor;
 pub mod admin;
 mod config;
 mod error;
 mod logging;
+#[cfg(any(doc, doctest))]
+pub mod manual;
 mod spec;
 mod status;
 #[doc = include_str!("operations/guide.md")]
@@ -287,7 +218,7 @@ pub use self::{calls::*, children::*, clients::*, commands::*, monitoring::*, no
 
 /// Calls to children: their builders, replies, streams, watches and errors.
 ///
-/// A caller starts with `Supervisor::child`, and a child with `ChildContext::inbox`. See `docs/calls.md` and `docs/streams.md`.
+/// A caller starts with `Supervisor::child`, and a child with `ChildContext::inbox`. See [`manual::calls`] and [`manual::streams`].
 pub mod calls {
     pub use crate::error::{CallError, InDoubt, SendItemError, StreamError, Undelivered, WatchError};
     #[cfg(feature = "runtime")]
@@ -312,7 +243,7 @@ pub mod children {
 
 /// Using a scope from outside the cluster.
 ///
-/// See `docs/clients.md`.
+/// See [`manual::clients`].
 pub mod clients {
     pub use crate::error::{ClientError, ConnectError};
     #[cfg(feature = "runtime")]
@@ -334,7 +265,7 @@ pub mod commands {
 /// Durable messages and alarms: requests that are committed with the sender's state, and change the receiver's saved state exactly once.
 ///
 /// An `actor` uses them without a loop of its own. A plain child starts with `ChildContext::commit` and `Received::read_durable`, and an
-/// operator with `Store::messages`. See `docs/messages.md`.
+/// operator with `Store::messages`. See [`manual::messages`].
 pub mod messages {
     pub use crate::error::{MessageError, SendError};
     pub use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, MessageId};
@@ -359,7 +290,7 @@ pub mod monitoring {
 
 /// The parts of a configuration, keys, members, and joining and leaving a cluster.
 ///
-/// Start with [`Config`]. See `docs/configuration.md`.
+/// Start with [`Config`]. See [`manual::configuration`].
 pub mod nodes {
     pub use crate::config::host_port::{HostPort, HostPortError};
     pub use crate::config::key::{Key, KeyError};
@@ -371,7 +302,7 @@ pub mod nodes {
 
 /// The optional database of a scope: durable children and saved state, in PostgreSQL or SQLite.
 ///
-/// Pass a `Store` to `ScopeBuilder::store`. See `docs/store.md`.
+/// Pass a `Store` to `ScopeBuilder::store`. See [`manual::store`].
 pub mod store {
     pub use crate::error::{DurabilityError, LoadError, SaveError, StoreError};
     #[cfg(feature = "runtime")]

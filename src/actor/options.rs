@@ -98,7 +98,7 @@ impl ActorOptions {
     ///
     /// It is called before the span is entered, unless that is disabled. It gets the `traceparent` and `tracestate` of the request, and
     /// should replace them by those of the span. What it leaves is stored with the handler's messages, alarms and tasks, and sent with its
-    /// calls. `docs/monitoring.md` has the function for OpenTelemetry.
+    /// calls. [`manual::monitoring`](crate::manual::monitoring) has the function for OpenTelemetry.
     #[doc(alias = "opentelemetry", alias = "propagator")]
     #[allow(clippy::disallowed_types, reason = "OpenTelemetry's propagators take a HashMap")]
     pub fn link_spans(

@@ -14,7 +14,7 @@ use crate::{ChildId, Request};
 /// A message to an actor of the type `A`, as an SQL statement for your own transaction. It is sent if and when that commits.
 ///
 /// It needs no node and no store, and works with any driver: the result is a statement and the text to bind to its one parameter. The
-/// scope must have [opted in](crate::ScopeBuilder::outside_messages). `docs/sql.md` has the statement itself. Needs the feature `json`, which
+/// scope must have [opted in](crate::ScopeBuilder::outside_messages). [`manual::sql`](crate::manual::sql) has the statement itself. Needs the feature `json`, which
 /// each store turns on.
 ///
 /// # Example

@@ -29,7 +29,7 @@ pub(super) use uncommitted::{Draft, Tables};
 /// [`ActorContext::table`](super::ActorContext::table).
 ///
 /// Rows stay in the store until they are read, so an actor starts as fast with a million as with none. They are committed and undone with
-/// the handler's other changes. SQL can read them in the view `actor_rows`: see `docs/tables.md`.
+/// the handler's other changes. SQL can read them in the view `actor_rows`: see [`manual::tables`](crate::manual::tables).
 ///
 /// A value is stored as JSON, so its type may change in any way that still reads the old JSON. A [key](TableKey) may take 1 KiB and a value
 /// 1 MiB. One handler may make 10,000 puts, deletes and clears, with 16 MiB in all.
@@ -38,15 +38,15 @@ pub(super) use uncommitted::{Draft, Tables};
 /// ```
 /// # use haulout::actor::{Actor, ActorContext, Handle};
 /// # use haulout::{BoxError, Request};
-/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Room { count: u64 }
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Chat { count: u64 }
 /// # #[derive(serde::Serialize, serde::Deserialize)] struct Post { text: String }
 /// # impl Request for Post { const NAME: &'static str = "post"; type Reply = Vec<(u64, String)>; }
-/// # impl Actor for Room { const KIND: &'static str = "room"; type Requests = (Post,); }
+/// # impl Actor for Chat { const KIND: &'static str = "chat"; type Requests = (Post,); }
 /// use haulout::actor::Table;
 ///
 /// const LINES: Table<u64, String> = Table::new("lines");
 ///
-/// impl Handle<Post> for Room {
+/// impl Handle<Post> for Chat {
 ///     async fn handle(&mut self, post: Post, ctx: &mut ActorContext<Self>) -> Result<Vec<(u64, String)>, BoxError> {
 ///         self.count += 1;
 ///         ctx.table(LINES).put(&self.count, &post.text);

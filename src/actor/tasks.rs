@@ -25,7 +25,7 @@ pub(super) use table::{Finished, NewTask, TaskTable, remove_rows};
 ///
 /// A handler [starts](ActorContext::start_task) it, which is committed with the state. It then runs beside the handlers, so the actor keeps
 /// answering. It runs **at least once**, and [`Finish`] applies its result **exactly once**, through any crash, deploy or full stop. List
-/// it in [`Actor::Requests`] as [`Background<T>`](super::Background). [`TaskOptions`] has its retries and limits, and `docs/tasks.md` the
+/// it in [`Actor::Requests`] as [`Background<T>`](super::Background). [`TaskOptions`] has its retries and limits, and [`manual::tasks`](crate::manual::tasks) the
 /// rest.
 ///
 /// The input and the output may each take 64 KiB. Their types may change between versions of the service like those of a request.

@@ -1,7 +1,7 @@
 //! Tests your children through crashes, partitions and deploys, in virtual time. Needs the feature `testing`.
 //!
 //! Real nodes run your real children on the test's thread. Only clocks, sockets, threads, random numbers and the database are replaced.
-//! Start with [`seeds`]. [`Cluster`], [`TestNode`] and [`TestStore`] have the faults. `docs/testing.md` builds a test step by step, and
+//! Start with [`seeds`]. [`Cluster`], [`TestNode`] and [`TestStore`] have the faults. [`manual::testing`](crate::manual::testing) builds a test step by step, and
 //! lists what the kit can't do.
 //!
 //! # Example

@@ -59,7 +59,7 @@ impl ChildSpec {
     ///   [`SpecError::GroupFull`]). To change the kind or selector, update the children one at a time: those that differ from the oldest
     ///   child are placed without the group until the rest are updated.
     /// - Starting or ending a child may move other children of its group, usually one or two, so start a group's children together.
-    ///   `docs/placement.md` has measurements.
+    ///   [`manual::placement`](crate::manual::placement) has measurements.
     /// - A [`Temporary`](crate::Restart::Temporary) child is never moved, so such a group stays balanced only until a child ends.
     /// - Nodes of haulout 0.1.0 do not run children that have a group.
     ///

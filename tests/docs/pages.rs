@@ -303,7 +303,7 @@ fn no_link_is_broken() {
 /// rustdoc can't follow a link to a file. Such a link is written `[text][label]`. The page defines the label as the file, and the comment
 /// defines it as an item. In rustdoc the comment's definition wins, because it comes first.
 fn unportable_links(page: &str, comment: &[&str]) -> Vec<String> {
-    let is_file = |link: &String| !link.starts_with('#') && !link.contains("://");
+    let is_file = |link: &String| !link.starts_with('#') && !link.contains("://") && !link.contains("::");
     let has = |lines: &[&str], label: &str| lines.iter().filter_map(|line| definition(line)).any(|it| it.0 == label);
     let (lines, mut wrong): (Vec<&str>, _) = (page.lines().collect(), Vec::new());
     for (number, line) in prose(page) {
@@ -331,6 +331,7 @@ fn links_of_included_pages_work_in_rustdoc_too() {
         let code = fs::read_to_string(root().join(&source)).expect("it is readable");
         let lines: Vec<&str> = code.lines().map(str::trim).collect();
         for (at, line) in lines.iter().enumerate() {
+            // `src/manual.rs` includes its pages in another way, and has a script for their links.
             let Some((_, rest)) = line.split_once("doc = include_str!(\"") else { continue };
             let above = lines[..at].iter().rev().take_while(|line| line.starts_with(['#', '/']));
             // Such a page is included only to test its examples.
@@ -376,4 +377,24 @@ fn the_readme_is_short_and_shows_the_actor_of_the_example() {
     assert!(readme.lines().count() < 200);
     let excerpt = readme.split("```rust,ignore\n").nth(1).and_then(|rest| rest.split("```").next()).expect("an actor");
     excerpt.split("\n\n").for_each(|item| assert!(example.contains(item), "outdated:\n{item}"));
+}
+
+#[test]
+fn the_path_from_the_readme_to_production_has_at_most_8000_words() {
+    let path = ["README.md", "docs/tutorial.md", "docs/actors.md", "docs/production.md", "docs/kubernetes.md"];
+    let is_word = |word: &&str| word.contains(char::is_alphanumeric);
+    let words = path.map(|page| read(page).split_whitespace().filter(is_word).count());
+    assert!(words.iter().sum::<usize>() <= 8_000, "{words:?}");
+}
+
+#[test]
+fn every_page_is_in_the_index_and_in_rustdoc() {
+    let (index, modules) = (read("docs/README.md"), read("src/manual.rs"));
+    for page in
+        all_files("md").iter().filter(|page| page.parent() == Some("docs".as_ref()) && !page.ends_with("README.md"))
+    {
+        let name = page.file_stem().and_then(|name| name.to_str()).expect("a name");
+        assert!(index.contains(&format!("({name}.md)")), "docs/README.md lacks {name}");
+        assert!(modules.contains(&format!(" {} \"{name}\"", name.replace('-', "_"))), "src/manual.rs lacks {name}");
+    }
 }

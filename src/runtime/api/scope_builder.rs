@@ -296,7 +296,7 @@ impl ScopeBuilder {
     /// off. It turns durable messages on.
     ///
     /// The node records its kinds of actor and their requests in the store before it is [ready](Supervisor::ready), and SQL can send those
-    /// from then on. An idle scope needs no further statement, except one a minute while it has keys. `docs/sql.md` has the rights.
+    /// from then on. An idle scope needs no further statement, except one a minute while it has keys. [`manual::sql`](crate::manual::sql) has the rights.
     ///
     /// # Errors
     /// [`join`](Self::join) fails if the scope has no [store](Self::store).

@@ -421,8 +421,8 @@ impl Supervisor {
     /// # #[derive(serde::Serialize, serde::Deserialize)] struct Post { text: String }
     /// # impl haulout::Request for Post { const NAME: &'static str = "post"; type Reply = (); }
     /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
-    /// let room = supervisor.on_demand(haulout::ChildSpec::raw("room/7", "room", "")?);
-    /// room.call(Post { text: "hello".into() }).await?; // starts the room if there is none
+    /// let chat = supervisor.on_demand(haulout::ChildSpec::raw("chat/7", "chat", "")?);
+    /// chat.call(Post { text: "hello".into() }).await?; // starts the child if there is none
     /// # Ok(())
     /// # }
     /// ```

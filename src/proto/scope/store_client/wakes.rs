@@ -384,7 +384,7 @@ impl Wakes {
     ) -> Result<(), (WakeGroup, WakeCall)> {
         let kind = wake_call.start.as_ref().map(|spec| spec.kind.clone());
         // Children without a spec share their groups, so those that are down must not take the places of the others.
-        let is_down = || !table.polls(key).any(|(_, poll)| poll.state == ClaimState::Running);
+        let is_down = || !table.claims(key).any(|(_, claim)| claim.state == ClaimState::Running);
         let is_repeat = wake_call.polls > 1 || kind.is_none() && is_down();
         let group = self.wake_calls.counted_in(WakeGroup { kind, is_repeat });
         if wake_call.start.is_none() && table.live(key).is_none() {
