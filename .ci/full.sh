@@ -41,6 +41,27 @@ step_features() {
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
 }
 
+step_diagnostics() {
+  local package=target/diagnostics source=$PWD/tests/diagnostics/mistakes.rs errors expected
+  mkdir -p "$package"
+  cp Cargo.lock "$package"
+  cat >"$package/Cargo.toml" <<END
+[workspace]
+[package]
+name = "mistakes"
+edition = "2024"
+[lib]
+path = "$source"
+[dependencies]
+haulout = { path = "$PWD" }
+serde = { version = "1", features = ["derive"] }
+END
+  errors=$(cargo check --manifest-path "$package/Cargo.toml" 2>&1 | grep '^error') || true
+  while read -r expected; do
+    grep -F -- "$expected" <<<"$errors" || fail "the compiler did not say: $expected"$'\n'"$errors"
+  done < <(sed -n 's|; // error: |\n|; T; s/.*\n//p' "$source")
+}
+
 step_installed() {
   need_operator_tools
   cargo install --debug --locked --force --path cli --root target/installed

@@ -121,7 +121,11 @@ fn a_client_reaches_a_pod_on_loopback() {
         until("a client lists the jobs", async || {
             let client = Client::connect(config("127.0.0.1:7946"), "jobs").await.map_err(|error| error.to_string())?;
             let jobs = client.which_children().await.map_err(|error| error.to_string())?;
-            if jobs.len() == 12 { Ok(()) } else { Err(format!("{jobs:?}")) }
+            if jobs.iter().filter(|child| child.kind.as_str() == "job").count() == 12 {
+                Ok(())
+            } else {
+                Err(format!("{jobs:?}"))
+            }
         })
         .await;
     });

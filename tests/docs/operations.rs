@@ -62,7 +62,7 @@ fn messages(code: &str, name: &str) -> Vec<String> {
         let parts = call[..end].rsplit('"').next()?.split("\\\n").map(str::trim_start);
         Some(parts.collect())
     };
-    code.match_indices(name).filter_map(message).collect()
+    code.match_indices(name).filter(|(at, _)| !code[..*at].ends_with("compile_")).filter_map(message).collect()
 }
 
 /// Goal: the guide says what to do about every warning. Method: every WARN or ERROR message in the code must be in the table, and vice
