@@ -185,6 +185,7 @@ impl Admission {
 
     /// Sets the address that this node advertises.
     pub(crate) fn advertising(self, addr: SocketAddr, rules: Rules) -> Self {
+        // A node that can use none of its seeds must wait, or a `bind` of the wrong IP version would start a second cluster.
         Admission { ip_versions: IpVersions::new(addr, !rules.lacks(Rule::UnusableSeedsAreAwaited)), ..self }
     }
 
@@ -411,7 +412,9 @@ impl Admission {
             if visit.is_open(now) || visit.is_joined {
                 continue;
             }
+            // Joining an unsettled seed too early could form a second cluster beside a settled one that refuses this node.
             let may_join = is_settled || self.has_settled || is_member || is_over && !is_refused;
+            // Without a call back, an answer proves only that replies arrive. A firewall may still block unsolicited UDP.
             if visit.has_answered && !calls_back && !is_greeted {
                 has_to_present = true;
             } else if visit.has_answered && is_greeted || joins_unheard {

@@ -37,6 +37,7 @@ impl PendingJoins {
     /// Whether a request to join must wait for the check.
     pub(crate) fn needs_check(cx: &Context, request: &Request) -> bool {
         let is_member = cx.membership().identity_of(request.sender.instance).is_some();
+        // A node behind a firewall must not become a member, because every start would wait for its answer.
         !request.has_visited && !is_member && !cx.lacks(Rule::DiallersAreHeard)
     }
 

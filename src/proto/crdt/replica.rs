@@ -174,6 +174,7 @@ fn is_preferred<V>(held: &Record<V>, other: &Record<V>, rules: Rules) -> bool {
     if held.birth == other.birth && rules.lacks(Rule::TiesByDot) {
         return true;
     }
+    // The clock comes first, so that a removed version can't win over the start that followed it. The dot breaks ties.
     let is_higher = (held.birth, held.dot) > (other.birth, other.dot);
     is_higher != rules.lacks(Rule::HigherBirthWins)
 }
@@ -248,6 +249,7 @@ impl<K: Key, V: Value> Replica<K, V> {
     /// R1, R1': writes a new record, replacing any existing one.
     pub fn write<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         self.top += 1;
+        // With a lower clock, this record could lose to a removed version on another node, and both would be lost.
         let birth = if self.rules.lacks(Rule::BirthAboveTop) { self.next } else { self.top };
         self.write_own(store, key, birth, value)
     }
@@ -289,6 +291,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         value: V,
     ) -> &'a Record<V> {
         let replaced = store.get(&key).map(|old| old.dot);
+        // A node that receives only the new record must learn that the old version has ended, or a late copy would bring it back.
         let over = replaced.filter(|_| !self.rules.lacks(Rule::OverReplaced));
         let record = Record { dot, birth, over, value };
         let Some(replaced) = replaced else { return self.insert(store, key, record) };
@@ -316,6 +319,7 @@ impl<K: Key, V: Value> Replica<K, V> {
     /// Whether [`put`](Self::put) would ignore this dot, because the open pull may bring it.
     pub(crate) fn is_left_to_pull(&self, dot: Dot) -> bool {
         let Some(pull) = self.pull.as_ref().filter(|pull| pull.top.is_some()) else { return false };
+        // A late copy of a deleted version could arrive after the pull has compared its key, and would then be kept.
         let is_unclear = pull.seen.is_unclear(dot.writer) && !self.rules.lacks(Rule::IgnoreUnclear);
         (is_unclear || pull.seen.theirs().contains(dot)) && !self.rules.lacks(Rule::IgnoreWhilePulling)
     }
@@ -345,6 +349,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.note_top(record.birth);
         let is_below_maximum =
             self.rules.lacks(Rule::SeenAsRanges) && record.dot.n <= self.seen.last(record.dot.writer);
+        // A dot that was seen before is never stored again, or a delayed copy of a start would undo its termination.
         let is_known = !self.seen.insert(record.dot) && !self.rules.lacks(Rule::RemovedStaysRemoved);
         let is_known = is_known || is_below_maximum;
         let Some(held) = store.get_mut(&key) else {
@@ -504,6 +509,7 @@ impl<K: Key, V: Value> Replica<K, V> {
             return None;
         }
         let listed: OrdSet<(&K, Dot)> = span.listed.iter().map(|(key, dot, _)| (key, *dot)).collect();
+        // There are no tombstones, so a dot that the peer has seen but does not list is the only sign of a missed removal.
         let gone: Vec<K> = within(store, span.positions)
             .filter(|(key, record)| !listed.contains(&(key, record.dot)) && pull.seen.theirs().contains(record.dot))
             .filter(|_| !self.rules.lacks(Rule::ExchangeRemoves))

@@ -259,6 +259,7 @@ fn answer_timeout(cx: &Context) -> Duration {
 
 fn has_expired(cx: &Context, suspicion: &Suspicion) -> bool {
     let profile = cx.config().profile;
+    // An unconfirmed suspicion lasts longer, because the fault may be that this node can't receive.
     let max =
         if cx.lacks(Rule::SilenceIsConfirmed) { profile.suspicion_min() } else { cx.membership().suspicion_max() };
     suspicion.is_over(profile, max, cx.membership().active().len().saturating_sub(1))
@@ -275,6 +276,7 @@ fn jurors_of(cx: &Context, suspect: InstanceId) -> Vec<Identity> {
 }
 
 fn notify_suspect(cx: &mut Context, member: Identity, incarnation: u16) {
+    // SWIM alone would let the suspect learn of the suspicion only by chance, perhaps too late to refute it.
     if !cx.lacks(Rule::BuddyMessages) {
         cx.count().buddy_messages += 1;
         cx.send_datagram(member.addr, &Message::Suspected(member, incarnation));

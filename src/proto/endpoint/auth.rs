@@ -147,6 +147,7 @@ pub(crate) fn set_keyring(cx: &mut Context, keys: &[Key]) -> Result<(), SetKeyri
         return Err(SetKeyringError::KeyCount { count });
     }
     let previous = cx.codec_mut().set_keys(keys);
+    // A caller sends requests right after its handshake. They would end in doubt if the handshake lost its key.
     if !cx.lacks(Rule::HandshakesKeepTheirKeys) {
         cx.links_mut().keep_for_callers(&previous);
     }

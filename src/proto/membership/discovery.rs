@@ -72,6 +72,7 @@ impl Membership {
             return;
         }
         let jitter = pause.mul_f64((self.rng.next_u64() % 256) as f64 / 1024.0);
+        // Discovery repeats because foca announces a node only once, and that announcement may be lost.
         self.seek_at(now + pause + jitter);
         self.after_call(now, stats);
     }

@@ -99,6 +99,7 @@ impl Membership {
         match header.message {
             Message::Ack(number) => {
                 let mut took = self.probes.took(now, header.src, number);
+                // One late member may have been paused. Taking that for overload would slow down the detection of its next pause.
                 if !self.rules.lacks(Rule::OneLateMemberIsNoOverload) {
                     let is_pair = self.active.len() == 1;
                     took = took.and_then(|took| self.probes.confirmed(now, header.src.instance, took, is_pair));

@@ -58,6 +58,7 @@ impl Node {
         if lateness >= CLOCK_JUMP_MIN {
             lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
         }
+        // The clock may have jumped. Counting that time could expire the session of a node whose lease is still valid.
         if lateness >= CLOCK_JUMP_MIN && !self.cx.lacks(Rule::ExpirySkipsPauses) {
             self.scopes.values_mut().for_each(|scope| scope.skip_in_leases(lateness));
         }

@@ -216,6 +216,7 @@ impl Leaving {
             scopes.values().flat_map(|scope| scope.table().runs().map(|(key, run)| ((scope.id(), key.clone()), run)));
         self.draining =
             runs.map(|(key, run)| (key, Drained { epoch: run.epoch(), stage: run.spec().leave_stage() })).collect();
+        // A child of a later stage must keep running while those that depend on it are still shutting down.
         if !cx.lacks(Rule::LeaveInStages) {
             self.stages = Stages::new(self.draining.values().map(|run| run.stage));
         }
@@ -356,6 +357,7 @@ impl CallDrain {
         if *self == CallDrain::NotBegun {
             *self = CallDrain::AwaitingHandshakes;
         }
+        // A caller that was welcomed sends requests right after its last handshake frame, and they would be lost.
         let awaits_caller =
             || cx.links().awaits_caller(cx.now(), LINGER) && !cx.lacks(Rule::LeaveAwaitsWelcomedCallers);
         if *self == CallDrain::AwaitingHandshakes && !awaits_caller() {

@@ -42,6 +42,7 @@ impl Pauses {
             cx.set_resumed(Some(cx.now()));
         }
         for scope in scopes.values_mut() {
+            // A new node heard nothing during the pause, so it could otherwise settle alone beside a settled cluster.
             if !cx.lacks(Rule::PauseRestartsWait) {
                 scope.syncer().restart_settling(cx.now());
             }

@@ -33,6 +33,7 @@ struct Hold {
 impl RequestHold {
     /// Returns until when runs may get requests, given the next deadline of the node.
     pub(super) fn allowed_until(&self, cx: &Context, deadline: Option<Time>) -> Time {
+        // After a long pause the runs here may have been replaced, and must not answer callers on this node or its clients.
         match deadline.filter(|_| cx.size() > 1 && !cx.lacks(Rule::PauseHoldsRequests)) {
             Some(_) if self.current.is_some() => Time::ZERO,
             // From this time on, the next input would begin a hold.

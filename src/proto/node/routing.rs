@@ -403,6 +403,7 @@ impl Node {
         if members.active == cx.membership().hash() || cx.lacks(Rule::AnswersCarryMembers) {
             return MemberSet { hash, is_known: true };
         }
+        // A Free counts only if its sender's members are known here, or two new nodes could both get permission for one child.
         if !cx.membership().knows_all(hash) {
             for identity in members.recent.into_iter().take(RECENT_MAX) {
                 cx.update_members(|members, now, stats| members.add_named(now, from.instance, identity, stats));

@@ -66,7 +66,9 @@ impl Usage {
 
     /// Returns when a run that has no request will have been idle for `timeout`, unless a caller waits for it.
     pub(super) fn idle_at(&self, timeout: Duration, rules: Rules) -> Option<Time> {
+        // An open reply may be a stream, and its subscriber would lose it if the child stopped.
         let is_awaited = self.open > 0 && !rules.lacks(Rule::OpenRepliesPreventIdle);
+        // With a short timeout, every run would otherwise end before its first request arrives.
         let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
         let is_working = self.has_work && !rules.lacks(Rule::WorkPreventsIdle);
         (!is_awaited && !is_working && !self.is_woken && !self.has_messages)

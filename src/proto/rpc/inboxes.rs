@@ -222,6 +222,7 @@ impl<W> Inboxes<W> {
 
     /// Returns a request to its caller, and marks later ones to be returned too.
     fn return_request(&mut self, conn: ConnId, call: CallNo, to: &Target, why: Returned, conns: &mut Connections<W>) {
+        // Later requests may already be in flight, and would overtake this one while its caller sends it again.
         if !self.rules.lacks(Rule::ReturnsKeepOrder) {
             let returning = self.returning.entry(conn).or_default();
             returning.insert(to.clone());
@@ -250,6 +251,7 @@ impl<W> Inboxes<W> {
             Question::Withdraw { call, to } => {
                 let inbox = self.open.get_mut(&to)?;
                 let at = inbox.waiting.iter().position(|waiting| (waiting.conn, waiting.call) == (conn, call))?;
+                // The answer tells the caller that the request was not executed, so no run may take it afterwards.
                 if !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
                     inbox.remove(at, &to, conns);
                 }
@@ -300,6 +302,7 @@ impl<W> Inboxes<W> {
             self.note_if_unopened(to, &waiting);
             return None;
         };
+        // A caller that has had a reply from a later run must not reach an older one, whose state may be outdated.
         if let Some(seen) = seen.filter(|seen| *seen != inbox.run)
             && !self.rules.lacks(Rule::OlderRunsAreSilent)
         {
@@ -370,10 +373,12 @@ impl<W> Inboxes<W> {
         for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
             conns.answer(conn, Answer::Ended { call, how });
         }
+        // A request from a choked connection stays in the inbox, or replies would accumulate without bound.
         let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
         while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && conns.is_choked(waiting.conn)))
             && let Some(Waiting { conn, call, until, request, is_tracked, .. }) = inbox.remove(at, to, conns)
         {
+            // The caller already treats the request as in doubt, and may have sent later ones that it must not follow.
             if !conns.is_open(conn) {
                 continue;
             }

@@ -283,6 +283,7 @@ impl<C, W> Calling<'_, C, W> {
         let lane = self.state.lanes.get_or_insert_with(to, Lane::default);
         lane.calls += 1;
         let (seen, route) = (lane.seen, lane.route);
+        // A request must overtake neither those that wait in the lane nor those still untaken on a draining connection.
         let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
         let mut call =
             Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
@@ -422,6 +423,7 @@ impl<C, W> Calling<'_, C, W> {
         let mut untaken = OrdMap::new();
         for (&no, call) in self.state.calls.iter().filter(|(_, call)| call.sent == Some(conn)) {
             untaken.insert(no, call.to.clone());
+            // Later requests to the child wait until this one is taken, and without a report they would wait for its reply.
             self.conns.ask(conn, Question::Track { call: no, to: call.to.clone() });
             if let Some(lane) = self.state.lanes.get_mut(&call.to) {
                 *lane.behind.entry(conn).or_default() += 1;
@@ -463,6 +465,7 @@ impl<C, W> Calling<'_, C, W> {
         }
         let sent = self.state.calls.iter().filter(|(_, call)| call.sent == Some(conn)).map(|(&no, _)| no);
         for no in sent.collect::<Vec<_>>() {
+            // The request may have arrived, so sending it again could execute it twice.
             if self.state.rules.lacks(Rule::SentIsNotRepeated) {
                 self.wait_again(no);
             } else {
@@ -545,6 +548,7 @@ impl<C, W> Calling<'_, C, W> {
         let Lanes { made, rules, .. } = *self.state;
         self.end_with(call, Some(conn), |lane| {
             lane.tries = 0;
+            // A reply from an older run than the last one could show the caller state that has since been undone.
             let is_in_order = lane.accept_reply(run, call, made) || rules.lacks(Rule::OlderRunsAreSilent);
             if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }
         });

@@ -83,6 +83,7 @@ impl Client {
 
     /// Returns why a request must be returned, if it must.
     fn refusal(&mut self, to: &Target, is_choked: bool, rules: Rules) -> Option<Returned> {
+        // This request would overtake an earlier one that the client has yet to send again.
         if self.returning.contains(to) && !rules.lacks(Rule::ReturnsKeepOrder) {
             return Some(Returned::AfterReturned);
         }

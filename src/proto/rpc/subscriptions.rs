@@ -137,6 +137,7 @@ impl<C, W> Calls<C, W> {
 
     pub(super) fn receive_item(&mut self, conn: ConnId, call: CallNo, body: Bytes) {
         let Some(subscription) = self.subscriptions.on(conn, call) else { return };
+        // A host that sends without credit violates the protocol, and could fill this node's memory.
         if subscription.credit <= 0 && !self.rules.lacks(Rule::StreamsNeedCredit) {
             self.end_subscription(conn, call, Some(StreamError::Lost));
             return self.conns.broken.push(conn);
@@ -177,6 +178,7 @@ impl<C, W> Calls<C, W> {
     /// Ends the streams that came from a connection, and drops those that went to it.
     pub(super) fn end_subscriptions_on(&mut self, conn: ConnId) {
         let lost = self.subscriptions.open.iter().filter(|(_, subscription)| subscription.conn == Some(conn));
+        // Without an error, a stream whose node has died would look complete.
         let error = Some(StreamError::Lost).filter(|_| !self.rules.lacks(Rule::LostStreamsFail));
         for call in lost.map(|(call, _)| *call).collect::<Vec<_>>() {
             self.end_subscription(conn, call, error.clone());

@@ -256,6 +256,7 @@ impl Roster {
         let identity = if instance == self.me { Some(cx.me()) } else { cx.membership().identity_of(instance) };
         let Some(identity) = identity.filter(|_| old.is_none_or(|old| old.serial < record.dot.n)) else { return false };
         let member = Member::new(new, record.dot.n, identity.addr, self.candidate_of(new), old);
+        // A 0.1.0 node can't read deltas, and would reject most of a batch.
         let reads_deltas = member.capabilities.reads_deltas() || cx.lacks(Rule::SequelsOnlyToReaders);
         if reads_deltas && cx.supports_deltas() {
             cx.outbox().readers.insert(instance);

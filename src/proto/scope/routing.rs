@@ -124,10 +124,12 @@ impl Scope {
             return;
         }
         if !cx.lacks(Rule::AnswersCarryLife) {
+            // This node keeps its version until the winner arrives. Otherwise both would be lost if the winner's node crashed.
             if answer.fate == Fate::Replaced {
                 self.runner().permissions().void_free(from, answer);
                 return self.reconcile_dirty(cx);
             }
+            // The answer is merged before its verdict counts, or a completed child could run again, or two runs share an epoch.
             self.writer().merge_answer(cx, answer);
         }
         self.reconcile_dirty(cx);

@@ -121,6 +121,7 @@ impl Mailbox {
 
     /// Voids all deliveries and the open commit, because a load is being sent.
     pub fn begin_load(&mut self) {
+        // The load discards what the run did with its deliveries, so acknowledging one afterwards would lose its effect.
         self.generation.0 += u64::from(!self.rules.lacks(Rule::LoadsVoidDeliveries));
         (self.is_loaded, self.is_woken) = (false, self.is_woken || !self.held.is_empty());
         (self.queue, self.held, self.cursor) = Default::default();
@@ -136,6 +137,7 @@ impl Mailbox {
         while self.is_delivering()
             && let Some(row) = self.queue.pop_front()
         {
+            // An alarm may have been fetched before it was replaced or cancelled, and must not reach the handler then.
             let is_cancelled = match (&row.content.alarm, &self.open) {
                 (Some(name), Open::Awaited(cancels)) if cancels.as_ref().is_none_or(|it| it.contains(name)) => true,
                 _ => !self.held.contains_key(&row.id),
@@ -192,6 +194,7 @@ impl Mailbox {
     /// # Errors
     /// [`SaveError::NotLoaded`] while a commit is open.
     pub fn check_save(&self) -> Result<Generation, SaveError> {
+        // The state may include the effects of the open commit, and must not be saved without that commit's messages.
         let is_clear = matches!(self.open, Open::None) || self.rules.lacks(Rule::OpenCommitsBlockSaves);
         is_clear.then_some(self.generation).ok_or(SaveError::NotLoaded)
     }

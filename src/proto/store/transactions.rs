@@ -209,6 +209,7 @@ impl<T: Tables> Transaction<'_, T> {
         header.top = header.top.max(top);
         let mut removed = Seen::default();
         changes.iter().flat_map(|change| &change.removed).for_each(|dot| _ = removed.insert(*dot));
+        // Even a version that the store never held is remembered, or a late write would bring the child back.
         if !self.rules.lacks(Rule::StoreRemembersRemovals) {
             self.tables.add_seen(&removed)?;
         }
@@ -249,6 +250,7 @@ impl<T: Tables> Transaction<'_, T> {
 // Sessions and locks.
 impl<T: Tables> Transaction<'_, T> {
     fn next_token(&mut self, floor: u64) -> Result<u64> {
+        // A restore can set the counter back, and tokens must not fall below those that nodes have already seen.
         self.tables.next_token(if self.rules.lacks(Rule::TokensHaveFloor) { 0 } else { floor })
     }
 
@@ -261,6 +263,7 @@ impl<T: Tables> Transaction<'_, T> {
     fn renew(&mut self, renewal: &Renewal) -> Result<Answer> {
         let mut sessions = self.tables.sessions()?;
         let Some(own) = sessions.iter_mut().find(|it| it.id == renewal.session) else { return Ok(Answer::SessionGone) };
+        // A late renewal could otherwise release a lock that has been granted again.
         if own.number >= renewal.number && !self.rules.lacks(Rule::RenewalsAreOrdered) {
             return Ok(Answer::Ignored);
         }
@@ -269,6 +272,7 @@ impl<T: Tables> Transaction<'_, T> {
         self.tables.set_session(own.id, Some(own))?;
         let is_unconditional = self.rules.lacks(Rule::ExpiryIsConditional);
         let is_expired = |it: &mut Session| {
+            // If the number has changed, the holder has renewed meanwhile, and its runs are still authorised.
             let is_named = |&(id, number): &(u64, u64)| id == it.id && (number == it.number || is_unconditional);
             it.id != renewal.session && renewal.expire.iter().any(is_named)
         };
@@ -297,6 +301,7 @@ impl<T: Tables> Transaction<'_, T> {
         if let Some(holder) = holder.filter(|_| !self.rules.lacks(Rule::LockIsExclusive)) {
             return Ok(Grant::HeldBy(holder));
         }
+        // A node beyond a partition may not know that the version has ended, and would run a finished job again.
         if self.is_over(key, version)? && !self.rules.lacks(Rule::GrantNeedsLiveVersion) {
             return Ok(Grant::Over);
         }
@@ -352,8 +357,10 @@ impl<T: Tables> Transaction<'_, T> {
                 let slot = slot.unwrap_or_default();
                 let is_locked = sessions.iter().any(|session| Some(session.id) == slot.session);
                 match slot.loader.filter(|(loader, _)| *loader == instance) {
+                    // A repeated load gets the same token, because the answer to the first may have been lost.
                     Some((_, last)) if last == run => slot,
                     Some((_, last)) if last > run => return Ok(Err(Loaded::Superseded)),
+                    // A new token would take the state from the exclusive run that holds the lock.
                     _ if is_locked && !self.rules.lacks(Rule::LoadRespectsLock) => return Ok(Err(Loaded::Locked)),
                     _ if version.map_or(Ok(false), |it| self.is_over(key, it))? => return Ok(Err(Loaded::Over)),
                     _ => {
@@ -377,6 +384,7 @@ impl<T: Tables> Transaction<'_, T> {
     /// Returns a new token for the slot of a child, and carries the kind of its state over to it.
     fn replace_token(&mut self, key: &ChildKey, floor: u64) -> Result<u64> {
         let token = self.next_token(floor)?;
+        // A kind counts only with the current token, so it has to be carried over to the new one.
         if let Some(kind) = self.saved_kind(key)? {
             self.tables.set_kind(key, Some((token, &kind)))?;
         }
@@ -385,6 +393,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// S2: returns the slot to which a save applies.
     fn slot_for(&mut self, Save { key, token, number, .. }: &Save) -> Result<Option<Slot>> {
+        // The token keeps a stale run from overwriting a newer state, and the number does the same for a late request.
         Ok(self.tables.slot(key)?.filter(|slot| {
             (slot.token == *token || self.rules.lacks(Rule::SavesAreFenced))
                 && (slot.number <= *number || self.rules.lacks(Rule::SavesAreOrdered))
@@ -416,6 +425,7 @@ impl<T: Tables> Transaction<'_, T> {
     /// A lock stays with its session, because its run may not have ended yet.
     fn erase(&mut self, key: &ChildKey, token: u64, floor: u64) -> Result<Erased> {
         let Some(slot) = self.tables.slot(key)? else { return self.cancel_alarms(key).map(|()| Erased::Done) };
+        // A late request must not erase a state that a later run has saved.
         if slot.token != token {
             return Ok(Erased::Token(slot.token));
         } else if self.tables.is_busy(key) {
@@ -436,6 +446,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     fn forget(&mut self, slots: &[(ChildKey, u64)]) -> Result<Answer> {
         for (key, token) in slots {
+            // A late request must not delete the slot of a later run, which would then lose its token.
             let is_unused = self.tables.slot(key)?.is_some_and(|slot| slot.token == *token && slot.session.is_none());
             if is_unused && !self.tables.is_busy(key) {
                 self.tables.delete_empty_slot(key)?;

@@ -242,6 +242,7 @@ impl Check {
         if is_silent && rules.lacks(Rule::CrashIsRefused) {
             return Some(true);
         }
+        // A refusal alone may come from a firewall, and silence alone from a pause. Only both together show a crash.
         match self.port {
             Port::Refuses if is_silent || rules.lacks(Rule::CrashIsSilent) => Some(true),
             // A silent member that accepts is stopped or too slow. That is not proof of a crash.
@@ -279,6 +280,7 @@ impl Check {
         // Otherwise a few members on a broken network would replace, one by one, all witnesses that could contradict them.
         let may_conclude =
             are_enough && (most_are_alive || !self.has_lost_witness || rules.lacks(Rule::MostLiveToReplace));
+        // If there are other members, one of them must agree, or a node with a broken network would declare all others down.
         if decides_alone || rules.lacks(Rule::CrashHasTwoWitnesses) {
             Conclusion::Crashed
         } else if count(Some(false)) > 0 && !rules.lacks(Rule::OneWhoReachesItSuffices) {

@@ -62,6 +62,7 @@ impl<C, W> Calling<'_, C, W> {
             && !self.state.rules.lacks(Rule::EndedChildIsStartedAgain);
         let Some(lane) = self.state.lanes.get_mut(to) else { return };
         match found {
+            // A slow reply from before the move would be rejected as superseded once the next run has replied.
             Ok(host) if lane.awaits_other_than(host) && !self.state.rules.lacks(Rule::MovesAwaitReplies) => {
                 (lane.route, lane.tries) = (Route::Unknown, lane.tries + 1);
                 self.advance(now, to);

@@ -60,6 +60,7 @@ impl<C, W> Calls<C, W> {
                 return ItemResult::Sent;
             }
         };
+        // Without credit, the items for a slow subscriber would accumulate without bound.
         let has_credit = *credit > 0 || self.rules.lacks(Rule::StreamsNeedCredit);
         let must_wait = if waker.is_some() { self.conns.is_congested(conn) } else { self.conns.is_choked(conn) };
         if has_credit && !must_wait {

@@ -52,6 +52,7 @@ impl Api<'_> {
         {
             return cx.reply(request, Reply::Applied(Err(refusal)));
         }
+        // The first step publishes the revision, so that no child of a lower one starts afterwards. A 0.1.0 member can't take part.
         if !self.writer().follows_lists(cx) || cx.lacks(Rule::AppliedInTurn) {
             applying.step = Step::Terminate(None);
         }

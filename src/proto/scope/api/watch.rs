@@ -56,6 +56,7 @@ impl Api<'_> {
         let is_asked = |instance: &InstanceId| {
             self.roster.get(*instance).is_some_and(|it| it.capabilities.takes_calls()) && !cx.lacks(Rule::EndsAreAsked)
         };
+        // Outcomes are not replicated, and a start may still be in flight, so any settled member may know more than this node.
         let pending = self.roster.settled_others().filter(is_asked).collect();
         let (token, completed) = (self.delivery.next_token(), self.waiters.outcomes().of(key));
         self.state.inquiries.insert(key.clone(), Inquiry { token, acks: Acks::new(cx.now(), pending), completed });

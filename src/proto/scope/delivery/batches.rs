@@ -90,6 +90,7 @@ impl Delivery<'_> {
 
     /// Sends the starts of an unacknowledged batch one by one.
     pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
+        // The children of a lost batch would otherwise start only after the next exchange.
         let batch = self.state.batches.take(last).filter(|_| !cx.lacks(Rule::ParcelsAreRepeated));
         for (key, dot) in batch.into_iter().flat_map(|batch| batch.versions) {
             if self.table.holds(&key, dot) && !self.state.is_sending(&key) {

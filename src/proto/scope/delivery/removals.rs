@@ -298,6 +298,7 @@ impl Delivery<'_> {
     pub(crate) fn repeat_removal(&mut self, cx: &mut Context, to: Identity, key: &ChildKey, dot: Dot) {
         let knows_idle = self.roster.supports(to.instance, Capability::OnDemand);
         let is_over = self.table.record(key).is_none() && self.table.has_seen(dot);
+        // A node that has missed an idle end would wait for that version until the next exchange, and its calls would fail.
         if knows_idle && is_over && !cx.lacks(Rule::CallersCheckTheirVersion) {
             let removal = ScopeMessage::DelIdle { key: key.clone(), dot, birth: self.table.desired().top() };
             self.reply(cx, to, cx.via(), &[removal]);
@@ -363,6 +364,7 @@ impl Delivery<'_> {
     /// Records a removal that this node has learnt from an answer or a pull. The terminate itself may arrive later.
     pub(crate) fn note_indirect_removal(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
         self.note_maybe_idle(cx, key, dot);
+        // This node may start the child again meanwhile, and the late terminate must not remove that new version.
         if !cx.lacks(Rule::IndirectRemovalsCount) {
             self.state.removals.seen.note(cx.now(), key, (None, dot), self.table.desired().next_dot().n);
         }

@@ -151,6 +151,7 @@ impl Writer<'_> {
         if cx.lacks(Rule::StartupIsOneLife) {
             return self.write(cx, key, spec);
         }
+        // Beside a 0.1.0 member there are no placeholders, so a new serial number would revive a terminated child.
         let is_once = self.is_mixed() || cx.lacks(Rule::ListedAgainIsNew);
         let n = if is_once { 1 } else { self.table.desired().seen().last(writer).saturating_add(1) };
         let old = self.table.record(key).cloned();

@@ -49,6 +49,7 @@ impl Applies {
 
 impl Durability<'_> {
     pub(super) fn begin_apply(&mut self, cx: &Context, request: RequestId, command: Command) {
+        // An apply decides from the children that this node holds, so it must first learn what only the store knows.
         let comparison = if cx.lacks(Rule::CommandsReadFirst) { 0 } else { self.state.comparisons.request() };
         let step = Step::Read(comparison, Box::new(command));
         self.state.applies.0.push(Apply { request, step, reply: None, since: cx.now() });
@@ -75,6 +76,7 @@ impl Durability<'_> {
                 }
                 Step::Run(parent) => match cx.subcommands().take(|it| it == parent).pop() {
                     None => return Some(apply),
+                    // A full stop would lose changes that were acknowledged before their commit.
                     Some((_, reply @ Reply::Applied(Ok(_)))) if !cx.lacks(Rule::RepliesAwaitCommit) => {
                         apply.reply = Some(reply);
                         Step::Commit(journal.barrier())

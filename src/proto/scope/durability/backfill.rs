@@ -30,6 +30,7 @@ impl Backfill {
         self.sources.retain(|source| roster.get(*source).is_some());
         for (instance, member) in roster.others() {
             let is_source = member.store.is_none_or(|store| store.is_backfilling);
+            // A member without the store journals nothing, so the store may lack its changes until all children are compared.
             if is_source && self.sources.insert(instance) && !cx.lacks(Rule::DurableAwaitsBackfill) {
                 self.repair = Repair::Due;
             }

@@ -172,6 +172,7 @@ impl Durability<'_> {
             if let (Command::Delete { .. }, Some(key)) = (&command, &key) {
                 commands.deleting.insert(request, key.clone());
             }
+            // A command reads its child first, or it could lose to an older row or be answered from a version that is over.
             match (self.state.status.refusal(), key) {
                 (Some(error), _) => commands.fail(cx, request, DurabilityError::NotApplied(error.clone())),
                 (None, None) => self.begin_apply(cx, request, command),
@@ -213,6 +214,7 @@ impl Durability<'_> {
         };
         let kinds: OrdMap<_, _> = asked.keys().zip(kinds).filter_map(|(key, it)| Some((key.clone(), it?))).collect();
         let read: Vec<Unread> = commands.unread.drain(..reading).collect();
+        // A version that a command writes must have a higher logical clock than every row, or it could lose to an older one.
         self.table.replicas().desired.note_top(top);
         let mut unsure = OrdSet::new();
         for (key, asked) in asked {
@@ -252,6 +254,7 @@ impl Durability<'_> {
             return (read.is_repeated && self.table.live(&read.key).is_none()).then_some(Reply::Terminated(Ok(())));
         };
         let is_other = |kind: &&Kind| self.roster.kinds().others().get(&spec.kind).is_some_and(|it| it.contains(kind));
+        // A run of another type would overwrite the saved state.
         let other = saved_by.filter(is_other).filter(|_| !cx.lacks(Rule::KindsDoNotMix))?;
         self.api()
             .needs_start(&read.key, spec)
@@ -281,6 +284,7 @@ impl Durability<'_> {
     pub(super) fn collect_replies(&mut self, cx: &mut Context) {
         self.note_changes();
         let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        // A full stop before the commit would lose a child that was reported as started, or bring back one that has ended.
         let must_wait = |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.lacks(Rule::RepliesAwaitCommit);
         for (parent, reply) in cx.subcommands().take(|parent| commands.deciding.contains_key(&parent)) {
             let Some((request, key)) = commands.deciding.remove(&parent) else { continue };

@@ -91,6 +91,7 @@ impl Comparisons {
         if std::mem::replace(&mut seen.checksums, checksums) != checksums {
             seen.stable_since = Some(now);
         }
+        // Checksums also differ while changes are in flight. If both stay the same, the difference is unlikely to resolve itself.
         let is_stable = seen.stable_since.is_some_and(|since| now.since(since) >= STABLE_FOR);
         let is_due = self.is_suspicious || is_stable || now.since(seen.since) >= BUSY_INTERVAL;
         if is_due && self.wanted <= self.finished && !cx.lacks(Rule::StoreIsCompared) {

@@ -93,6 +93,7 @@ impl Durability<'_> {
             erased != Some(Erased::Done)
         });
         for (request, key) in done {
+            // A call may have started a run that loaded before the erase, and that run would answer from the deleted state.
             match cx.lacks(Rule::DeletesEndLaterRuns) {
                 true => self.state.commands.answer(cx, request, Reply::Terminated(Ok(()))),
                 false => self.state.commands.terminate_again(cx.now(), self.table.scope(), request, key),

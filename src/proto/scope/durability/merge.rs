@@ -41,6 +41,7 @@ impl Durability<'_> {
     ) -> Merged {
         let (before, stored) = (self.held(key), row.as_ref().map(|row| row.record.dot));
         let new = row.map(|row| row.record).filter(|record| !self.table.has_seen(record.dot));
+        // The table ignores such a version during the pull, so the row has to be merged afterwards.
         if new.as_ref().is_some_and(|record| self.table.desired().is_left_to_pull(record.dot)) {
             return Merged::Later;
         }

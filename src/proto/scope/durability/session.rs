@@ -25,6 +25,7 @@ impl Durability<'_> {
     /// L6, L7: stops and aborts the exclusive children as the lease runs out, and publishes whether this node has one.
     pub(super) fn check_lease(&mut self, cx: &mut Context) {
         let is_ending = self.store.lease.begins_to_end(cx.now());
+        // Without a lease this node can't get a lock, so exclusive children must be placed on other members.
         let has_lease = self.store.lease.is_valid(cx.now()) || cx.lacks(Rule::OwnersNeedLease);
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
         let voids = !cx.lacks(Rule::LapsedGrantsAreVoid);
@@ -40,6 +41,7 @@ impl Durability<'_> {
             }
             children.iter().for_each(|key| self.runner().stop_for_lease(cx, key, left));
         }
+        // Another node may get the locks from now on, so even a later renewal must not authorise these runs again.
         if self.store.lease.lapses(cx.now()) && voids {
             cx.output_all(self.store.locks.void(cx.now()).into_iter().map(|run| Output::RevokeChild { run }));
         }
@@ -90,6 +92,7 @@ impl Durability<'_> {
             locks.hurry(cx.now());
         }
         let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version());
+        // If the lock were released before the completion is committed, another node could run the finished job again.
         let must_wait = |key: &ChildKey| journal.contains(key) && !cx.lacks(Rule::ReleaseAwaitsCommit);
         // An acquisition waits for the counter, which may be what holds up the last renewal.
         let is_at_risk = lease.is_at_risk(cx.now());

@@ -172,6 +172,7 @@ impl Durability<'_> {
     pub(crate) fn may_settle_alone(&mut self, cx: &mut Context) -> bool {
         let may_settle = self.may_settle(cx);
         let (status, lease) = (&mut self.state.status, &self.store.lease);
+        // A live session may belong to a cluster that this node has not reached yet, and settling would start a second one.
         let is_awaiting = lease.awaited(cx).is_some() && !cx.lacks(Rule::LiveClusterIsAwaited);
         if !may_settle || is_awaiting || !lease.is_fresh(cx.now()) {
             status.loading = None;

@@ -176,6 +176,7 @@ impl Roster {
         if !self.uses_places() {
             return None;
         }
+        // Taking the place of an older node lets each child move only once during a rolling update.
         if self.has_older() && !cx.lacks(Rule::PlacesAreTaken) {
             self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);

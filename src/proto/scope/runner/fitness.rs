@@ -154,6 +154,7 @@ impl Runner<'_> {
             health.failures = health.failures.saturating_add(1);
             health.failing_since.get_or_insert(cx.now());
         }
+        // A temporary child gets only one run, so no other member could try it.
         if cx.lacks(Rule::FailingIsDeclined) || spec.restart == Restart::Temporary {
             return false;
         }
@@ -161,6 +162,7 @@ impl Runner<'_> {
         if self.table.run(key).is_none() {
             return true;
         }
+        // A child that has also failed on another member is probably at fault itself, and would keep moving through the cluster.
         let is_declined = failures >= FAILURES_MAX
             && !was_up
             && !self.kinds().has_failed_elsewhere(cx, key, version)
@@ -289,6 +291,7 @@ impl Kinds<'_> {
             (_, Some(_)) if doubts_store => return self.defer_for_store(cx),
             (None, Some(ClaimState::Backoff)) => self.take_faulty(key, &spec.kind),
             (None, Some(_)) if cx.lacks(Rule::FewAreTried) => Course::Take,
+            // Only a few running children are taken over at first, so that a host that can't start them does not interrupt its share.
             (None, Some(ClaimState::Running)) => self.take_as_trial(key, &spec.kind),
             (_, Some(_)) => Course::Defer,
         };

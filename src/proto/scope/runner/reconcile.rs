@@ -54,6 +54,7 @@ impl Runner<'_> {
     /// Decides what should happen to a child. This is the only place that does, and it changes nothing.
     fn decide(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> Action {
         let (record, run) = match (record, child.local()) {
+            // The removal may be the idle end of a duplicate. A run that is told it was terminated may delete its state.
             (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
                 return Action::Stop(StopReason::Superseded { by: None });
             }
@@ -78,6 +79,7 @@ impl Runner<'_> {
                 Action::Stop(StopReason::Superseded { by: None })
             }
             (Some(run), _) if run.version() != record.dot => Action::Adopt(record.dot),
+            // A run continues after the owner has changed until that owner asks, or the child would run nowhere for a while.
             (Some(_), _) => Action::Run,
             (_, Local::Waiting(round))
                 if !is_owner

@@ -32,6 +32,7 @@ impl Runner<'_> {
         }
         // After a backoff, a child gets one try per backoff until a run has outlasted the window.
         let is_too_often = history.backoffs > 0 || history.recent.len() >= max_restarts as usize;
+        // After a rejoin, another member may have taken the child over, so it must not restart before the states are compared.
         if self.sync.is_resyncing() || (is_too_often && !cx.lacks(Rule::IntensityIsLimited)) {
             return self.back_off(cx, key);
         }
@@ -91,6 +92,7 @@ impl Runner<'_> {
         // A jitter of 25 % keeps children that failed together from restarting together.
         let delay = doubled.mul_f64(0.75 + fraction / 2.0);
         *backoffs = backoffs.saturating_add(1);
+        // Retries get only a share of the start slots, so that new children do not wait behind ones that keep failing.
         run.set_attempt(if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry });
         let timer = ScopeTimer::Backoff(key.clone(), run.id());
         cx.count().backoffs += 1;

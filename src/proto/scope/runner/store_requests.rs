@@ -20,6 +20,7 @@ impl Runner<'_> {
     pub(super) fn waits_for_store(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
         let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
         let (spec, version) = (&record.value.spec, record.dot);
+        // Only the store can keep a temporary child from running a second time after a full stop.
         let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
         // The lock comes first, because a temporary child that is recorded can start nowhere else.
         let may_start = (!spec.is_exclusive()
@@ -103,6 +104,7 @@ impl Runner<'_> {
     /// Passes a load of a run to the store.
     pub(super) fn request_load(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) {
         let active = self.table.run(key).filter(|active| active.id() == run);
+        // An early `init` overlaps the previous run, and a load would take the token from that run before it has saved.
         let active = active.filter(|run| !run.spec().inits_first() || run.phase() != Phase::Starting);
         let Some((store, spec)) = self.store.as_mut().zip(active.map(Run::spec)) else {
             let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
@@ -111,6 +113,7 @@ impl Runner<'_> {
         if !store.loading_kinds.contains(&spec.kind) {
             store.loading_kinds.insert(spec.kind.clone());
         }
+        // The first load checks which kind has saved the state, so that a child of another type does not overwrite it.
         let is_checked =
             spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
         let other_kinds = self.roster.kinds().others().get(&spec.kind).filter(|_| is_checked).cloned();

@@ -98,6 +98,7 @@ impl Runner<'_> {
             _ => None,
         });
         let id = prepared.unwrap_or_else(|| cx.next_run());
+        // Each run gets a higher epoch, or watchers and callers would miss a restart.
         run.launch(id, version, last, cx.now(), !cx.lacks(Rule::RestartRaisesEpoch));
         let (id, spec, epoch, run) = (key.id().clone(), run.spec().clone(), run.epoch(), run.id());
         let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
@@ -293,6 +294,7 @@ impl Runner<'_> {
         }
         // A run that returns after its stop signal reports `Stopped`.
         let has_finished = is_done && outcome == Outcome::Success;
+        // A superseded job that has already succeeded must not restart, or its work would be done twice.
         let may_restart = !has_finished || cx.lacks(Rule::SupersededJobsComplete);
         match phase {
             Phase::Stopping if run.is_stopped_as_idle() => self.end_idle(cx, key),

@@ -92,6 +92,7 @@ impl Transfers<'_> {
         let expected = self.table.run(key).and_then(|run| self.states.sizes.expected(&run.spec().kind));
         let Some(bytes) = expected.filter(|_| !cx.lacks(Rule::StopsArePaced)) else { return false };
         let route = self.states.routes.to(cx, to);
+        // If all children stopped at once, the last one would be down until every state has been sent.
         let has_room = route.has_room(cx);
         if has_room {
             route.stops.reserve(cx.now(), key, bytes);

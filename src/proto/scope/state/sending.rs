@@ -61,10 +61,12 @@ impl Route {
         let first = || Waiting { asker: asker.clone(), asked: cx.now(), waited: Duration::ZERO };
         let waiting = self.waiting.entry(key.clone()).or_insert_with(first);
         let progress = self.outgoing.last_progress();
+        // The timeout is for a stalled transfer, so a large state may take longer as long as it makes progress.
         if progress > waiting.asked && !cx.lacks(Rule::ProgressResetsStateTimeout) {
             (waiting.asked, waiting.waited) = (progress, Duration::ZERO);
         }
         let gap = cx.now().since(std::mem::replace(&mut waiting.asked, cx.now()));
+        // A long gap means that a node was paused or that the owner waited for something else, not that the transfer has stalled.
         waiting.waited += if cx.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(GAP_MAX) };
         waiting.asker = asker.clone();
         waiting.waited >= timeout
@@ -90,6 +92,7 @@ impl Routes {
 
     pub(super) fn to(&mut self, cx: &Context, member: InstanceId) -> &mut Route {
         let route = self.routes.entry(member).or_insert_with(|| {
+            // Without a window, heartbeats would be queued behind the states on the link.
             let window = match cx.lacks(Rule::StateHasWindow) {
                 true => Window::unlimited(),
                 false => Window::new(cx.config().profile, cx.config().limits.stream_backlog_bytes_max),
@@ -190,6 +193,7 @@ impl Transfers<'_> {
         }
         let outgoing = &mut self.states.routes.to(cx, to).outgoing;
         let stage = outgoing.stage(key);
+        // A receiver that knows of the state can report its loss. Otherwise the next run would see no state at all.
         if let Some(announcement) = outgoing.announcement(cx.now(), key).filter(|_| !cx.lacks(Rule::StateIsAnnounced)) {
             self.send_chunk(cx, to, key, announcement);
         }

@@ -97,6 +97,7 @@ impl Channel {
 
     /// Restarts the timeout of the request in flight, if it has this ticket.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
+        // A large state may take longer than any timeout, and would otherwise never load.
         if let Some(request) = self.in_flight.as_mut().filter(|request| request.ticket == ticket)
             && !cx.lacks(Rule::ProgressIsNoTimeout)
         {

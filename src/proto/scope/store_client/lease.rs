@@ -100,6 +100,7 @@ impl Lease {
     /// Remembers the renewal in flight, which is about to time out.
     pub(crate) fn keep_late(&mut self, cx: &Context) {
         self.late.retain(|(request, _)| cx.now().since(request.sent) < self.length);
+        // Its answer may still extend the lease. Otherwise slow commits would end every lease, although each renewal succeeds.
         if !cx.lacks(Rule::LateRenewalsCount) {
             self.late.extend(self.channel.in_flight().zip(self.own.map(|own| own.sent)));
         }
@@ -243,6 +244,7 @@ impl Lease {
     pub(crate) fn extend(&mut self, cx: &Context, (sent, number): (Time, u64), sessions: Vec<Session>) -> bool {
         self.own.iter_mut().for_each(|own| own.acknowledged = number);
         self.late.retain(|(_, late)| *late > number);
+        // Other nodes may count from the commit, which can be long before the answer arrives but never before the sending.
         let from = if cx.lacks(Rule::LeaseCountsFromSending) { cx.now() } else { sent };
         // The margin allows for clocks that are 5 % slow here and 5 % fast on the observer.
         let usable = if cx.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };
@@ -257,12 +259,14 @@ impl Lease {
 
     fn observe(&mut self, cx: &Context, sent: Time, sessions: Vec<Session>) -> bool {
         let mut before = std::mem::take(&mut self.peers);
+        // A number may have been written just before it arrived. Counting from earlier could expire a lease that is still valid.
         let seen = if cx.lacks(Rule::ExpiryCountsFromArrival) { sent } else { cx.now() };
         for session in sessions {
             self.note_token(session.id);
             if Some(session.id) == self.id() {
                 continue;
             }
+            // The holder relies on the length of its own lease, which may be longer than this node's.
             let expires = seen + if cx.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
             let peer = match before.remove(&session.id) {
                 None => Peer { session, first_seen: cx.now(), expires, is_renewed: false },

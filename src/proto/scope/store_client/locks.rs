@@ -200,6 +200,7 @@ impl Locks {
 
     /// Records a grant. Returns whether it counts.
     pub(crate) fn granted(&mut self, now: Time, sent: &Sent, token: u64) -> bool {
+        // A grant counts only if it was asked for after the node last gave the lock up, since that release frees an earlier one.
         let version = self.waited(now, sent).and(sent.version);
         version.map(|version| self.set(now, &sent.key, Step::Granted(version, token))).is_some()
     }

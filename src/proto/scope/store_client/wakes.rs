@@ -193,6 +193,7 @@ impl Wakes {
     }
 
     fn begin_scan(&mut self, cx: &Context) -> (usize, Scan) {
+        // A row can be committed behind the cursor, where only a sweep from the start finds it.
         let may_sweep = !cx.lacks(Rule::ClaimsSweep);
         if let Purpose::Behind(group) = &self.purpose
             && let Some((cursor, polled)) = self.behind.get_mut(group)
@@ -211,6 +212,7 @@ impl Wakes {
     }
 
     fn end_scan(&mut self, cx: &Context, sent: Time, scanned: Scanned, clock: u64) {
+        // Groups are polled separately, so that the backlog of one kind does not delay the alarms of all others.
         self.wake_calls.has_groups = scanned != Scanned::Unsupported && !cx.lacks(Rule::KindsKnockApart);
         if !self.wake_calls.has_groups {
             self.behind.clear();

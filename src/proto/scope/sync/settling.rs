@@ -76,6 +76,7 @@ impl Settling {
         let has_waited = cx.admission().is_unknown() && active.is_empty()
             || cx.config().settle_timeout.is_some_and(|timeout| cx.now() >= since + timeout);
         let may_hear = cx.now() < since + cx.config().settle_timeout.unwrap_or_default() + JOIN_GRACE;
+        // A node that is kept out of its cluster must not settle alone, or it would run a second copy of every child.
         let is_admitted =
             cx.admission().standing(cx.now(), !active.is_empty()).is_let_in() || cx.lacks(Rule::ShutOutWaits);
         let awaits_seed = || may_hear && cx.links().is_joining() || misses_seed(cx);
@@ -158,6 +159,7 @@ impl Syncer<'_> {
         let settling = self.state.settling.as_mut().filter(|_| cx.membership().identity_of(from).is_some());
         let Some(settling) = settling else { return false };
         settling.note(cx.now(), from, status);
+        // This node settles only after the pull, or it could accept an id that is already in use.
         if status == Status::Settled {
             self.pull_soon(cx, from);
         }
@@ -176,6 +178,7 @@ impl Syncer<'_> {
         if let Some((&settled, _)) = settling.answers.iter().find(|(_, answer)| answer.0 == Status::Settled) {
             self.pull_soon(cx, settled);
         } else if settling.has_waited(cx) {
+            // The first node of a cold start would otherwise run all children, and most of them would move a moment later.
             let missing = if cx.lacks(Rule::MembersAreAwaited) { 0 } else { settling.members_missing() };
             if missing == 0 {
                 // A member that answered a while ago may have settled since. In a small cluster each was asked at the last check.

@@ -233,6 +233,7 @@ impl Table {
         if cx.lacks(Rule::NeverPrune) {
             self.desired.prune(&down.iter().copied().collect::<Vec<_>>());
         }
+        // A dead member can't release its claims. Its dots of desired children stay seen, or deleted children could return.
         let is_void = |writer| down.contains(&writer) && !cx.lacks(Rule::DownVoidsClaims);
         self.owned.forget_writers(&mut self.storage, is_void)
     }

@@ -172,6 +172,7 @@ impl Waiters {
         let waiters = self.for_run.get(key)?;
         let lookups = waiters.iter().filter_map(|request| self.lookups.get(request));
         match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now()) {
+            // A dependency is wanted at a higher level than its callers, so that they can't use up the reserve that it needs.
             Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
             _ => lookups.map(|it| u8::from(!it.is_wake_call || cx.lacks(Rule::CallersGoFirst))).max(),
         }
@@ -180,6 +181,7 @@ impl Waiters {
     /// Schedules the first reminder, if a call on this node waits for a child.
     pub(crate) fn begin_reminders(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
         let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now() + REMINDER_PAUSE_MIN);
+        // Children whose `init` calls this one may hold all start slots, so it must be able to start from the reserve.
         if !is_soon && self.level_of(cx, key).is_some() && !cx.lacks(Rule::CalledChildrenStart) {
             self.remind_after(cx, table, key, REMINDER_PAUSE_MIN);
         }
@@ -210,6 +212,7 @@ impl Waiters {
                 cx.send_scoped(to, table.scope(), ScopeMessage::Wanted(key.clone(), level));
             }
         }
+        // A long wait may mean that this node has missed the idle end of the version that it waits for.
         if reminder.pause >= DOUBT_PAUSE && !cx.lacks(Rule::CallersCheckTheirVersion) {
             send_version(cx, table, key);
         }

@@ -32,6 +32,7 @@ impl Outcomes {
 
     /// Drops the outcome of a child that has a newer version.
     pub(crate) fn forget(&mut self, rules: Rules, key: &ChildKey) {
+        // If the newer version is terminated, a watcher would otherwise get the outcome of the earlier one.
         if !rules.lacks(Rule::NewLifeEndsOutcome)
             && let Some((number, ..)) = self.kept.remove(key)
         {

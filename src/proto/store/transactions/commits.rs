@@ -73,6 +73,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// Returns the verdict on a commit, and whether it is new.
     fn apply(&mut self, commit @ Commit { save, exchange, .. }: &Commit) -> Result<(Saved, bool)> {
+        // A lower number means that a restore has undone a confirmed commit, whose effects are still in the run's state.
         let is_intact = |slot: &Slot| slot.number >= commit.confirmed;
         let slot = self.slot_for(save)?.filter(|it| is_intact(it) || self.rules.lacks(Rule::CommitsNoticeRestores));
         let Some(slot) = slot else {
@@ -88,6 +89,7 @@ impl<T: Tables> Transaction<'_, T> {
             return Ok((Saved::Busy, false));
         }
         let is_new = slot.number < save.number;
+        // A message can be missing after a restore or an operator's delete, and its effect must then not be saved.
         for id in exchange.changes.done.iter().filter(|_| is_new) {
             if self.tables.message(*id)?.is_none() && !self.rules.lacks(Rule::AcksNeedTheirMessage) {
                 return Ok((Saved::Superseded, false));
@@ -97,6 +99,7 @@ impl<T: Tables> Transaction<'_, T> {
         if !exchange.keeps_state {
             self.write_state(save)?;
         }
+        // A repeated commit would recreate messages that their receivers have consumed since.
         if is_new || self.rules.lacks(Rule::RepeatsChangeNoMessages) {
             self.change_messages(commit)?;
         }
@@ -110,6 +113,7 @@ impl<T: Tables> Transaction<'_, T> {
         let now = self.tables.now();
         exchange.changes.done.iter().try_for_each(|id| self.tables.set_message(*id, None))?;
         exchange.changes.cancels.iter().try_for_each(|name| self.cancel(&save.key, Some(name)).map(drop))?;
+        // An alarm that remained would start the deleted child again.
         if commit.deletes() {
             self.cancel(&save.key, None)?;
         }
@@ -118,6 +122,7 @@ impl<T: Tables> Transaction<'_, T> {
             let (next_at, error) = (retry_at(now, &row), Some(error.clone()));
             self.tables.set_message(*id, Some(&MessageRow { next_at, error, fetched: None, ..row }))?;
         }
+        // These messages never reached the handler. If their fetch counted, two moves would put them into backoff and reorder them.
         for id in exchange.returns.iter().filter(|_| !self.rules.lacks(Rule::StopsGiveBack)) {
             let row = self.tables.message(*id)?.filter(|row| row.fetched.is_some_and(|(token, _)| token == save.token));
             row.map(|row| self.tables.set_message(*id, Some(&given_back(row)))).transpose()?;
@@ -164,6 +169,7 @@ impl<T: Tables> Transaction<'_, T> {
                 (messages, has_more) = self.fetch((key, cursor), mark, held).map(|(rows, more)| (rows, Some(more)))?;
                 committed = self.renew_wake(commit, cursor)?;
             }
+            // The answer to the first fetch was lost. Fetching anew would count another attempt and reorder the messages.
             Some(_) => self.tables.queue(key, 0, &mut |row| {
                 messages.extend((row.fetched == Some(mark)).then_some(row));
                 true
@@ -185,6 +191,7 @@ impl<T: Tables> Transaction<'_, T> {
     ) -> Result<(Vec<MessageRow>, bool)> {
         let (now, rules) = (self.tables.now(), self.rules);
         let (mut rows, mut bytes, mut has_more) = (Vec::<MessageRow>::new(), 0, false);
+        // An attempt without a result may have ended its run, so that message must not take others down with it again.
         let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
         self.tables.queue(key, cursor, &mut |row| {
             if row.next_at > now && !(row.attempts == 0 && rules.lacks(Rule::OnlyDueAreFetched)) {
@@ -200,6 +207,7 @@ impl<T: Tables> Transaction<'_, T> {
         })?;
         for row in &mut rows {
             (row.attempts, row.fetched) = (row.attempts.saturating_add(1), Some(mark));
+            // The backoff begins now in case the message kills its process. A first attempt is exempt, or a move would reorder messages.
             if row.attempts > 1 || rules.lacks(Rule::FirstAttemptsKeepTheirPlace) {
                 row.next_at = retry_at(now, row);
             }
@@ -282,6 +290,7 @@ impl<T: Tables> Transaction<'_, T> {
             }
             true
         })?;
+        // The row is only postponed, because the answer to this poll or the wake call may be lost.
         for (key, wake) in &mut wakes {
             (wake.at, wake.polls) = (now + micros(WAKE.nth(wake.polls)), wake.polls.saturating_add(1));
             self.tables.set_wake(key, Some(&*wake).filter(|_| !self.rules.lacks(Rule::ClaimsOnlyPostpone)))?;

@@ -62,6 +62,7 @@ impl<T: Tables> Transaction<'_, T> {
                 _ => Some(row.spec.clone()),
             };
             let (Some(spec), sent) = (spec, row.sent.unwrap_or(now)) else { return Ok(Sent::Unknown) };
+            // The key may have been swept after the deadline, so a late copy would no longer be recognised as a repetition.
             if row.deadline.is_some_and(|deadline| deadline < sent) && !self.rules.lacks(Rule::LateSendsAreRefused) {
                 return Ok(Sent::Late);
             }
@@ -87,6 +88,7 @@ impl<T: Tables> Transaction<'_, T> {
         let mut moved = Moved { now, ..Moved::default() };
         for (number, row) in self.next_outside(0)? {
             self.tables.remove_outside(number)?;
+            // A sender repeats a message whose outcome is in doubt, and only the key keeps it from being delivered twice.
             if let Some(key) = row.key.as_ref().filter(|_| !self.rules.lacks(Rule::KeysStopRepeats)) {
                 let (sent, id) = (row.sent.unwrap_or(now), (row.to.clone(), RequestKey::of_message(key)));
                 let call = RecordedCall { digest: row.digest, reply: Bytes::copy_from_slice(row.name.as_bytes()) };

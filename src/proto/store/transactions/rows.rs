@@ -86,6 +86,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// W6: drops the tables of a child whose state is deleted.
     pub(super) fn drop_with_state(&mut self, of: &ChildKey) -> Result<()> {
+        // The next child with this id would otherwise inherit the rows.
         if self.rules.lacks(Rule::DeletesDropTables) { Ok(()) } else { self.tables.drop_tables(of, None) }
     }
 
@@ -97,6 +98,7 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// W4: whether the run has the token, and the store has all that it has confirmed to the run.
     fn is_current(&mut self, RowRead { key, token, confirmed, .. }: &RowRead) -> Result<bool> {
+        // Otherwise a replaced run would mix its state with newer rows, or a run after a restore with older ones.
         Ok(self.tables.slot(key)?.is_some_and(|slot| {
             (slot.token == *token || self.rules.lacks(Rule::ReadsAreFenced))
                 && (slot.number >= *confirmed || self.rules.lacks(Rule::ReadsNoticeRestores))

@@ -79,6 +79,7 @@ impl Runner<'_> {
         } else {
             self.stop_to_save(cx, key, reason)
         }
+        // The Free follows when the run has ended, or the next run would overlap one that is still stopping.
         if cx.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
     }
 
@@ -117,6 +118,7 @@ impl Runner<'_> {
         let has_won = other.is_some_and(|other| {
             other.over == Some(asker.asked) || (other.birth, other.dot) > (asker.birth, asker.asked)
         });
+        // An asker that is told `Gone` drops its version at once. If the winner's node then crashed, both versions would be lost.
         let fate = match is_over {
             false => Fate::Fine,
             true if has_won && !cx.lacks(Rule::ReplacedIsNotGone) => Fate::Replaced,

@@ -72,6 +72,7 @@ pub(in super::super) fn shrink<T>(queue: &mut VecDeque<T>) {
 }
 
 fn asking_max(cx: &Context) -> usize {
+    // An overloaded node would otherwise send Asks faster than it reads the answers, and start few children.
     let stretch = if cx.lacks(Rule::LatenessThinsAsks) { 1 } else { cx.membership().stretch() as usize };
     (ASKING_MAX / (stretch * stretch)).max(ASKING_MIN)
 }
@@ -170,6 +171,7 @@ impl Permissions<'_> {
         }
         self.update_parking(cx, key);
         let Some(sender) = self.table.up_elsewhere(key) else { return false };
+        // Each child that waits for the link would otherwise cost about ten Asks a second.
         let is_parked = self.states.senders().add(cx.now(), key, sender);
         if is_parked {
             self.suspend_round(cx, key);

@@ -145,6 +145,7 @@ impl Runner<'_> {
         let Some(round) = self.table.any_round_mut(key) else { return };
         round.are_claimers_asked = false;
         let attempt = round.attempt;
+        // An Ask or its answer may be lost, and without a retry the child would never start.
         let needs_timer = !cx.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.has_timer, true);
         if matches!(round.slot, Slot::Taken { since } if attempt > since + COUNTED_ATTEMPTS_MAX) {
             self.permissions().return_slot(cx, key);
@@ -166,6 +167,7 @@ impl Runner<'_> {
         }
         cx.count().frees_expired += round.expire_frees(cx.now()) as u64;
         let (has_slot, active) = (round.slot.was_granted(), cx.membership().active());
+        // Every active member counts, because even one that drains or runs other kinds may still run the child.
         let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
         if cx.lacks(Rule::AskAll) {
             silent.retain(|instance| self.roster.may_own(self.table, key, *instance));
@@ -219,6 +221,7 @@ impl Runner<'_> {
     /// Removes the claim of a member that has answered Free.
     fn void_claim(&mut self, cx: &mut Context, key: &ChildKey, member: InstanceId) {
         let live = self.table.claim(key, member).filter(|record| record.value.claim().is_some_and(|it| it.is_live()));
+        // The release of the claim may have been lost, and a stale claim must not hold up the child.
         let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.lacks(Rule::ClaimsAreHints)) else { return };
         if let Some(round) = self.table.any_round_mut(key) {
             round.predecessor = Some(member);
@@ -355,13 +358,16 @@ impl Permissions<'_> {
 
     /// Adds a Free to its round. Returns `false` if the round is over or the answer has expired.
     fn add_free(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) -> bool {
+        // A Free from an earlier round says nothing about a run that has started since.
         let is_bound = !cx.lacks(Rule::AnswersBoundToRound);
         let round = self.table.any_round_mut(&answer.key).filter(|round| !is_bound || round.number == answer.round);
         let Some(round) = round else { return false };
         let Some(sent) = round.sent_at(answer.attempt).or((!is_bound).then_some(cx.now())) else { return false };
+        // A Free expires before this node can be declared down, so that it can't permit a child that others have taken over.
         let expires = !cx.lacks(Rule::FreeExpires);
         let until = if expires { sent + cx.config().profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
         let is_late = until <= cx.now();
+        // A late answer is measured too, or Asks would be repeated faster than the members can answer them.
         if !is_late || !cx.lacks(Rule::LateAnswersTeach) {
             cx.note_round_trip(sent);
         }

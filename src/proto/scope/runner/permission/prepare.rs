@@ -88,6 +88,8 @@ impl Runner<'_> {
         // A child that will wait for its node is only stopped there.
         let replaces_run = from.is_some() && self.owners().awaited_after(cx.now(), key, from).is_none();
         let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
+        // Both preparations precede the Asks, which stop the old run. The child then stays up during its `init`,
+        // and is not stopped for a node that can't decode its arguments.
         if replaces_run && !cx.lacks(Rule::InitFirst) {
             self.state.preparations.set(key, version, Stage::Queued);
             self.state.preparations.queue.push_back(key.clone());

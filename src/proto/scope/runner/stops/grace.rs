@@ -71,6 +71,7 @@ impl Runner<'_> {
         self.state.graces.has_timer = false;
         let patience = cx.config().profile.ask_ttl() * ASKS_MISSED_MAX;
         for (run, wait) in Vec::from_iter(self.state.graces.waits.iter().map(|(run, wait)| (*run, *wait))) {
+            // A run begins no attempts during its grace period, so its tasks would be stuck if the owner has stopped asking.
             let is_unwanted = matches!(wait.purpose, Purpose::Move(asked) if cx.now().since(asked) >= patience);
             if is_unwanted && !cx.is_draining() && !cx.lacks(Rule::UnwantedGracesEnd) {
                 self.state.graces.waits.remove(&run);

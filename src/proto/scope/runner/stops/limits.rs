@@ -135,6 +135,7 @@ impl Runner<'_> {
     /// Frees the room of a child that has begun to back off.
     pub(in super::super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
         let run = self.table.run_mut(key).filter(|run| run.room().is_some());
+        // Children that back off could otherwise fill the limit, and calls to healthy ones would time out.
         let Some(run) = run.filter(|_| !cx.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
         let kind = run.spec().kind.clone();
         run.set_room(None);
@@ -146,6 +147,7 @@ impl Runner<'_> {
     pub(in super::super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run(key).filter(|run| run.lacks_room()) else { return };
         let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 0);
+        // Higher levels may exceed the limit, or children that call each other could take all room and never become idle.
         let level = level.map(|level| if cx.lacks(Rule::AwaitedStartsExceedLimit) { 1 } else { level });
         if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec().kind)) {
             limit.awaited.insert((Reverse(level), run.started(), key.clone()));

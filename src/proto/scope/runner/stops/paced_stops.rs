@@ -207,6 +207,7 @@ impl Stops<'_> {
 
     fn is_turn(&mut self, cx: &Context, purpose: Purpose) -> bool {
         let rule = if let Purpose::Idle(_) = purpose { Rule::IdleStopsAwaitStore } else { Rule::MovesAwaitStore };
+        // Without the window, thousands of children could be down while their saves queue.
         (!self.state.paced_stops.window.is_full() || cx.lacks(Rule::SavingStopsArePaced)) && self.can_save(cx, rule)
     }
 

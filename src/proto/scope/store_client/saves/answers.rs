@@ -37,6 +37,7 @@ impl Saves {
         let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
             forgetting.into_iter().for_each(|(key, token)| _ = self.unused.entry(key).or_insert(token));
+            // The store may have committed the batch although the request failed, so its saves are in doubt from now on.
             for pending in batch.into_iter().rev() {
                 let stuck_since = pending.stuck_since.or(Some(sent));
                 self.queue_of(&pending).push_front(Pending { is_in_doubt: true, stuck_since, ..pending });

@@ -82,6 +82,7 @@ impl WakeCalls {
 
     /// Returns how many more wake calls a group may open.
     pub(super) fn room(&self, cx: &Context, group: &WakeGroup) -> usize {
+        // Without a bound, a backlog of messages would flood the cluster with wake calls.
         let taken = self.groups.get(group).filter(|_| !cx.lacks(Rule::KnocksAreBounded)).map_or(0, |it| it.taken);
         limit(group).saturating_sub(taken)
     }

@@ -60,6 +60,7 @@ impl Runner<'_> {
         let (run, shutdown, is_up) = (run.id(), run.spec().shutdown, !run.phase().is_waiting());
         self.stop_run(cx, key, reason);
         let Some(store) = self.store.as_mut().filter(|_| is_up && shutdown != Shutdown::Brutal) else { return };
+        // If the database fails just after the stop signal, the state would be lost when the shutdown timeout expires.
         let is_patient = !self.state.paced_stops.is_forced && !cx.lacks(Rule::StopsAwaitSaves);
         let timeout = if let Shutdown::Timeout(timeout) = shutdown { Some((timeout, timeout)) } else { None };
         let (since, is_saving, is_unsaved, is_published) = (cx.now(), false, false, false);
