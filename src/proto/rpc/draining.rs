@@ -1,5 +1,5 @@
 //! How connections end. A planned close drains the connection: no new requests are sent, and those in flight can run until their own
-//! timeouts. Connections to a member that was declared down are closed at once.
+//! timeouts. Connections that this node has dialled to a member that was declared down are closed at once.
 
 use std::time::Duration;
 
