@@ -18,7 +18,7 @@ spec:
         app: jobs
     spec:
       # Must exceed HAULOUT_LEAVE_TIMEOUT plus the time that the remaining jobs take to stop.
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 40
       securityContext:
         runAsNonRoot: true
         runAsUser: 65534

@@ -4,6 +4,7 @@ mod tests;
 mod web;
 
 use std::env;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use haulout::{BoxError, Config, Node, Store};
@@ -11,8 +12,12 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
+async fn main() -> ExitCode {
     tracing_subscriber::fmt().init();
+    run().await.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+async fn run() -> Result<(), BoxError> {
     let mut terminate = signal(SignalKind::terminate())?;
     let config = Config::from_env()?;
     let port = env::var("PORT").map_or(Ok(8080), |port| port.parse())?;

@@ -109,7 +109,12 @@ impl Auth {
     /// Reports refused input to the log and the scopes, at a limited rate.
     pub(crate) fn report_refusal(&mut self, cx: &mut Context, from: SocketAddr, reason: RefusalReason) {
         let Some(count) = self.refusals.note(cx.now(), reason) else { return };
-        line!(NET, [from, reason, count], warn!(%from, %reason, count, "input was refused; see the reason"));
+        if reason == RefusalReason::Unproven {
+            // In every join, a datagram of the new node can arrive before its proof.
+            line!(NET, [from, reason, count], debug!(%from, %reason, count, "input was refused"));
+        } else {
+            line!(NET, [from, reason, count], warn!(%from, %reason, count, "input was refused; see the reason"));
+        }
         cx.notify_scopes(&Event::InputRefused { reason, count, from });
     }
 }
