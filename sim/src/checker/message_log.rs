@@ -166,6 +166,8 @@ pub(crate) struct MessageLog {
     pub(crate) late_loads: Vec<u64>,
     /// When an operator has deleted the messages to a child.
     pub(crate) deletions: Vec<(Time, ChildId)>,
+    /// When one has retried them.
+    pub(crate) retries: Vec<(Time, ChildId)>,
     pub(crate) wake_calls: Vec<WakeCall>,
     /// Each wake call that has arrived from another node, and whether the process knew durable messages.
     pub(crate) wake_calls_received: Vec<(Time, NodeIdx, bool)>,

@@ -214,8 +214,10 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
     let (lives, mut receivers) = (&evidence.view.cluster.history().lives, BTreeSet::new());
     for (index, sent) in log.sent.iter().enumerate().filter(|(_, sent)| receivers.insert(&sent.to)) {
         let (Some(spec), Some(fetch)) = (&sent.spec, sent.fate.fetches.first()) else { continue };
-        let due = sent.at + sent.delay;
         let woken = woken.get(&sent.to).map_or(fetch.at, |at| fetch.at.min(*at));
+        // A retry moves the wake time behind the cursors, where only the next sweep finds it.
+        let retries = log.retries.iter().filter(|(at, to)| *to == sent.to && *at < woken);
+        let due = retries.map(|(at, _)| *at).fold(sent.at + sent.delay, Time::max);
         let is_excused = due + WAKE_CALL_WITHIN >= calm_until
             || lives.iter().any(|life| life.to.is_some_and(|to| (sent.at..woken + LEAVE_MAX).contains(&to)))
             || store.clock_steps_back.iter().any(|step| *step <= woken)

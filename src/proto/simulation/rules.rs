@@ -393,6 +393,8 @@ pub enum Rule {
     FailedChildrenTakeNoRoom,
     /// A new child does not inherit the room that the takeover of an earlier one with its id was given.
     RoomIsNotInherited,
+    /// A restart that has waited for room or for the store asks for permission if another node has run the child meanwhile.
+    OvertakenRestartsAsk,
     /// A child that another child waits for may start beyond `on_demand_max`.
     AwaitedStartsExceedLimit,
 

@@ -198,6 +198,8 @@ impl Cluster {
         let edit = edit(rows.filter(|row| row.to.id() == to).map(|row| row.id).collect());
         if matches!(&edit, Edit::Delete(ids) if !ids.is_empty()) {
             self.messages.deletions.push((self.now, to.clone()));
+        } else if matches!(&edit, Edit::Retry(ids) if !ids.is_empty()) {
+            self.messages.retries.push((self.now, to.clone()));
         }
         self.execute_for_operator(&Operation::EditMessages(edit));
     }

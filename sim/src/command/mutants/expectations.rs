@@ -175,6 +175,10 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::SurvivorHasNewestState, include_str!("../../../regressions/state-of-a-run-that-outlives-a-duplicate.toml")),
     (Rule::DeletesEndLaterRuns, include_str!("../../../regressions/on-demand-call-during-a-delete.toml")),
     (Rule::RepeatedFetchesAreEqual, include_str!("../../../regressions/message-fetch-is-repeated.toml")),
+    (
+        Rule::OvertakenRestartsAsk,
+        include_str!("../../../regressions/restart-waits-while-the-child-runs-elsewhere.toml"),
+    ),
     (Rule::RoomIsNotInherited, include_str!("../../../regressions/on-demand-takeover-finds-a-new-child.toml")),
     (Rule::UncalledRunsFetch, include_str!("../../../regressions/message-to-a-child-that-starts-slowly.toml")),
     (Rule::CommitsNoticeRestores, include_str!("../../../regressions/message-is-lost-in-a-restore.toml")),

@@ -214,6 +214,7 @@ const ON_DEMAND: &[Rule] = &[
     Rule::FailedChildrenTakeNoRoom,
     Rule::AwaitedStartsExceedLimit,
     Rule::RoomIsNotInherited,
+    Rule::OvertakenRestartsAsk,
     Rule::KindsDoNotMix,
     Rule::DeletesEndLaterRuns,
     Rule::LeaveDrainsCalls,

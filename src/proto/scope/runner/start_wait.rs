@@ -3,10 +3,10 @@
 //! The permission expires with the answers that gave it. After a longer wait the start asks again, and keeps what it has waited for.
 
 use super::{Claims, Permissions, Runner};
-use crate::proto::Time;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Phase, Run, StartWait, Wait, WaitingFor};
+use crate::proto::{Rule, Time};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
@@ -19,8 +19,13 @@ impl Runner<'_> {
 
     /// Begins a new round for a start whose permission has expired. Returns whether it has.
     pub(super) fn renews_permission(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let until = self.table.run(key).and_then(|run| Some(run.start_wait()?.permission.as_ref()?.until));
-        let is_expired = until.is_some_and(|until| until <= cx.now()) && self.table.record(key).is_some();
+        let has_expired = |wait: &StartWait| match &wait.permission {
+            Some(permission) => permission.until <= cx.now(),
+            // A restart in place needs none, unless another node has run the child meanwhile: a third may be running it now.
+            None => wait.previous.is_some() && !cx.lacks(Rule::OvertakenRestartsAsk),
+        };
+        let is_expired =
+            self.table.run(key).and_then(Run::start_wait).is_some_and(has_expired) && self.table.record(key).is_some();
         if is_expired {
             let run = self.table.take_run(key, cx.budget_mut());
             self.begin_round_for(cx, key, run);
