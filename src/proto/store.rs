@@ -395,12 +395,21 @@ pub struct Row {
 pub struct Change {
     /// The child.
     pub key: ChildKey,
-    /// Versions that the node has seen and does not hold.
+    /// Versions that the node has seen and does not hold. They are ignored if the child's row has a version that the change does not name,
+    /// and so keeps `record` out.
     pub removed: SmallVec<[Dot; 1]>,
     /// The version that it holds. It is stored only if the child then has no row and the store has not seen the version.
     pub record: Option<Record<Desired>>,
     /// D4: whether the node is to become the [runner](Row::runner) of that version, unless another one is.
     pub runs_here: bool,
+}
+
+impl Change {
+    /// D1: whether the change has a record, and the child's row has a version that is neither that one nor removed.
+    pub(crate) fn is_refused_by(&self, row: Option<&Row>) -> bool {
+        let both = self.record.as_ref().zip(row);
+        both.is_some_and(|(new, row)| row.record.dot != new.dot && !self.removed.contains(&row.record.dot))
+    }
 }
 
 /// A child about which the store and the node disagree.

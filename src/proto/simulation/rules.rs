@@ -425,6 +425,8 @@ pub enum Rule {
 
     /// The store remembers a removed version that it never held.
     StoreRemembersRemovals,
+    /// The store remembers no removal of a change whose record another row keeps out.
+    RefusedChangesRemoveNothing,
     /// A command reads its child from the store before it is decided.
     CommandsReadFirst,
     /// A command is answered, and a completion reported, only after the store has committed the change.

@@ -208,7 +208,13 @@ impl<T: Tables> Transaction<'_, T> {
         let mut header = self.tables.header()?;
         header.top = header.top.max(top);
         let mut removed = Seen::default();
-        changes.iter().flat_map(|change| &change.removed).for_each(|dot| _ = removed.insert(*dot));
+        for change in changes.iter().filter(|change| !change.removed.is_empty()) {
+            // A version that is removed without its successor would look like a terminated child.
+            let is_refused = change.is_refused_by(self.tables.row(&change.key)?.as_ref());
+            if !is_refused || self.rules.lacks(Rule::RefusedChangesRemoveNothing) {
+                change.removed.iter().for_each(|dot| _ = removed.insert(*dot));
+            }
+        }
         // Even a version that the store never held is remembered, or a late write would bring the child back.
         if !self.rules.lacks(Rule::StoreRemembersRemovals) {
             self.tables.add_seen(&removed)?;

@@ -18,7 +18,7 @@ use crate::error::StoreError;
 pub(super) const VERSION: u32 = 1;
 
 /// The number of the last addition that this release knows.
-pub(super) const ADDITIONS: u32 = 4;
+pub(super) const ADDITIONS: u32 = 5;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -52,6 +52,7 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
         include_str!("postgres/sql/actors/outside-messages.sql"),
         include_str!("postgres/sql/actors/operators.sql")
     ),
+    include_str!("postgres/sql/children/updates.sql"),
 ];
 
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.

@@ -161,10 +161,12 @@ impl Cluster {
                 for change in changes {
                     let versions = self.stores.log.versions.entry((scope, change.key.id().clone())).or_default();
                     versions.extend(change.record.clone().filter(|new| versions.iter().all(|it| it.dot != new.dot)));
-                    change
-                        .removed
-                        .iter()
-                        .for_each(|dot| _ = self.stores.log.removals.entry((scope, *dot)).or_insert(now));
+                    // An update that another row has kept out has not taken effect, and its node has yet to repeat it.
+                    let stored = self.tables(id, scope).rows.get(&change.key).map(|row| row.record.dot);
+                    if change.record.as_ref().zip(stored).is_none_or(|(new, stored)| new.dot == stored) {
+                        let removals = &mut self.stores.log.removals;
+                        change.removed.iter().for_each(|dot| _ = removals.entry((scope, *dot)).or_insert(now));
+                    }
                     self.note_row(id, scope, &change.key);
                 }
             }

@@ -162,6 +162,7 @@ const SWARM: &[Rule] = &[
 /// Rules that have an effect only with a store.
 const STORE: &[Rule] = &[
     Rule::StoreRemembersRemovals,
+    Rule::RefusedChangesRemoveNothing,
     Rule::CommandsReadFirst,
     Rule::RepliesAwaitCommit,
     Rule::TemporaryRunsAreRecorded,

@@ -22,6 +22,29 @@ fn a_late_write_does_not_resurrect_a_child() {
     });
 }
 
+/// Goal: updates never remove a child. Method: b's update of the second version reaches the store while that still has the first.
+#[test]
+fn an_update_that_is_refused_does_not_end_the_version_before_it() {
+    needs(Rule::RefusedChangesRemoveNothing, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        treat_writes(&mut cluster, A, Treatment::Hold);
+        let start = cluster.start(A, spec("x", "first"));
+        cluster.run_for(SOON / 10);
+        let _ = cluster.update(A, spec("x", "second"));
+        cluster.run_for(SOON / 10);
+        cluster.cut(A, B);
+        treat_writes(&mut cluster, B, Treatment::Hold);
+        let _ = cluster.update(B, spec("x", "third"));
+        cluster.run_for(SOON / 10);
+        treat_writes(&mut cluster, B, Treatment::Drop);
+        cluster.release_store_messages();
+        accepted(&mut cluster, start);
+        cluster.run_for(SOON / 10);
+        cold_start(&mut cluster);
+        holds(&cluster, "commands-are-durable")
+    });
+}
+
 /// Goal: a terminate ends a child that its node has not heard of. Method: start and terminate on two sides of a partition.
 #[test]
 fn a_command_sees_what_was_acknowledged_elsewhere() {

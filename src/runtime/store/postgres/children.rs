@@ -1,4 +1,4 @@
-//! The operations on durable children. Their SQL is in `sql/children/versions.sql` and `sql/states/with-kinds.sql`.
+//! The operations on durable children. Their SQL is in `sql/children/` and `sql/states/with-kinds.sql`.
 
 use super::errors::classify;
 use super::install::{Addition, select};
@@ -68,7 +68,14 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
     let removals: [&dyn Parameter; 4] = [&ordered(top), &removed_ids, &removed.0, &removed.1];
     let rows: [&dyn Parameter; 10] =
         [&ids, &dot.0, &dot.1, &births, &over.0, &over.1, &runs, &runners, &hashes, &specs];
-    let result = caller.call_one("write_children", &[&removals[..], &rows].concat()).await?;
+    let arguments = [&removals[..], &rows].concat();
+    let plain = caller.call_one("write_children", &arguments);
+    // The two functions differ only for a change that both removes and stores.
+    let result = if changes.iter().any(|change| change.record.is_some() && !change.removed.is_empty()) {
+        caller.by_addition(Addition::Updates, caller.call_one("update_children", &arguments), plain).await?
+    } else {
+        plain.await?
+    };
     let at = |position: i64| changes.get(usize::try_from(position).ok()?.checked_sub(1)?);
     let differing: Option<Vec<&Change>> = get::<Vec<i64>>(&result, 1)?.into_iter().map(at).collect();
     match &differing.ok_or_else(malformed)?[..] {

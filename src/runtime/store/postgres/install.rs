@@ -32,6 +32,7 @@ pub(super) enum Addition {
     Messages = 2,
     Cursors = 3,
     Rows = 4,
+    Updates = 5,
 }
 
 impl Schema {

@@ -19,9 +19,9 @@ use crate::runtime::store::{ScopeName, columns, invalid, schema};
 /// The migration at index `n` leads from version `n` to the next.
 const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("sql/core.sql")];
 
-/// The addition at index `n` has the number `n + 1`. The third has only functions, which SQLite does not need.
+/// The addition at index `n` has the number `n + 1`. The third and fifth have only functions, which SQLite does not need.
 const ADDITIONS: [&str; schema::ADDITIONS as usize] =
-    [include_str!("sql/state-kinds.sql"), include_str!("sql/messages.sql"), "", include_str!("sql/actors.sql")];
+    [include_str!("sql/state-kinds.sql"), include_str!("sql/messages.sql"), "", include_str!("sql/actors.sql"), ""];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";

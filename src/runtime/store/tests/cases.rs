@@ -7,13 +7,16 @@ use tokio::task::JoinSet;
 
 use super::support::*;
 use crate::error::{LoadError, StoreError};
-use crate::proto::store::{Answer, Grant, LISTED_MAX, Loaded, Operation, Renewal, SAVED_BYTES_MAX, Save, Saved};
+use crate::proto::store::{
+    Answer, Change, Grant, LISTED_MAX, Loaded, Operation, Renewal, SAVED_BYTES_MAX, Save, Saved,
+};
 use crate::runtime::codec::values;
 use crate::runtime::store::{DeleteStateError, Store};
 
 super::for_each_back_end!(
     the_largest_state_is_saved_and_fills_an_answer,
     full_batches_are_stored_and_listed_in_pages,
+    an_update_that_overtakes_another_does_not_remove_the_child,
     simultaneous_first_connections_get_one_store,
     concurrent_sessions_never_share_a_lock,
     concurrent_runs_lose_no_acknowledged_save,
@@ -65,6 +68,18 @@ async fn full_batches_are_stored_and_listed_in_pages(place: Place) {
         listed.extend(page);
     }
     assert!(listed.iter().map(|state| state.bytes()).eq(ids.iter().map(String::as_bytes)));
+}
+
+async fn an_update_that_overtakes_another_does_not_remove_the_child(place: Place) {
+    let scope = place.connect().await;
+    let update = |old, new| write(vec![Change { removed: [dot(1, old)].into(), ..start("a", dot(1, new)) }]);
+    for (operation, stored) in
+        [(write(vec![start("a", dot(1, 1))]), 1), (update(2, 3), 1), (update(1, 2), 2), (update(2, 3), 3)]
+    {
+        scope.run(operation).await.unwrap();
+        let rows = scope.snapshot().await.rows.unwrap();
+        assert_eq!(Vec::from_iter(rows.iter().map(|(_, row)| row.record.dot)), [dot(1, stored)]);
+    }
 }
 
 async fn simultaneous_first_connections_get_one_store(place: Place) {

@@ -30,7 +30,7 @@ async fn answers_equal_those_of_the_store_in_memory(place: Place) {
     ["OtherKind", "kinds: [Some"].iter().for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
 }
 
-/// Goal: without the additions, only the kinds are missing.
+/// Goal: without the additions, only the kinds and the rule for refused changes are missing.
 async fn answers_are_equal_without_the_additions(place: Place) {
     let store = place.connect_without_additions().await.store;
     place.hiding_additions(compare(None, Some(&store))).await;
@@ -57,8 +57,13 @@ async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
         for step in 0..330 {
             let (cluster, name) = (if generator.below(5) == 0 { "other\0" } else { "shop" }, format!("seed '{seed}"));
             let id = ScopeId::of(&format!("{cluster}/{name}"));
-            let operation = generator.operation(memory.scope(id));
+            let mut operation = generator.operation(memory.scope(id));
             let without = without.filter(|_| with.is_none() || generator.below(4) == 0);
+            if let (Some(_), Operation::Write { changes, .. }) = (without, &mut operation) {
+                // Without its addition, PostgreSQL remembers these removals.
+                let rows = &memory.scope(id).rows;
+                changes.iter_mut().filter(|it| it.is_refused_by(rows.get(&it.key))).for_each(|it| it.removed.clear());
+            }
             let hidden = without.map(|_| std::mem::take(&mut memory.scope(id).kinds));
             let expected = describe(memory.execute(id, (0, Rules::default()), &operation));
             if let Some(kinds) = hidden {
