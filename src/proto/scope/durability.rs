@@ -21,7 +21,7 @@ use super::waiters::Waiters;
 use crate::error::StoreError;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::store::{Answer, StoreSetup};
-use crate::proto::{Time, Wakeup};
+use crate::proto::{Rule, Time, Wakeup};
 
 mod applies;
 mod backfill;
@@ -118,16 +118,18 @@ impl Durability<'_> {
     }
 
     /// Moves this node's own changes of records into the journal.
-    fn note_changes(&mut self) {
+    fn note_changes(&mut self, cx: &Context) {
         for (key, replaced) in self.table.take_changes() {
-            self.store.journal.mark(&key, replaced);
+            // Another node may remove the new version before it is sent, while a write of that node with it is still on its way.
+            let written = self.held(&key).filter(|_| !cx.lacks(Rule::WrittenVersionsAreJournaled));
+            self.store.journal.mark(&key, replaced.into_iter().chain(written));
         }
     }
 
     /// Acts on what the last input has changed. The caller reconciles afterwards.
     pub(crate) fn advance(&mut self, cx: &mut Context) {
         self.check_lease(cx);
-        self.note_changes();
+        self.note_changes(cx);
         self.take_commands(cx);
         self.advance_applies(cx);
         self.advance_backfill(cx);
@@ -146,7 +148,7 @@ impl Durability<'_> {
     /// Handles the result of a request. One that has timed out before is ignored, unless it is a renewal.
     pub(crate) fn handle_result(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) {
         self.check_lease(cx);
-        self.note_changes();
+        self.note_changes(cx);
         if self.store.lease.channel.awaits(ticket) && !self.state.status.knows_id() {
             self.handle_identity(cx, result);
         } else if self.store.lease.channel.awaits(ticket) {

@@ -427,6 +427,8 @@ pub enum Rule {
     StoreRemembersRemovals,
     /// The store remembers no removal of a change whose record another row keeps out.
     RefusedChangesRemoveNothing,
+    /// A node tells the store of each version that it writes, even if another node has removed it by then.
+    WrittenVersionsAreJournaled,
     /// A command reads its child from the store before it is decided.
     CommandsReadFirst,
     /// A command is answered, and a completion reported, only after the store has committed the change.

@@ -149,6 +149,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::ExpiryCountsFromArrival, include_str!("../../../regressions/store-request-late-before-a-pause.toml")),
     (Rule::ExpirySkipsPauses, include_str!("../../../regressions/store-clock-of-another-node-jumps.toml")),
     (Rule::RefusedChangesRemoveNothing, include_str!("../../../regressions/store-updates-overtake-each-other.toml")),
+    (Rule::WrittenVersionsAreJournaled, include_str!("../../../regressions/store-terminate-overtakes-an-update.toml")),
     (Rule::RenewalsAreOrdered, include_str!("../../../regressions/store-renewal-is-replayed.toml")),
     (Rule::ReleaseAwaitsCommit, include_str!("../../../regressions/store-job-ends-while-writes-fail.toml")),
     (Rule::LoadRespectsLock, include_str!("../../../regressions/store-ordinary-version-loads.toml")),

@@ -163,6 +163,7 @@ const SWARM: &[Rule] = &[
 const STORE: &[Rule] = &[
     Rule::StoreRemembersRemovals,
     Rule::RefusedChangesRemoveNothing,
+    Rule::WrittenVersionsAreJournaled,
     Rule::CommandsReadFirst,
     Rule::RepliesAwaitCommit,
     Rule::TemporaryRunsAreRecorded,

@@ -45,6 +45,29 @@ fn an_update_that_is_refused_does_not_end_the_version_before_it() {
     });
 }
 
+/// Goal: "not found" is final. Method: b terminates a version before a has sent it, and b's own write of that version arrives last.
+#[test]
+fn a_version_that_ends_before_it_is_sent_does_not_come_back() {
+    needs(Rule::WrittenVersionsAreJournaled, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        treat_writes(&mut cluster, A, Treatment::Drop);
+        let _ = cluster.start(A, spec("blocks-the-journal", ""));
+        cluster.run_for(SOON / 10);
+        treat_writes(&mut cluster, B, Treatment::Hold);
+        let start = cluster.start(A, spec("x", ""));
+        cluster.run_for(SOON / 10);
+        let _ = cluster.start(B, spec("x", "finds the first"));
+        cluster.run_for(SOON / 10);
+        let _ = cluster.terminate(B, "x");
+        accepted(&mut cluster, start);
+        cluster.run_for(SOON / 10);
+        let terminate = cluster.terminate(A, "x");
+        cluster.wait(terminate);
+        cold_start(&mut cluster);
+        holds(&cluster, "commands-are-durable")
+    });
+}
+
 /// Goal: a terminate ends a child that its node has not heard of. Method: start and terminate on two sides of a partition.
 #[test]
 fn a_command_sees_what_was_acknowledged_elsewhere() {

@@ -65,7 +65,7 @@ impl Durability<'_> {
     /// Takes the steps that are possible now. Returns the apply unless it has ended.
     fn advance_apply(&mut self, cx: &mut Context, mut apply: Apply) -> Option<Apply> {
         loop {
-            self.note_changes();
+            self.note_changes(cx);
             let (comparisons, journal) = (&mut self.state.comparisons, &self.store.journal);
             apply.step = match apply.step {
                 Step::Read(comparison, command) if comparisons.has_finished(comparison) => {

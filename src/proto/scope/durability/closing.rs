@@ -41,7 +41,7 @@ impl Closing {
 impl Durability<'_> {
     /// Takes the next steps, and returns whether the node should wait for more. Progress extends the wait up to `deadline`.
     pub(crate) fn finish(&mut self, cx: &mut Context, deadline: Time) -> bool {
-        self.note_changes();
+        self.note_changes(cx);
         let progress = self.last_progress(cx.now());
         let (store, state) = (&*self.store, &mut *self.state);
         let new = Closing { began: cx.now(), until: cx.now() + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };

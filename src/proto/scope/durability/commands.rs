@@ -282,7 +282,7 @@ impl Durability<'_> {
 
     /// Takes the replies to subcommands and the reports of completions, and holds them if the store lacks their child.
     pub(super) fn collect_replies(&mut self, cx: &mut Context) {
-        self.note_changes();
+        self.note_changes(cx);
         let (commands, journal) = (&mut self.state.commands, &self.store.journal);
         // A full stop before the commit would lose a child that was reported as started, or bring back one that has ended.
         let must_wait = |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.lacks(Rule::RepliesAwaitCommit);

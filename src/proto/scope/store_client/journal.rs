@@ -55,7 +55,7 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Queues a child, with versions that this node has replaced or removed.
+    /// Queues a child, with versions that this node has written, replaced or removed.
     pub(crate) fn mark(&mut self, key: &ChildKey, versions: impl IntoIterator<Item = Dot>) {
         self.serial += 1;
         self.insert(key, self.serial, versions);
