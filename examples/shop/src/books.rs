@@ -1,7 +1,7 @@
 //! The shop's books: a line for each payment, and their sum.
 
-use haulout::actor::{Actor, ActorContext, Handle, Table};
 use haulout::BoxError;
+use haulout::actor::{Actor, ActorContext, Handle, Table};
 use serde::{Deserialize, Serialize};
 
 const LINES: Table<u64, Book> = Table::new("lines");

@@ -1,7 +1,7 @@
 //! An order. It reserves its items, charges for them, and waits for the payment. If the charge fails, it releases them.
 
-use haulout::actor::{Actor, ActorContext, Background, Finish, Handle, Table, Task, TaskContext, TaskError};
 use haulout::BoxError;
+use haulout::actor::{Actor, ActorContext, Background, Finish, Handle, Table, Task, TaskContext, TaskError};
 use serde::{Deserialize, Serialize};
 
 use crate::books::{Book, Books};

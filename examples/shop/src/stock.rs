@@ -1,7 +1,7 @@
 //! The stock of one item.
 
-use haulout::actor::{Actor, ActorContext, Handle};
 use haulout::BoxError;
+use haulout::actor::{Actor, ActorContext, Handle};
 use serde::{Deserialize, Serialize};
 
 use crate::order::{Order, Reserved};
