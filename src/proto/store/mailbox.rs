@@ -289,6 +289,8 @@ impl Mailbox {
         if deletes || !cancels.is_empty() {
             let is_cancelled = |held: &Held| held.alarm.as_ref().is_some_and(|name| deletes || cancels.contains(name));
             self.held.retain(|id, held| !is_cancelled(held) || fetched.is_none() && !queued.contains(id));
+            // Only an empty queue permits a fetch, so cancelled alarms must not stay in it.
+            self.queue.retain(|row| self.held.contains_key(&row.id) || self.rules.lacks(Rule::CancelsReachFetched));
         }
         let Some(Fetched { messages, has_more, cursor }) = fetched else {
             return (self.has_more, self.cursor.0) = (false, 0);
@@ -301,5 +303,35 @@ impl Mailbox {
             self.queue.push_back(row);
         }
         self.stop.into_iter().for_each(|stop| self.stop(stop));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::crdt::ChildKey;
+    use crate::proto::store::messages::Content;
+
+    /// Goal: a cancelled alarm does not keep a run from fetching. Method: a commit cancels the only fetched message before the child has
+    /// taken it, and a wake call arrives meanwhile.
+    #[test]
+    fn a_wake_call_is_followed_after_a_fetched_alarm_was_cancelled() {
+        let mut mailbox = Mailbox { is_loaded: true, is_woken: true, ..Mailbox::default() };
+        let content = Content { alarm: Some("reminder".into()), name: "Remind".into(), body: Default::default() };
+        let (id, to) = (MessageId::new(1, 1, 0), ChildKey::new("a".try_into().unwrap()));
+        let alarm = MessageRow { id, to, content, due: 0, next_at: 0, attempts: 1, error: None, fetched: None };
+        mailbox.send_fetch().expect("it was woken");
+        mailbox.handle_result(Some(Fetched { messages: vec![alarm], has_more: Some(false), cursor: 0 }));
+
+        let changes = Changes { cancels: ["reminder".into()].into(), ..Changes::default() };
+        mailbox.open_commit().unwrap();
+        mailbox.await_commit(Generation::default(), &changes, StateChange::Save);
+        mailbox.send_commit(Generation::default(), changes, StateChange::Save, true).unwrap();
+        mailbox.wake_call();
+        mailbox.handle_result(Some(Fetched::default()));
+
+        assert_eq!(mailbox.send_fetch().expect("the wake call is followed").fetch.as_ref().map(|it| it.len()), Some(0));
+        mailbox.handle_result(Some(Fetched { has_more: Some(false), ..Fetched::default() }));
+        assert!(mailbox.take().is_none() && !mailbox.is_busy());
     }
 }
