@@ -197,6 +197,8 @@ pub enum Rule {
     StateFollowsRecord,
     /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
     SurvivorHasNewestState,
+    /// A leaving node neither sends nor waits for the state of a child that runs on another member.
+    LeaveSkipsLeftoverStates,
     /// A state that a failed start could not decode is dropped.
     UnreadableStateIsDropped,
     /// A node announces the capabilities that were added after 0.1.1, and transfers state in chunks.

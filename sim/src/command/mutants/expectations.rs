@@ -175,6 +175,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::UnreadableStateIsDropped, include_str!("../../../regressions/state-does-not-decode.toml")),
     (Rule::StateFollowsRecord, include_str!("../../../regressions/state-through-a-rollback.toml")),
     (Rule::SurvivorHasNewestState, include_str!("../../../regressions/state-of-a-run-that-outlives-a-duplicate.toml")),
+    (Rule::LeaveSkipsLeftoverStates, include_str!("../../../regressions/state-left-over-from-a-duplicate.toml")),
     (Rule::DeletesEndLaterRuns, include_str!("../../../regressions/on-demand-call-during-a-delete.toml")),
     (Rule::RepeatedFetchesAreEqual, include_str!("../../../regressions/message-fetch-is-repeated.toml")),
     (

@@ -154,6 +154,7 @@ const SWARM: &[Rule] = &[
     Rule::UnreadableStateIsDropped,
     Rule::StateFollowsRecord,
     Rule::SurvivorHasNewestState,
+    Rule::LeaveSkipsLeftoverStates,
     Rule::PausedChildrenAreNotStuck,
     Rule::RefusalOutlastsResets,
     Rule::AcceptingSeedsAreAwaited,

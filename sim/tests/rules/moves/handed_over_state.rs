@@ -300,6 +300,12 @@ fn a_run_that_outlives_a_duplicate_keeps_its_state() {
     });
 }
 
+/// Goal: a state that is left over from a partition costs no other child its state in a later leave. Method: see the scenario.
+#[test]
+fn a_leftover_state_does_not_hold_up_a_leave() {
+    scenario_needs(Rule::LeaveSkipsLeftoverStates, "state-left-over-from-a-duplicate");
+}
+
 /// Goal: a state waits for a node that declines the child and later withdraws the decline. Method: a child with `init_first` can't be
 /// prepared on the only other node, so it runs until `leave_timeout`.
 #[test]

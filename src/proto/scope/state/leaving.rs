@@ -5,7 +5,7 @@ use super::Transfers;
 use super::sending::Format;
 use crate::logging::line;
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
 use crate::proto::scope::roster::is_staying;
 use crate::proto::transport::state_transfer::{Content, Missing, Stage};
 use crate::proto::{InstanceId, Loss, Rule};
@@ -15,10 +15,17 @@ use crate::spec::ChildId;
 const NAMED_MAX: usize = 8;
 
 impl Transfers<'_> {
-    /// The children that have ended here and whose states this node holds.
-    fn idle_with_state(&self) -> Vec<ChildKey> {
-        let is_idle = |key: &&ChildKey| self.table.is_idle(key);
-        self.states.held.keys().filter(is_idle).cloned().collect()
+    /// The children that have ended here and whose next run needs the state that this node holds.
+    fn awaiting_state(&self, cx: &Context) -> Vec<ChildKey> {
+        let awaits = |key: &&ChildKey| self.table.is_idle(key) && !self.runs_elsewhere(cx, key);
+        self.states.held.keys().filter(awaits).cloned().collect()
+    }
+
+    /// Whether another member runs the child, so that the state here is left over from a duplicate. No next run will come for it, and
+    /// the owner may ignore it, which would stall the states behind it.
+    fn runs_elsewhere(&self, cx: &Context, key: &ChildKey) -> bool {
+        self.table.foreign_claims(key).any(|(_, claim)| claim.state == ClaimState::Running)
+            && !cx.lacks(Rule::LeaveSkipsLeftoverStates)
     }
 
     fn is_staying(&self, member: InstanceId) -> bool {
@@ -50,7 +57,7 @@ impl Transfers<'_> {
         }
         self.drop_outdated_states(cx);
         let mut waits = false;
-        for key in self.idle_with_state() {
+        for key in self.awaiting_state(cx) {
             let is_state = matches!(self.states.held[&key].content, Content::State(_));
             let Some(owner) = self.table.owner(&key) else {
                 waits |= is_state && self.roster.is_any_settling();
@@ -83,7 +90,7 @@ impl Transfers<'_> {
         let mut members = self.roster.iter().map(|(member, _)| member);
         let witness = members.find(|member| self.is_staying(*member) && self.takes_chunks(*member));
         let (mut waits, mut lost) = (false, Vec::new());
-        for key in self.idle_with_state() {
+        for key in self.awaiting_state(cx) {
             let owner = self.table.owner(&key);
             let is_declined =
                 |record: &Record<Desired>| self.roster.eligible_others(&record.value.spec).next().is_some();
@@ -110,7 +117,10 @@ impl Transfers<'_> {
     pub(crate) fn abandon_states(&mut self, cx: &mut Context) -> Vec<ChildId> {
         self.drop_outdated_states(cx);
         let (mut lost, mut interrupted) = (Vec::new(), Vec::new());
-        for (key, held) in self.states.held.iter().filter(|(key, _)| !self.is_safe_elsewhere(key)) {
+        for (key, held) in self.states.held.iter() {
+            if self.is_safe_elsewhere(key) || self.runs_elsewhere(cx, key) {
+                continue;
+            }
             if held.counts_here() {
                 cx.count().states_lost += 1;
                 cx.note_loss(self.table.scope(), key.id(), Loss::State("its node left before another one took it"));
