@@ -125,7 +125,7 @@ impl<'a> Awareness<'a> {
         facts.kept_apart(nodes, earlier.began, later.began)
             || facts.excused(nodes, earlier.began, later.began) && were_strangers()
             || instances.iter().any(|instance| facts.is_still_alone(*instance, before))
-            || facts.were_founded_apart(instances, later.began)
+            || facts.are_in_separate_groups(instances, later.began)
     }
 
     /// Whether the node of `later` must have learnt of the event from the node of `earlier`, or from a member that it asked for

@@ -364,9 +364,26 @@ impl<'a> Facts<'a> {
         lives.map(|life| life.node)
     }
 
+    /// Whether two instances belonged to groups that had no way to know each other at `at`.
+    pub(super) fn are_in_separate_groups(&self, instances: [InstanceId; 2], at: Time) -> bool {
+        self.were_founded_apart(instances, at) || self.have_joined_two_sides(instances, at)
+    }
+
+    /// Whether two instances had never met, and the link was faulty between each member of the one and each member of the other. They
+    /// have then joined the two sides of a partition, even if their own links work.
+    fn have_joined_two_sides(&self, [one, other]: [InstanceId; 2], at: Time) -> bool {
+        let [ones, others] = [one, other].map(|it| Vec::from_iter(self.members_of(it, at, at).map(|life| life.node)));
+        let is_cut = |a: NodeIdx, b: NodeIdx| a != b && self.is_link_faulty([a, b], at, at);
+        let have_met = self.had_met(one, other, at) || self.had_met(other, one, at);
+        !have_met
+            && !ones.is_empty()
+            && !others.is_empty()
+            && ones.iter().all(|a| others.iter().all(|b| is_cut(*a, *b)))
+    }
+
     /// Whether two instances were in separate clusters that had not met by `at`, and the second cluster formed while a fault affected
     /// the founder of the first.
-    pub(super) fn were_founded_apart(&self, [one, other]: [InstanceId; 2], at: Time) -> bool {
+    fn were_founded_apart(&self, [one, other]: [InstanceId; 2], at: Time) -> bool {
         let (Some(a), Some(b)) = (self.founder(one), self.founder(other)) else { return false };
         let (first, second) = if a.from <= b.from { (a, b) } else { (b, a) };
         let was_unwell = second.entered.is_some_and(|entered| self.touched.whole(first.node, second.from, entered));

@@ -574,7 +574,7 @@ pub(super) const ROWS: &[Row] = &[
         "without other faults, an exclusive child moves within a second, and fails over within the lease plus 2 s after a crash",
     ),
     row!(Safety, "on demand", "ends-go-unnoticed", calls::ends_go_unnoticed, "no on-demand call fails with NotFound; before the first fault, every call to a healthy child succeeds, unless its node \
-         leaves, streams or tasks take the room, or TCP holds it up for a second while the child moves"),
+         leaves or still waits for a seed that has left, streams or tasks take the room, or TCP holds it up for a second while the child moves"),
     row!(Safety, "on demand", "order-outlasts-runs", calls::order_outlasts_runs, "before the first fault or change of members, the calls of a node to a child are taken in order, across its runs"),
     row!(Safety, "on demand", "first-calls-agree", runs::first_calls_agree, "before the first fault, no on-demand run is stopped except as idle, for a move or by a command"),
     row!(Safety, "on demand", "idle-is-not-terminated", runs::idle_is_not_terminated, "no on-demand run is told that it was terminated, unless a user has deleted its child"),

@@ -128,7 +128,7 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
             Cause::Strangers => {
                 facts.excused(nodes, later, from)
                     || [&ones[0], &others[0]].iter().any(|run| facts.is_still_alone(run.instance, later))
-                    || facts.were_founded_apart([ones[0].instance, others[0].instance], later)
+                    || facts.are_in_separate_groups([ones[0].instance, others[0].instance], later)
             }
             Cause::DeclaredDown | Cause::Unconfirmed => facts.kept_apart(nodes, later, from),
             // The nodes are on two sides of a partition, and one has not noticed it yet.

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use haulout::proto::rpc::LINGER;
 use haulout::proto::{Command, Reply, Time};
-use haulout::{CallError, InDoubt, Undelivered};
+use haulout::{CallError, Event, InDoubt, Undelivered};
 
 use super::{Demands, answered, check, of_call};
+use crate::checker::history::Life;
 use crate::checker::store_log::AccessResult;
 use crate::cluster::Ask;
 use crate::invariants::{Checked, END, Evidence};
@@ -26,6 +27,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 Err(CallError::Undelivered(Undelivered::NotFound)) => false,
                 _ if is_disturbed => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
+                Err(CallError::Undelivered(_)) if awaits_departed_seed(all, ask, *ended) => true,
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => {
                     has_limit && (meets_stream(all, ask) || meets_work(all, ask) || meets_abandoned_run(all, ask))
                 }
@@ -44,6 +46,17 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
 /// Whether TCP held up a connection of the caller for as long as a leaving node, or a move, waits for a silent one.
 fn is_overtaken(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
     all.cluster.stalled(ask.node, ask.asked, ended) >= LINGER
+}
+
+/// Whether the caller's node had not settled when the call ended, and a seed had left since that node started.
+fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
+    let lives = &all.cluster.history().lives;
+    let Some(own) = lives.iter().find(|life| life.instance == ask.instance) else { return false };
+    let has_departed = |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to));
+    let mut seeds = lives.iter().filter(|life| life.node.0 < all.cluster.options().seed_nodes);
+    let mut events = all.cluster.events(ask.node).iter().skip(own.told_before).take_while(|(at, ..)| *at < ended);
+    seeds.any(has_departed)
+        && !events.any(|(_, scope, event)| *scope == all.cluster.scope() && *event == Event::Settled)
 }
 
 /// Whether a stream, which keeps its run from making room, may have been open while a call waited.
