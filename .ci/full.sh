@@ -239,6 +239,9 @@ step_seeds() {
   batch on-demand "$first" 300 || status=$?
   batch messages "$first" 200 || status=$?
   batch plans "$first" 100 || status=$?
+  # Random runs seldom have commands about one durable child that race this closely.
+  timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-terminate-overtakes-an-update.toml \
+    --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
   unused=$(unused_invariants swarm)
   for profile in gentle store on-demand messages plans; do
     unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
