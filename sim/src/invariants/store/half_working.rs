@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use haulout::proto::crdt::{Desired, Record};
 use haulout::proto::{Command, Time};
 use haulout::{Restart, Shutdown};
 
@@ -56,7 +57,8 @@ fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
 fn is_replaced(view: &View<'_>, run: &Run, at: Time) -> bool {
     let changes = view.cluster.store_log().rows.get(&(run.scope, run.id.clone()));
     let last = changes.into_iter().flatten().rfind(|change| change.at <= at);
-    last.is_some_and(|last| last.record.as_ref().is_none_or(|it| it.is_ended() || it.value.spec != run.spec))
+    let is_other = |it: &Record<Desired>| it.is_ended() || it.value.spec != run.spec || it.birth > run.epoch.birth;
+    last.is_some_and(|last| last.record.as_ref().is_none_or(is_other))
 }
 
 pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
