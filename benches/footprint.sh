@@ -47,7 +47,7 @@ with_more_requests() {
         calls+="println!(\"{}\", alice.call(More$n { cents: $n }).await?.balance); "
         echo "#[derive(Serialize, Deserialize)] struct More$n { cents: u64 }
             #[derive(Serialize, Deserialize)] struct Reply$n { balance: u64 }
-            impl Request for More$n { const NAME: &'static str = \"more$n\"; type Reply = Reply$n; }
+            haulout::impl_request!(More$n as \"more$n\" => Reply$n);
             impl Handle<More$n> for Account {
                 async fn handle(&mut self, more: More$n, _: &mut ActorContext<Self>) -> Result<Reply$n, BoxError> {
                     self.cents += more.cents * $n;
