@@ -48,11 +48,13 @@ fn is_overtaken(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
     all.cluster.stalled(ask.node, ask.asked, ended) >= LINGER
 }
 
-/// Whether the caller's node had not settled when the call ended, and a seed had left since that node started.
+/// Whether the caller's node had not settled when the call ended, and may still have waited for a seed that had left.
 fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
+    const AWAITED_FOR: Duration = Duration::from_secs(10);
     let lives = &all.cluster.history().lives;
     let Some(own) = lives.iter().find(|life| life.instance == ask.instance) else { return false };
-    let has_departed = |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to));
+    let has_departed =
+        |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to) && ask.asked <= to + AWAITED_FOR);
     let mut seeds = lives.iter().filter(|life| life.node.0 < all.cluster.options().seed_nodes);
     let mut events = all.cluster.events(ask.node).iter().skip(own.told_before).take_while(|(at, ..)| *at < ended);
     seeds.any(has_departed)
