@@ -70,6 +70,9 @@ pub enum StoreError {
     /// The wait for a synchronous standby was cancelled. The primary has committed the request, but a failover may lose it.
     #[error("the wait for a synchronous standby was cancelled, so a failover may lose the commit: check the standbys")]
     NotReplicated,
+    /// The database has no store, and `StoreBuilder::existing_only` forbids creating one. Nothing was changed.
+    #[error("the database has no store ({0}): correct the URL, or let a service or an import create the store")]
+    NoStore(Arc<str>),
 }
 
 /// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.
