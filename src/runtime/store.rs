@@ -132,7 +132,7 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub fn builder(url: impl AsRef<str>) -> StoreBuilder {
-        StoreBuilder { url: Ok(url.as_ref().to_owned()), password: None }
+        StoreBuilder::new(Ok(url.as_ref().to_owned()))
     }
 
     /// Returns a builder for the database that the environment names, as for [`Store::from_env`]. If it names none, connecting fails.
@@ -144,7 +144,7 @@ impl Store {
     /// # Ok(()) }
     /// ```
     pub fn builder_from_env() -> StoreBuilder {
-        StoreBuilder { url: url_from(variable), password: None }
+        StoreBuilder::new(url_from(variable))
     }
 
     /// Sets the lease of the scopes that are joined with the returned store: from 1 s to 1 h, and 10 s by default.

@@ -9,7 +9,7 @@ use super::{Store, invalid};
 use crate::error::{BoxError, StoreError};
 use crate::runtime::system::threads;
 
-/// Opens a [`Store`] with a password that changes, or without waiting for the database.
+/// Opens a [`Store`] with a password that changes, without waiting for the database, or without creating tables.
 ///
 /// [`Store::builder`] and [`Store::builder_from_env`] return one.
 ///
@@ -24,11 +24,25 @@ use crate::runtime::system::threads;
 #[derive(Clone)]
 #[must_use = "a builder does nothing until it connects"]
 pub struct StoreBuilder {
-    pub(super) url: Result<String, StoreError>,
-    pub(super) password: Option<Password>,
+    url: Result<String, StoreError>,
+    password: Option<Password>,
+    opening: Opening,
+}
+
+/// What a back end does about tables that are missing when it connects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Opening {
+    /// It creates the store and the additions to its schema. A snapshot creates nothing, and shows a missing store as empty.
+    Any,
+    /// It creates nothing, and fails if there is no store.
+    Existing,
 }
 
 impl StoreBuilder {
+    pub(super) fn new(url: Result<String, StoreError>) -> StoreBuilder {
+        StoreBuilder { url, password: None, opening: Opening::Any }
+    }
+
     /// Calls `fetch` before each login to PostgreSQL, and uses its result as the password. By default the password is that of the URL,
     /// or `PGPASSWORD`. Line breaks at its end are ignored. SQLite ignores the function.
     ///
@@ -56,10 +70,33 @@ impl StoreBuilder {
         self
     }
 
+    /// Opens only a store that exists, and leaves its schema as it is. Connecting creates no file, table or function, and does not
+    /// change the journal mode of SQLite.
+    ///
+    /// Use it in tools. Tables that an administrator's tool creates belong to the administrator, and the service may have no rights on
+    /// them. The store's data can still be changed. If it has the schema of an earlier release, the tables that it lacks count as empty,
+    /// and a change that needs them fails with [`StoreError::Permission`].
+    ///
+    /// If there is no store, connecting fails with [`StoreError::NoStore`]. After [`connect_lazy`](Self::connect_lazy) to PostgreSQL,
+    /// each request fails with it until there is one.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example() -> Result<(), haulout::StoreError> {
+    /// let store = haulout::Store::builder_from_env().existing_only().connect().await?;
+    /// println!("{:?}", store.scopes("shop").await?);
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias("create", "migrate", "read_only"))]
+    pub fn existing_only(mut self) -> StoreBuilder {
+        self.opening = Opening::Existing;
+        self
+    }
+
     /// Connects, and creates haulout's tables if they do not exist. It makes one attempt.
     ///
     /// # Errors
-    /// Those of [`Store::connect`], and [`StoreError::Password`].
+    /// Those of [`Store::connect`], [`StoreError::Password`], and with [`existing_only`](Self::existing_only) [`StoreError::NoStore`].
     ///
     /// # Example
     /// ```no_run
@@ -68,10 +105,11 @@ impl StoreBuilder {
     /// # Ok(()) }
     /// ```
     pub async fn connect(self) -> Result<Store, StoreError> {
+        let opening = self.opening;
         let (url, password) = self.into_parts()?;
         let started = match sqlite_path(&url)? {
-            Some(path) => sqlite::start(path).await,
-            None => postgres::start(&url, password).await,
+            Some(path) => sqlite::start(path, opening).await,
+            None => postgres::start(&url, password, opening).await,
         };
         started.map(Store::new)
     }
@@ -80,6 +118,9 @@ impl StoreBuilder {
     ///
     /// Use it to read states, children and messages that belong together while nodes run, as `haulout store export` does. It takes no
     /// lock that nodes wait for. Every change fails with [`StoreError::ReadOnly`], so don't give it to a scope.
+    ///
+    /// It creates no file or table. Tables that an earlier release has not created count as empty. A database without a store lists
+    /// nothing, or is refused with [`existing_only`](Self::existing_only).
     ///
     /// It holds one connection in one transaction, also behind PgBouncer, and the database keeps old rows for it. So drop it soon. If
     /// it is not read for 5 minutes, a read times out or the connection is lost, the snapshot ends and all later reads fail.
@@ -97,10 +138,11 @@ impl StoreBuilder {
     /// ```
     #[doc(alias("backup", "transaction"))]
     pub async fn connect_snapshot(self) -> Result<Store, StoreError> {
+        let opening = self.opening;
         let (url, password) = self.into_parts()?;
         let started = match sqlite_path(&url)? {
-            Some(path) => sqlite::start_snapshot(path).await,
-            None => postgres::start_snapshot(&url, password).await,
+            Some(path) => sqlite::start_snapshot(path, opening).await,
+            None => postgres::start_snapshot(&url, password, opening).await,
         };
         started.map(Store::new)
     }
@@ -122,10 +164,11 @@ impl StoreBuilder {
     /// # Ok(()) }
     /// ```
     pub fn connect_lazy(self) -> Result<Store, StoreError> {
+        let opening = self.opening;
         let (url, password) = self.into_parts()?;
         let started = match sqlite_path(&url)? {
-            Some(path) => sqlite::start_blocking(path),
-            None => postgres::start_lazy(&url, password),
+            Some(path) => sqlite::start_blocking(path, opening),
+            None => postgres::start_lazy(&url, password, opening),
         };
         started.map(Store::new)
     }
@@ -165,16 +208,16 @@ use super::sqlite;
 
 #[cfg(not(feature = "sqlite"))]
 mod sqlite {
-    use super::{StoreError, invalid};
+    use super::{Opening, StoreError, invalid};
     use crate::runtime::store::Started;
 
     pub(super) use start as start_snapshot;
 
-    pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
-        start_blocking(path)
+    pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, StoreError> {
+        start_blocking(path, opening)
     }
 
-    pub(super) fn start_blocking(_: &str) -> Result<Started, StoreError> {
+    pub(super) fn start_blocking(_: &str, _: Opening) -> Result<Started, StoreError> {
         Err(invalid("an SQLite store needs haulout's feature \"sqlite\": add it in Cargo.toml"))
     }
 }
@@ -184,16 +227,16 @@ use super::postgres;
 
 #[cfg(not(feature = "postgres"))]
 mod postgres {
-    use super::{Password, StoreError, invalid};
+    use super::{Opening, Password, StoreError, invalid};
     use crate::runtime::store::Started;
 
     pub(super) use start as start_snapshot;
 
-    pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started, StoreError> {
-        start_lazy(url, password)
+    pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Started, StoreError> {
+        start_lazy(url, password, opening)
     }
 
-    pub(super) fn start_lazy(_: &str, _: Option<Password>) -> Result<Started, StoreError> {
+    pub(super) fn start_lazy(_: &str, _: Option<Password>, _: Opening) -> Result<Started, StoreError> {
         Err(invalid("a PostgreSQL store needs haulout's feature \"postgres\": add it in Cargo.toml"))
     }
 }

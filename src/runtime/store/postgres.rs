@@ -24,6 +24,7 @@ pub(super) mod tests;
 mod tls;
 mod url;
 
+use super::builder::Opening;
 use super::password::Password;
 use super::worker::{self, Jobs, Opened};
 use super::{Started, variable};
@@ -35,22 +36,22 @@ use pool::Pool;
 use settings::Settings;
 
 /// Connects to the database of a URL or a `key=value` string.
-pub(super) async fn start(url: &str, password: Option<Password>) -> Result<Started> {
-    let connector = Connector::new(read_settings(url)?, password);
+pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
+    let connector = Connector::new(read_settings(url)?, password, opening);
     worker::spawn(|opened, jobs| _ = worker::block_on(open_and_serve(connector, opened, jobs))).await
 }
 
 /// Connects, and begins the transaction that serves all jobs.
-pub(super) async fn start_snapshot(url: &str, password: Option<Password>) -> Result<Started> {
-    let connector = Connector::new(read_settings(url)?, password);
+pub(super) async fn start_snapshot(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
+    let connector = Connector::new(read_settings(url)?, password, opening);
     worker::spawn(|opened, jobs| _ = worker::block_on(snapshot::open_and_serve(connector, opened, jobs))).await
 }
 
 /// Checks the settings, and leaves connecting to the first job.
-pub(super) fn start_lazy(url: &str, password: Option<Password>) -> Result<Started> {
+pub(super) fn start_lazy(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
     let settings = read_settings(url)?;
     tls::configure(&settings)?;
-    let connector = Connector::new(settings, password);
+    let connector = Connector::new(settings, password, opening);
     Ok((ID_UNKNOWN, worker::spawn_lazy(|jobs| _ = worker::block_on(Pool::new(connector).serve(jobs)))?))
 }
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::ScopeName;
-use super::worker::Jobs;
+use super::worker::{Jobs, Opened};
 use crate::error::StoreError;
+use crate::proto::crdt::Seen;
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{Answer, Operation};
+use crate::proto::store::{Answer, ID_UNKNOWN, Operation, Snapshot};
 
 /// A snapshot ends if it is not read for this long, because the database keeps every old row for it.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(300);
@@ -31,6 +32,28 @@ pub(super) async fn serve(mut jobs: Jobs, mut read: impl AsyncFnMut(&ScopeName, 
     while let Some((job, _)) = jobs.recv().await {
         (job.done)(Err(StoreError::Unreachable(format!("the snapshot has ended, because {why}: start again").into())));
     }
+}
+
+/// Serves the snapshot of a database that has no store.
+pub(super) async fn serve_empty(opened: Opened, jobs: Jobs) {
+    let _ = opened.send(Ok(ID_UNKNOWN));
+    serve(jobs, async |_, operation| empty_answer(operation)).await;
+}
+
+fn empty_answer(operation: &Operation) -> Result<Answer> {
+    Ok(match operation {
+        Operation::Get(_) | Operation::List(_) => Answer::States(Vec::new()),
+        Operation::ListMessages { .. } => Answer::Messages { now: 0, messages: Vec::new() },
+        Operation::Scopes => Answer::Scopes(Vec::new()),
+        Operation::Snapshot { .. } => {
+            Answer::Snapshot(Snapshot { top: 0, seen: Seen::default(), rows: Some(Vec::new()) })
+        }
+        Operation::ListIds { .. } => Answer::Ids(Vec::new()),
+        Operation::ListRows { .. } => Answer::Rows(Vec::new()),
+        Operation::ListKeys(_) => Answer::Keys(Vec::new()),
+        Operation::ListOutside(_) => Answer::Outside(Vec::new()),
+        _ => return Err(StoreError::NoStore("it had none when the snapshot was taken".into())),
+    })
 }
 
 #[cfg(test)]

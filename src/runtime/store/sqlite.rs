@@ -13,6 +13,7 @@ pub(super) mod tests;
 
 use std::time::{Duration, Instant};
 
+use super::builder::Opening;
 use super::worker::{self, Jobs};
 use super::{Started, now, snapshot, thread_ended};
 use crate::error::StoreError;
@@ -39,10 +40,14 @@ const TURN: Duration = Duration::from_millis(40);
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// Opens the store that the part of a URL after `sqlite:` names.
-pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
+pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
     hazards::check_spelling(path);
-    worker::spawn(move |opened, jobs| match open(&location, Database::open) {
+    let attempt = match opening {
+        Opening::Any => Database::open,
+        Opening::Existing => Database::open_existing,
+    };
+    worker::spawn(move |opened, jobs| match open(&location, attempt) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
             serve(database, jobs);
@@ -53,7 +58,7 @@ pub(super) async fn start(path: &str) -> Result<Started, StoreError> {
 }
 
 /// Opens it, and begins the transaction that serves all jobs.
-pub(super) async fn start_snapshot(path: &str) -> Result<Started, StoreError> {
+pub(super) async fn start_snapshot(path: &str, opening: Opening) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
     hazards::check_spelling(path);
     worker::spawn(move |opened, jobs| match open(&location, Database::open_snapshot) {
@@ -61,14 +66,19 @@ pub(super) async fn start_snapshot(path: &str) -> Result<Started, StoreError> {
             let _ = opened.send(Ok(database.id()));
             let _ = worker::block_on(snapshot::serve(jobs, async move |scope, it| database.read_snapshot(scope, it)));
         }
+        Err(StoreError::NoStore(_)) if opening == Opening::Any => {
+            let _ = worker::block_on(snapshot::serve_empty(opened, jobs));
+        }
         Err(error) => _ = opened.send(Err(error)),
     })
     .await
 }
 
 /// Waits on another thread, because the caller's may be driving a runtime.
-pub(super) fn start_blocking(path: &str) -> Result<Started, StoreError> {
-    std::thread::scope(|scope| scope.spawn(|| worker::block_on(start(path))?).join().map_err(|_| thread_ended())?)
+pub(super) fn start_blocking(path: &str, opening: Opening) -> Result<Started, StoreError> {
+    std::thread::scope(|scope| {
+        scope.spawn(|| worker::block_on(start(path, opening))?).join().map_err(|_| thread_ended())?
+    })
 }
 
 /// Retries as a whole, because switching to WAL does not wait for a lock.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::pending_messages::TABLES_MISSING;
 use super::{PendingMessage, PendingMessages};
 use crate::admin::{TaskInfo, TaskState};
 use crate::error::StoreError;
@@ -199,7 +200,10 @@ impl PendingMessages {
     pub async fn tasks(&self, of: Option<&ChildId>) -> Result<Vec<TaskInfo>, StoreError> {
         let (mut tasks, mut after) = (Vec::new(), Some(Part::Head.start()));
         while after.is_some() {
-            let page = self.page_after(of, after).await?;
+            let page = match self.page_after(of, after).await {
+                Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && tasks.is_empty() => break,
+                page => page?,
+            };
             after = next_position(&page);
             tasks.extend(page.iter().filter_map(describe));
         }

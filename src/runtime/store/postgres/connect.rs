@@ -21,6 +21,7 @@ use super::tls::{self, Handshake};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
+use crate::runtime::store::builder::Opening;
 use crate::runtime::store::password::Password;
 use crate::runtime::store::thread_ended;
 use crate::runtime::sync::lock;
@@ -45,6 +46,7 @@ pub(super) struct Connector(Arc<Shared>);
 struct Shared {
     settings: Settings,
     password: Option<Password>,
+    opening: Opening,
     /// The index of the host that accepted the last connection. It is tried first.
     primary: AtomicUsize,
     /// Whether these were logged for an earlier connection, and have not changed since.
@@ -74,13 +76,17 @@ struct Login {
 }
 
 impl Connector {
-    pub(super) fn new(settings: Settings, password: Option<Password>) -> Connector {
+    pub(super) fn new(settings: Settings, password: Option<Password>, opening: Opening) -> Connector {
         let (primary, is_falling_back, hides_warnings) = Default::default();
-        Connector(Arc::new(Shared { settings, password, primary, is_falling_back, hides_warnings }))
+        Connector(Arc::new(Shared { settings, password, opening, primary, is_falling_back, hides_warnings }))
     }
 
     pub(super) fn schema(&self) -> &str {
         &self.0.settings.schema
+    }
+
+    pub(super) fn opening(&self) -> Opening {
+        self.0.opening
     }
 
     /// With `repeat_after`, an address that has not answered for that long gets a further attempt beside the first.

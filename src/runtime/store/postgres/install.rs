@@ -12,6 +12,7 @@ use super::statement::get;
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
+use crate::runtime::store::builder::Opening;
 use crate::runtime::store::{columns, invalid, schema};
 
 /// The schema that holds the store.
@@ -94,24 +95,17 @@ const ADDED_FUNCTIONS: [&str; 8] = [
     "save_states_with_kinds",
 ];
 
-/// If the schema is up to date, this needs no right to create anything.
-pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
-    let mut found = read_store(client, name).await?;
-    if found.is_none_or(|(_, version)| version < schema::VERSION.into()) {
-        let migrated = client.batch_execute(&schema::postgres_sql(name)?).await;
-        found = read_store(client, name).await?;
-        // Above READ COMMITTED, a node that has waited for another does not see its tables, and fails to create them again.
-        if let (Err(error), false) = (migrated, found.is_some_and(|(_, version)| version >= schema::VERSION.into())) {
-            let is_taken = matches!(error.code(), Some(&SqlState::DUPLICATE_TABLE | &SqlState::DUPLICATE_FUNCTION));
-            return Err(if is_taken { occupied() } else { classify(error) });
-        }
+/// Opens the schema for a pool. If it is up to date, this needs no right to create anything.
+pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Result<Schema> {
+    if opening == Opening::Any {
+        migrate(client, name).await?;
     }
-    let (id, version) = found.ok_or(StoreError::Replaced)?;
-    columns::check_version(version)?;
-    let (has_warned, has_warned_of_messages) = Default::default();
-    let installed =
-        Schema { name: name.to_owned(), id, usable: schema::ADDITIONS.into(), has_warned, has_warned_of_messages };
-    match add(client, name).await {
+    let installed = match find(client, name).await? {
+        Some(schema) => schema,
+        None if opening == Opening::Any => return Err(StoreError::Replaced),
+        None => return Err(no_store(name)),
+    };
+    match open_additions(client, name, opening).await {
         Ok(()) => {}
         Err(error) if is_transient(&error) => return Err(error),
         Err(error) => installed.forgo(Addition::Kinds, &error),
@@ -119,14 +113,55 @@ pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
     Ok(installed)
 }
 
+/// Returns the schema as it is, or `None` if it has no store. It only reads. The additions that it lacks show when they are used.
+pub(super) async fn find(client: &Client, name: &str) -> Result<Option<Schema>> {
+    let Some((id, version)) = read_store(client, name).await? else { return Ok(None) };
+    columns::check_version(version)?;
+    Ok(Some(Schema {
+        name: name.to_owned(),
+        id,
+        usable: schema::ADDITIONS.into(),
+        has_warned: AtomicBool::new(false),
+        has_warned_of_messages: AtomicBool::new(false),
+    }))
+}
+
+pub(super) fn no_store(name: &str) -> StoreError {
+    StoreError::NoStore(format!("haulout's tables are not in the schema {name}").into())
+}
+
+/// Creates the store, unless the schema has one of this version.
+async fn migrate(client: &Client, name: &str) -> Result<()> {
+    if has_version(client, name).await? {
+        return Ok(());
+    }
+    let Err(error) = client.batch_execute(&schema::postgres_sql(name)?).await else { return Ok(()) };
+    // Above READ COMMITTED, a node that has waited for another does not see its tables, and fails to create them again.
+    if has_version(client, name).await? {
+        return Ok(());
+    }
+    let is_taken = matches!(error.code(), Some(&SqlState::DUPLICATE_TABLE | &SqlState::DUPLICATE_FUNCTION));
+    Err(if is_taken { occupied() } else { classify(error) })
+}
+
+/// Whether the schema has a store of this version or a later one.
+async fn has_version(client: &Client, name: &str) -> Result<bool> {
+    let found = read_store(client, name).await?;
+    Ok(found.is_some_and(|(_, version)| version >= schema::VERSION.into()))
+}
+
 /// Whether the next attempt may succeed.
 fn is_transient(error: &StoreError) -> bool {
     matches!(error, StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))
 }
 
-/// Creates the additions if they are missing, and checks the rights on the first. Those on the others show when they are used.
-async fn add(client: &Client, name: &str) -> Result<()> {
-    if !has_addition(client, name, schema::ADDITIONS).await? {
+/// Creates the missing additions if it may, and checks the rights on the first. Those on the others show when they are used.
+async fn open_additions(client: &Client, name: &str, opening: Opening) -> Result<()> {
+    if opening == Opening::Existing {
+        if !has_addition(client, name, Addition::Kinds as u32).await? {
+            return Err(StoreError::Replaced);
+        }
+    } else if !has_addition(client, name, schema::ADDITIONS).await? {
         let added = client.batch_execute(&schema::postgres_sql(name)?).await.map_err(classify);
         // As for the other tables, another node may have been first.
         if added.as_ref().is_err_and(is_transient) || !has_addition(client, name, Addition::Kinds as u32).await? {

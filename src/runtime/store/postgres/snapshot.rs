@@ -7,16 +7,17 @@ use tokio::time::timeout;
 use super::children;
 use super::connect::{Connection, Connector, ON_PRIMARY};
 use super::errors::classify;
-use super::install::{Schema, has_table, install, may_have_actor_data};
+use super::install::{Schema, find, has_table, may_have_actor_data, no_store};
 use super::operations::execute;
 use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::store::ScopeName;
+use crate::runtime::store::builder::Opening;
 use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::saved_states::TIMEOUT;
-use crate::runtime::store::snapshot::{IDLE_MAX, serve};
+use crate::runtime::store::snapshot::{IDLE_MAX, serve, serve_empty};
 use crate::runtime::store::stored_rows::ROWS_MISSING;
 use crate::runtime::store::worker::{Jobs, Opened};
 
@@ -36,7 +37,9 @@ pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: J
     };
     let begun = timeout(TIMEOUT, Transaction::begin(connection, connector.schema())).await;
     match begun.unwrap_or(Err(StoreError::Timeout)) {
-        Ok(transaction) => {
+        Ok(None) if connector.opening() == Opening::Existing => _ = opened.send(Err(no_store(connector.schema()))),
+        Ok(None) => serve_empty(opened, jobs).await,
+        Ok(Some(transaction)) => {
             let _ = opened.send(Ok(transaction.schema.id.cast_unsigned()));
             serve(jobs, async move |scope, operation| transaction.read(scope, operation).await).await;
         }
@@ -45,9 +48,13 @@ pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: J
 }
 
 impl Transaction {
-    async fn begin(connection: Connection, name: &str) -> Result<Transaction> {
+    /// Returns `None` if the schema has no store.
+    async fn begin(connection: Connection, name: &str) -> Result<Option<Transaction>> {
         let client = &connection.client;
-        let schema = connection.confirm(install(client, name).await)?;
+        let Some(schema) = find(client, name).await? else {
+            connection.close().await;
+            return Ok(None);
+        };
         // It is not READ ONLY, because the schema's functions would take the server for a standby. The server's own timeout ends the
         // transaction of a process that is paused.
         let begin = format!(
@@ -59,7 +66,7 @@ impl Transaction {
         let has_messages = has_table(client, name, "durable_messages").await?;
         let has_rows = may_have_actor_data(client, name).await?;
         client.batch_execute("SAVEPOINT reading").await.map_err(classify)?;
-        Ok(Transaction { connection, schema, has_messages, has_rows })
+        Ok(Some(Transaction { connection, schema, has_messages, has_rows }))
     }
 
     async fn read(&self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {

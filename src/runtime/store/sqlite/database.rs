@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rusqlite::{Connection, OptionalExtension, TransactionBehavior};
+use rusqlite::{Connection, OpenFlags, OptionalExtension, TransactionBehavior};
 
 use super::errors::classify;
 use super::tables::ScopeTables;
@@ -13,7 +13,10 @@ use crate::proto::store::messages::Edit;
 use crate::proto::store::outside::Admission;
 use crate::proto::store::transactions::{self, Header, Result, Tables};
 use crate::proto::store::{Answer, Operation, Snapshot};
+use crate::runtime::store::builder::Opening;
+use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::splitting::Splitting;
+use crate::runtime::store::stored_rows::ROWS_MISSING;
 use crate::runtime::store::{ScopeName, columns, invalid, schema};
 
 /// The migration at index `n` leads from version `n` to the next.
@@ -46,7 +49,7 @@ impl Location {
         }
     }
 
-    fn connect(&self) -> Result<Connection> {
+    fn connect(&self, opening: Opening) -> Result<Connection> {
         let Location::File(path) = self else { return Connection::open_in_memory().map_err(classify) };
         if path.is_dir() {
             return Err(invalid("the path of the SQLite URL is a directory: add the name of a file"));
@@ -54,7 +57,14 @@ impl Location {
         if let Some(directory) = path.parent().filter(|directory| matches!(directory.try_exists(), Ok(false))) {
             return Err(StoreError::NoDatabase(format!("there is no directory {}", directory.display()).into()));
         }
-        Connection::open(path).map_err(classify)
+        if opening == Opening::Any {
+            return Connection::open(path).map_err(classify);
+        }
+        if matches!(path.try_exists(), Ok(false)) {
+            return Err(StoreError::NoStore(format!("there is no SQLite file {}", path.display()).into()));
+        }
+        // A read-only connection would leave the files -wal and -shm behind, and the service may have no rights on them.
+        Connection::open_with_flags(path, OpenFlags::default() - OpenFlags::SQLITE_OPEN_CREATE).map_err(classify)
     }
 }
 
@@ -65,12 +75,34 @@ pub(super) struct Database {
     file: Option<(PathBuf, FileId)>,
     /// The last value of `PRAGMA data_version`, which changes when another connection commits.
     data_version: Option<i64>,
+    opening: Opening,
 }
 
 impl Database {
     /// Opens the file, and creates or migrates the tables.
     pub(super) fn open(location: &Location) -> Result<Database> {
-        let mut connection = location.connect()?;
+        let mut database = Database::connect(location, Opening::Any)?;
+        let connection = &mut database.connection;
+        connection.pragma_update(None, "journal_mode", "WAL").map_err(classify)?;
+        upgrade(connection, &MIGRATIONS, version, "UPDATE haulout_store SET version = ?")?;
+        database.id = checked_id(connection)?;
+        upgrade(connection, &ADDITIONS, last_addition, "UPDATE haulout_schema_additions SET last_addition = ?")?;
+        Ok(database)
+    }
+
+    /// Opens a file that has a store, and leaves its tables and its journal mode as they are.
+    pub(super) fn open_existing(location: &Location) -> Result<Database> {
+        let mut database = Database::connect(location, Opening::Existing)?;
+        if version(&database.connection)? == 0 {
+            return Err(StoreError::NoStore("haulout's tables are not in the SQLite file".into()));
+        }
+        database.id = checked_id(&database.connection)?;
+        Ok(database)
+    }
+
+    /// Opens the file with the settings that last only as long as the connection. The caller reads the id.
+    fn connect(location: &Location, opening: Opening) -> Result<Database> {
+        let connection = location.connect(opening)?;
         connection.busy_timeout(Duration::ZERO).map_err(classify)?;
         connection.set_prepared_statement_cache_capacity(100);
         let file = match location {
@@ -81,16 +113,12 @@ impl Database {
             return Err(StoreError::ReadOnly("this process may not write to the SQLite file".into()));
         }
         connection.execute_batch(SETTINGS).map_err(classify)?;
-        connection.pragma_update(None, "journal_mode", "WAL").map_err(classify)?;
-        upgrade(&mut connection, &MIGRATIONS, version, "UPDATE haulout_store SET version = ?")?;
-        let id = checked_id(&connection)?;
-        upgrade(&mut connection, &ADDITIONS, last_addition, "UPDATE haulout_schema_additions SET last_addition = ?")?;
-        Ok(Database { id, connection, file, data_version: None })
+        Ok(Database { id: 0, connection, file, data_version: None, opening })
     }
 
     /// Opens the file, and begins a transaction that lasts until it is closed. In WAL mode, a reader delays no writer.
     pub(super) fn open_snapshot(location: &Location) -> Result<Database> {
-        let database = Database::open(location)?;
+        let database = Database::open_existing(location)?;
         database.connection.execute_batch("BEGIN").map_err(classify)?;
         // The first read fixes the snapshot.
         checked_id(&database.connection).map(|_| database)
@@ -102,7 +130,21 @@ impl Database {
         if self.connection.is_autocommit() {
             return Err(StoreError::Database("the snapshot has ended after an error: start again".into()));
         }
-        transactions::execute(&mut ScopeTables::find(&self.connection, scope, false)?, Rules::default(), operation)
+        let mut tables = ScopeTables::find(&self.connection, scope, false)?;
+        let result = transactions::execute(&mut tables, Rules::default(), operation);
+        result.map_err(|error| self.explain(operation, error))
+    }
+
+    /// Distinguishes a table that this store has never had from one that was dropped. The error is then that of PostgreSQL, which
+    /// listings take for an empty result.
+    fn explain(&self, operation: &Operation, error: StoreError) -> StoreError {
+        if self.opening == Opening::Any || error != StoreError::Replaced {
+            return error;
+        }
+        let Some((addition, missing)) = needed_addition(operation) else { return error };
+        let is_same_store = checked_id(&self.connection) == Ok(self.id);
+        let is_missing = last_addition(&self.connection).is_ok_and(|last| last < addition);
+        if is_same_store && is_missing { StoreError::Permission(missing.into()) } else { error }
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -118,7 +160,10 @@ impl Database {
     /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that it has to be repeated.
     pub(super) fn execute(&mut self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
         let splitting = if let Operation::Commit(commits) = operation { Splitting::new(commits) } else { None };
-        let Some(mut splitting) = splitting else { return self.execute_whole(scope, operation) };
+        let Some(mut splitting) = splitting else {
+            let result = self.execute_whole(scope, operation);
+            return result.map_err(|error| self.explain(operation, error));
+        };
         while let Some(part) = splitting.next_part() {
             let result = self.execute_whole(scope, &Operation::Commit(part));
             // The errors of locks, of a full disk and of a damaged file have other variants.
@@ -184,6 +229,16 @@ impl Database {
 pub(super) fn is_read(operation: &Operation) -> bool {
     use Operation::{Identify, Inspect, Read, ReadRows};
     operation.is_listing() || matches!(operation, Identify | Read(_) | Inspect(_) | ReadRows(_))
+}
+
+/// Returns the number of the addition that an operator's operation needs, and the text of the error if that is missing.
+fn needed_addition(operation: &Operation) -> Option<(usize, &'static str)> {
+    use Operation::{EditMessages, ListKeys, ListMessages, ListOutside, ListRows, PutKeys, Send};
+    match operation {
+        ListMessages { .. } | EditMessages(_) => Some((2, TABLES_MISSING)),
+        ListRows { .. } | ListKeys(_) | PutKeys(_) | ListOutside(_) | Send { .. } => Some((4, ROWS_MISSING)),
+        _ => None,
+    }
 }
 
 /// Returns the id of the store, if this release supports its schema.

@@ -1,15 +1,19 @@
-//! A store that reads from one snapshot, in each back end.
+//! A store that reads from one snapshot, and one that is opened without creating anything, in each back end.
 
 use super::messages::setting_alarm;
 use super::support::*;
 use crate::error::StoreError;
+use crate::messages::{OutsideMessage, SendError};
 use crate::proto::store::{Operation, Saved};
-use crate::runtime::store::{DeleteStateError, Store};
+use crate::runtime::store::{DeleteStateError, Store, schema};
 
 super::for_each_back_end!(
     a_snapshot_sees_no_later_change_and_delays_no_writer,
     a_snapshot_outlives_a_failed_read,
     a_snapshot_of_a_miscounted_scope_locks_nothing,
+    reading_the_store_of_any_release_changes_nothing,
+    changing_the_data_of_any_release_adds_no_table,
+    a_database_without_a_store_stays_without_one,
 );
 
 async fn snapshot(place: &Place) -> Scope {
@@ -66,5 +70,116 @@ async fn a_snapshot_of_a_miscounted_scope_locks_nothing(place: Place) {
     for (number, id) in [(2, "b"), (3, "c")] {
         live.run(write(vec![start(id, dot(1, number))])).await.unwrap();
         assert_eq!(snapshot.snapshot().await.rows, Some(Vec::new()));
+    }
+}
+
+/// Returns what a connection could create: the number of tables, functions and schemas. For SQLite it adds the names of all files, and the
+/// bytes of the header that hold the journal mode.
+async fn structure(place: &Place) -> String {
+    let url = place.url();
+    let Some(path) = url.strip_prefix("sqlite:").map(std::path::Path::new) else {
+        let sql = format!(
+            "SELECT count(*) FROM pg_namespace n LEFT JOIN \
+             (SELECT relnamespace FROM pg_class UNION ALL SELECT pronamespace FROM pg_proc) o (parent) ON o.parent = n.oid \
+             WHERE n.nspname = '{}'",
+            place.schema()
+        );
+        return place.number(&sql).await.to_string();
+    };
+    let files = std::fs::read_dir(path.parent().unwrap()).unwrap();
+    let names: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
+    if names.is_empty() {
+        return "no file".into();
+    }
+    let tables = place.number("SELECT count(*) FROM sqlite_schema").await;
+    let bytes = std::fs::read(path).unwrap();
+    format!("{names:?} {tables} {:?}", bytes.get(18..20))
+}
+
+/// Returns the numbers of children, states, messages, tasks, rows, keys and messages from outside in all scopes of the dumps.
+async fn counts(store: &Store) -> [usize; 7] {
+    let mut totals = [0; 7];
+    for scope in ["bank", "orders"] {
+        let messages = store.messages("shop", scope);
+        totals[0] += store.export_children("shop", scope).await.unwrap().len();
+        totals[1] += store.saved_states("shop", scope).page(None).await.unwrap().len();
+        totals[2] += messages.page(None, None).await.unwrap().len();
+        totals[3] += messages.tasks(None).await.unwrap().len();
+        totals[4] += store.rows("shop", scope).page(None, None).await.unwrap().len();
+        totals[5] += messages.keys(None).await.unwrap().len();
+        totals[6] += messages.outside(None).await.unwrap().len();
+    }
+    totals
+}
+
+async fn dump_with(place: &Place, additions: u32) -> Place {
+    let place = place.another();
+    place.restore(&if additions == 0 { "1".to_owned() } else { format!("1-addition-{additions}") }).await;
+    place
+}
+
+/// Method: each dump is read in all three ways. The results must be those of a store that has installed the additions.
+async fn reading_the_store_of_any_release_changes_nothing(place: Place) {
+    for additions in 0..=schema::ADDITIONS {
+        let place = dump_with(&place, additions).await;
+        let before = structure(&place).await;
+        let builder = Store::builder(place.url());
+        let snapshot = counts(&builder.clone().connect_snapshot().await.unwrap()).await;
+        let existing = counts(&builder.clone().existing_only().connect().await.unwrap()).await;
+        let lazy = counts(&builder.existing_only().connect_lazy().unwrap()).await;
+        assert_eq!(structure(&place).await, before, "with {additions} additions");
+
+        let expected = counts(&place.connect().await.store).await;
+        assert_eq!(expected[0], 2);
+        assert_eq!([snapshot, existing, lazy], [expected; 3], "with {additions} additions");
+    }
+}
+
+async fn changing_the_data_of_any_release_adds_no_table(place: Place) {
+    for additions in 0..=schema::ADDITIONS {
+        let place = dump_with(&place, additions).await;
+        let before = structure(&place).await;
+        let store = Store::builder(place.url()).existing_only().connect().await.unwrap();
+        assert_eq!(store.saved_states("shop", "bank").delete("account").await, Ok(true));
+        assert_eq!(store.saved_states("shop", "bank").get("account").await, Ok(None));
+
+        let retried = store.messages("shop", "bank").retry(["1-1-0".parse().unwrap()]).await;
+        match additions {
+            0..2 => assert!(matches!(retried, Err(StoreError::Permission(_))), "{retried:?}"),
+            _ => assert_eq!(retried, Ok(0)),
+        }
+        let message = OutsideMessage::json("order", "1", "paid", "[2]").unwrap();
+        let sent = store.messages("shop", "orders").send(message).await;
+        match additions {
+            0..4 => assert!(matches!(sent, Err(SendError::NotSent(_) | SendError::NotOptedIn)), "{sent:?}"),
+            _ => assert!(sent.is_ok(), "{sent:?}"),
+        }
+        assert_eq!(structure(&place).await, before, "with {additions} additions");
+    }
+}
+
+/// Method: first there is no file or schema, and then one that has only a table of the application.
+async fn a_database_without_a_store_stays_without_one(place: Place) {
+    let application = if place.is_sqlite() {
+        "CREATE TABLE users (name text)".to_owned()
+    } else {
+        format!("CREATE SCHEMA {}; CREATE TABLE @users (name text)", place.schema())
+    };
+    for setup in [None, Some(application)] {
+        if let Some(sql) = setup {
+            place.sql(&sql).await;
+        }
+        let before = structure(&place).await;
+        let empty = Store::builder(place.url()).connect_snapshot().await.unwrap();
+        assert_eq!(empty.scopes("shop").await, Ok(Vec::new()));
+        assert_eq!(empty.saved_states("shop", "bank").get("a").await, Ok(None));
+        assert_eq!(counts(&empty).await, [0; 7]);
+
+        let builder = Store::builder(place.url()).existing_only();
+        let lazy = async { builder.clone().connect_lazy()?.scopes("shop").await };
+        let errors =
+            [builder.clone().connect().await.err(), builder.clone().connect_snapshot().await.err(), lazy.await.err()];
+        assert!(errors.iter().all(|error| matches!(error, Some(StoreError::NoStore(_)))), "{errors:?}");
+        assert_eq!(structure(&place).await, before);
     }
 }
