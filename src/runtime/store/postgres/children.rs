@@ -72,7 +72,12 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
     let plain = caller.call_one("write_children", &arguments);
     // The two functions differ only for a change that both removes and stores.
     let result = if changes.iter().any(|change| change.record.is_some() && !change.removed.is_empty()) {
-        caller.by_addition(Addition::Updates, caller.call_one("update_children", &arguments), plain).await?
+        let result =
+            caller.by_addition(Addition::Updates, caller.call_one("update_children", &arguments), plain).await?;
+        if !caller.schema.has(Addition::Updates) {
+            caller.schema.report_older_updates();
+        }
+        result
     } else {
         plain.await?
     };

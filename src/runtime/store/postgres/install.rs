@@ -8,7 +8,7 @@ use tokio_postgres::{Client, Row};
 
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
-use super::statement::get;
+use super::statement::{get, malformed};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
@@ -24,6 +24,7 @@ pub(super) struct Schema {
     usable: AtomicU32,
     has_warned: AtomicBool,
     has_warned_of_messages: AtomicBool,
+    has_warned_of_updates: AtomicBool,
 }
 
 /// An addition to the schema, by its number. Each needs those before it.
@@ -56,6 +57,21 @@ impl Schema {
                     %schema,
                     "the store's newer functions for durable messages can't be used, so one kind's backlog delays others and a deploy may \
                      reorder messages; run the SQL of Store::schema_sql, GRANT the rights on all functions again, and restart"
+                )
+            );
+        }
+    }
+
+    /// Logs once that updates of durable children are written without the fifth addition.
+    pub(super) fn report_older_updates(&self) {
+        if !self.has_warned_of_updates.swap(true, Ordering::Relaxed) {
+            line!(
+                NODE,
+                [schema = self.name.clone()],
+                warn!(
+                    %schema,
+                    "the store's newer function for updates of durable children can't be used, so concurrent updates can lose a \
+                     child; run the SQL of Store::schema_sql, GRANT the rights on all tables and functions again, and restart"
                 )
             );
         }
@@ -110,6 +126,7 @@ pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Re
         Err(error) if is_transient(&error) => return Err(error),
         Err(error) => installed.forgo(Addition::Kinds, &error),
     }
+    check_encoding(client).await?;
     Ok(installed)
 }
 
@@ -123,6 +140,7 @@ pub(super) async fn find(client: &Client, name: &str) -> Result<Option<Schema>> 
         usable: schema::ADDITIONS.into(),
         has_warned: AtomicBool::new(false),
         has_warned_of_messages: AtomicBool::new(false),
+        has_warned_of_updates: AtomicBool::new(false),
     }))
 }
 
@@ -148,6 +166,24 @@ async fn migrate(client: &Client, name: &str) -> Result<()> {
 async fn has_version(client: &Client, name: &str) -> Result<bool> {
     let found = read_store(client, name).await?;
     Ok(found.is_some_and(|(_, version)| version >= schema::VERSION.into()))
+}
+
+/// Warns of a database that can't hold every character. SQL_ASCII can, because it stores the bytes of UTF-8 without a conversion.
+async fn check_encoding(client: &Client) -> Result<()> {
+    let rows = select(client, "SELECT current_setting('server_encoding')", &[]).await.map_err(classify)?;
+    let encoding: String = get(rows.first().ok_or_else(malformed)?, 0)?;
+    if !matches!(encoding.as_str(), "UTF8" | "SQL_ASCII") {
+        line!(
+            NODE,
+            [encoding],
+            warn!(
+                %encoding,
+                "the database's encoding is not UTF8, so rows with other characters can't be saved, and their actors fail; \
+                 move the store to a UTF8 database before you use tables"
+            )
+        );
+    }
+    Ok(())
 }
 
 /// Whether the next attempt may succeed.

@@ -10,6 +10,7 @@ mod renewals;
 mod standby;
 mod startup;
 mod urls;
+mod warnings;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;

@@ -1,0 +1,86 @@
+//! What a store logs about a database that limits it. Each case runs in a process of its own, which can have a global subscriber.
+
+use std::process::Command;
+
+use super::{PRIMARY, admin, client, required};
+use crate::ChildId;
+use crate::actor::StoredRow;
+use crate::proto::store::{Change, row_keys};
+use crate::runtime::store::tests::support::*;
+use crate::runtime::store::{Store, variable};
+
+/// Returns what [`updates_children_and_writes_a_row`] prints.
+fn output_with(url: &str) -> String {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--nocapture", "updates_children_and_writes_a_row"]);
+    let output = command.env("HAULOUT_TEST_WARNINGS", url).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// The other process. It does nothing in a normal run of the tests.
+#[tokio::test]
+async fn updates_children_and_writes_a_row() {
+    let Some(url) = variable("HAULOUT_TEST_WARNINGS") else { return };
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).init();
+    let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", &unique_name());
+    scope.run(write(vec![start("job", dot(1, 1))])).await.unwrap();
+    println!("started");
+    for version in 2..5 {
+        let update = Change { removed: [dot(1, version - 1)].into(), ..start("job", dot(1, version)) };
+        scope.run(write(vec![update])).await.unwrap();
+    }
+    assert_eq!(scope.snapshot().await.rows.unwrap()[0].1.record.dot, dot(1, 4));
+
+    let actor = ChildId::new("room/Łódź").unwrap();
+    let mut key = Vec::new();
+    row_keys::write_unsigned(&mut key, 1);
+    let row = [StoredRow::new(actor.clone(), "room", "lines", &key, "\"thanks 🙂\"").unwrap()];
+    let rows = scope.store.rows("shop", "chat");
+    if rows.put(&actor, "state", &row).await.is_ok() {
+        assert_eq!(rows.page(None, None).await.unwrap(), row);
+        println!("the row is saved");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn updates_without_the_fifth_addition_warn_once() {
+    const WARNING: &str = "newer function for updates of durable children";
+    let place = Place::postgres(PRIMARY);
+    place.restore("1-addition-2").await;
+    let name = place.schema();
+    let grants = format!(
+        "GRANT USAGE ON SCHEMA {name} TO {name}; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {name} TO {name}"
+    );
+    place.sql(&format!("CREATE ROLE {name} LOGIN PASSWORD 'test-password'; {grants}")).await;
+    let url = place.url().replace("//haulout:", &format!("//{name}:"));
+    let output = output_with(&url);
+    let (before_updates, after) = output.split_once("started").unwrap();
+    assert!(!before_updates.contains("WARN"), "{output}");
+    assert_eq!(after.matches(WARNING).count(), 1, "{output}");
+
+    place.sql(&Store::schema_sql(&name).unwrap()).await;
+    place.sql(&grants).await;
+    let output = output_with(&url);
+    assert!(!output.contains("WARN"), "{output}");
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_store_warns_at_its_start_of_an_encoding_that_cannot_hold_every_row() {
+    for (encoding, holds_all) in [("UTF8", true), ("SQL_ASCII", true), ("LATIN1", false), ("WIN1252", false)] {
+        let name = unique_name();
+        let create = format!("CREATE DATABASE {name} ENCODING '{encoding}' LOCALE 'C' TEMPLATE template0");
+        admin().await.batch_execute(&create).await.unwrap();
+        let url = format!("{}/{name}", required(PRIMARY).rsplit_once('/').unwrap().0);
+        let output = output_with(&url);
+        let (at_start, _) = output.split_once("started").unwrap();
+        assert_eq!(at_start.matches("encoding is not UTF8").count(), usize::from(!holds_all), "{output}");
+        assert_eq!(output.contains("the row is saved"), holds_all, "{output}");
+        if holds_all {
+            let view = "SELECT actor || ' ' || (value #>> '{}') FROM haulout.actor_rows";
+            assert_eq!(super::value(&client(&url).await, view).await, "Łódź thanks 🙂");
+        }
+    }
+}
