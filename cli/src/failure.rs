@@ -104,7 +104,12 @@ impl From<CallError> for Failure {
 
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
-        Failure::new(if matches!(error, StoreError::Config(_)) { Exit::Usage } else { Exit::Unanswered }, error)
+        let exit = match error {
+            StoreError::Config(_) => Exit::Usage,
+            StoreError::NoStore(_) => Exit::NotFound,
+            _ => Exit::Unanswered,
+        };
+        Failure::new(exit, error)
     }
 }
 

@@ -12,19 +12,8 @@ use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 
 /// Does not wait for the database, because the console is needed most in an outage.
-fn open(url: Option<String>) -> std::result::Result<Store, String> {
-    let from_env =
-        || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
-    let url = url.or_else(|| from_env()?.into_string().ok());
-    let path = url.as_deref().and_then(|url| url.trim().strip_prefix("sqlite:"));
-    match path.map(|path| path.strip_prefix("//").unwrap_or(path)) {
-        Some(path) if !std::path::Path::new(path).exists() => Err(format!("there is no SQLite file {path}")),
-        _ => url
-            .as_ref()
-            .map_or_else(Store::builder_from_env, Store::builder)
-            .connect_lazy()
-            .map_err(|it| it.to_string()),
-    }
+fn open(database: arguments::Database) -> Result<Store> {
+    Ok(super::store::existing(database)?.connect_lazy()?)
 }
 
 pub(super) async fn serve(
@@ -47,9 +36,9 @@ pub(super) async fn serve(
     console = context.clients("console").await?.into_iter().fold(console, Console::scope);
     // The variables alone are not enough: a console that shares the service's environment must not expose its data unasked.
     if show_state || database.store.is_some() {
-        match open(database.store) {
+        match open(database) {
             Ok(store) => console = console.store(store, context.config()?.cluster),
-            Err(why) => crate::output::warn(&format!("saved states and messages are not shown: {why}")),
+            Err(Failure(_, why)) => crate::output::warn(&format!("saved states and messages are not shown: {why}")),
         }
     }
 

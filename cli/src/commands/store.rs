@@ -16,22 +16,39 @@ use crate::arguments::{self, Database, State};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
 
-/// Connects to a store. Unless it `may_create` one, a mistyped path is an error and not an empty store.
-pub(super) async fn connect(database: Database, may_create: bool) -> Result<Store> {
-    Ok(builder(database, may_create)?.connect().await?)
+/// Connects to a store, and leaves its schema as it is. Tables that an operator's role creates would be unusable for the service.
+pub(super) async fn connect(database: Database) -> Result<Store> {
+    Ok(existing(database)?.connect().await?)
 }
 
-fn builder(Database { store }: Database, may_create: bool) -> Result<StoreBuilder> {
-    let from_env =
-        || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
-    let Some(url) = store.or_else(|| from_env()?.into_string().ok()) else {
-        return Ok(Store::builder_from_env());
-    };
-    let path = url.trim().strip_prefix("sqlite:").map(|path| path.strip_prefix("//").unwrap_or(path));
-    match path.filter(|path| !may_create && !std::path::Path::new(path).exists()) {
-        Some(path) => Err(Failure::usage(format_args!("there is no SQLite file {path}"))),
-        None => Ok(Store::builder(url)),
+/// Returns a builder that creates nothing. A mistyped path is an error of the command line.
+pub(super) fn existing(database: Database) -> Result<StoreBuilder> {
+    let url = url(database);
+    if let Some(path) = url.as_deref().and_then(sqlite_path)
+        && !std::path::Path::new(path).exists()
+    {
+        return Err(Failure::usage(format_args!("there is no SQLite file {path}")));
     }
+    Ok(builder(url).existing_only())
+}
+
+/// Returns `None` if only the `PG*` variables can name the database.
+fn url(database: Database) -> Option<String> {
+    if database.store.is_some() {
+        return database.store;
+    }
+    let mut variables = ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os);
+    variables.find(|url| !url.is_empty())?.into_string().ok()
+}
+
+fn sqlite_path(url: &str) -> Option<&str> {
+    let path = url.trim().strip_prefix("sqlite:")?;
+    let path = path.strip_prefix("//").unwrap_or(path);
+    Some(path.strip_suffix("?mode=rwc").unwrap_or(path))
+}
+
+fn builder(url: Option<String>) -> StoreBuilder {
+    url.map_or_else(Store::builder_from_env, Store::builder)
 }
 
 /// Returns the scope that `--scope` names, or else all that the cluster has in the store.
@@ -54,7 +71,7 @@ async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<S
 }
 
 async fn states(context: &Context, database: Database) -> Result<SavedStates> {
-    let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+    let (cluster, store) = (context.config()?.cluster, connect(database).await?);
     Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
@@ -108,7 +125,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             Ok(Exit::Fine)
         }
         arguments::Store::Export { without_messages, database } => {
-            let (cluster, store) = (context.config()?.cluster, builder(database, false)?.connect_snapshot().await?);
+            let (cluster, store) = (context.config()?.cluster, existing(database)?.connect_snapshot().await?);
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }
@@ -118,8 +135,9 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             let mut entries =
                 import::read(&context.out, &file, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
             entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
-            import::import(&context.out, (&connect(database, true).await?, &cluster), entries, overwrite, messages)
-                .await
+            // This is the only command that creates tables.
+            let store = builder(url(database)).connect().await?;
+            import::import(&context.out, (&store, &cluster), entries, overwrite, messages).await
         }
     }
 }

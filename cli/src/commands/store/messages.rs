@@ -24,7 +24,7 @@ use crate::output::{Output, clock, row, span};
 const SUMMARIZED_MAX: usize = 20_000;
 
 async fn open(context: &Context, database: Database) -> Result<PendingMessages> {
-    let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+    let (cluster, store) = (context.config()?.cluster, connect(database).await?);
     Ok(store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
