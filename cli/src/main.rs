@@ -14,7 +14,19 @@ use crate::context::Context;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 
+/// Showing the most deeply nested value that can be stored takes several megabytes in a debug build. Unused stack costs no memory.
+const STACK_BYTES: usize = 64 << 20;
+
+#[allow(clippy::disallowed_methods, reason = "the program never runs in the test kit")]
 fn main() -> ExitCode {
+    match std::thread::Builder::new().name("main".into()).stack_size(STACK_BYTES).spawn(run) {
+        Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+        // The usual stack is enough for all other values.
+        Err(_) => run(),
+    }
+}
+
+fn run() -> ExitCode {
     let Cli { common, command } = match Cli::from_arguments() {
         Ok(cli) => cli,
         Err(error) if error.use_stderr() && std::env::args_os().any(|word| word == "--json") => {

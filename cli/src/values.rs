@@ -1,6 +1,7 @@
 //! Reads what the user gives as JSON or bytes, and converts between JSON and the MessagePack of requests, replies and states.
 
 pub(crate) mod edits;
+pub(crate) mod nesting;
 pub(crate) mod stored;
 
 use std::io::Read;
@@ -57,6 +58,9 @@ pub(crate) fn to_message_pack(value: &Value) -> Vec<u8> {
 
 /// Returns the value that these bytes are as a whole, or why there is none.
 pub(crate) fn from_message_pack(mut bytes: &[u8]) -> std::result::Result<Value, String> {
+    if let Some(value) = stored::show_if_deep(bytes) {
+        return Ok(value);
+    }
     let Lenient(value) = rmp_serde::from_read(&mut bytes).map_err(|error| error.to_string())?;
     if bytes.is_empty() { Ok(value) } else { Err("it is not MessagePack".into()) }
 }

@@ -13,7 +13,7 @@ use haulout::admin::{
 };
 use haulout::messages::PendingMessage;
 use haulout::{ChildId, Shutdown, Spec};
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};
 
 use self::handlers::{handler_error, running_handler};
@@ -232,7 +232,7 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
 
 /// An import compares these fields with the bytes, so they never change.
 ///
-/// `value` is missing if JSON can't express the request, because `null` is a request too.
+/// `value` is missing if JSON can't express the request or it is nested too deeply, because `null` is a request too.
 pub fn exported_message(message: &PendingMessage) -> Value {
     let mut all = json!({
         "id": message.id().to_string(),
@@ -256,17 +256,42 @@ pub fn message(message: &PendingMessage) -> Value {
     all
 }
 
-/// Any value as JSON would have it: keys become text, and bytes a list of numbers. What JSON can't express is an error.
+/// Any value as JSON would have it: keys become text, and bytes a list of numbers. What JSON can't express is an error, and so is
+/// a value with more than 128 levels.
 #[derive(Clone, Debug)]
 pub struct Lenient(pub Value);
 
 impl<'de> Deserialize<'de> for Lenient {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(LenientVisitor).map(Lenient)
+        LenientVisitor { levels_left: DEPTH_MAX }.deserialize(deserializer).map(Lenient)
     }
 }
 
-struct LenientVisitor;
+/// Each level takes stack, and the console runs on the threads of a service. A debug build overflows those at about 600 levels.
+const DEPTH_MAX: usize = 128;
+
+#[derive(Clone, Copy)]
+struct LenientVisitor {
+    levels_left: usize,
+}
+
+impl LenientVisitor {
+    /// Returns the visitor for the parts of a value.
+    fn inner<E: Error>(self) -> Result<LenientVisitor, E> {
+        match self.levels_left.checked_sub(1) {
+            Some(levels_left) => Ok(LenientVisitor { levels_left }),
+            None => Err(E::custom(format_args!("it is nested more than {DEPTH_MAX} levels deep"))),
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for LenientVisitor {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
 
 macro_rules! scalars {
     ($($visit:ident($type:ty)),*) => { $(fn $visit<E>(self, value: $type) -> Result<Value, E> { Ok(json!(value)) })* };
@@ -300,16 +325,22 @@ impl<'de> Visitor<'de> for LenientVisitor {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        deserializer.deserialize_any(self)
+        deserializer.deserialize_any(self.inner()?)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
-        std::iter::from_fn(|| list.next_element().transpose()).map(|it| it.map(|Lenient(value)| value)).collect()
+        let inner = self.inner()?;
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element_seed(inner)? {
+            items.push(item);
+        }
+        Ok(items.into())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
+        let inner = self.inner()?;
         let mut object = Map::new();
-        while let Some((Lenient(key), Lenient(value))) = map.next_entry()? {
+        while let Some((key, value)) = map.next_entry_seed(inner, inner)? {
             match key {
                 Value::String(key) => object.insert(key, value),
                 Value::Number(_) | Value::Bool(_) => object.insert(key.to_string(), value),

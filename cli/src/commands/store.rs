@@ -8,6 +8,7 @@ mod state_lines;
 pub(super) mod tasks;
 
 use base64ct::{Base64, Encoding};
+use haulout::proto::store::state_header;
 use haulout::{SavedStates, Store, StoreBuilder};
 use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
@@ -15,6 +16,7 @@ use serde_json::json;
 use crate::arguments::{self, Database, State};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
+use crate::values::stored::show_if_deep;
 
 /// Connects to a store, and leaves its schema as it is. Tables that an operator's role creates would be unusable for the service.
 pub(super) async fn connect(database: Database) -> Result<Store> {
@@ -83,13 +85,17 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             if state.version() > 0 && !raw {
                 out.note(format_args!("The state has version {}.", state.version()));
             }
-            match state.decode() {
+            let value = match state.decode() {
+                Ok(Lenient(value)) => Ok(value),
+                Err(why) => show_if_deep(state_header::split(state.bytes()).1).ok_or(why),
+            };
+            match value {
                 _ if raw && out.is_json => {
                     out.json(&json!({"base64": Base64::encode_string(state.bytes()), "version": state.version()}))?
                 }
                 _ if raw => out.bytes(state.bytes())?,
-                Ok(Lenient(value)) if out.is_json => out.json(&value)?,
-                Ok(Lenient(value)) => out.pretty_json(&value)?,
+                Ok(value) if out.is_json => out.json(&value)?,
+                Ok(value) => out.pretty_json(&value)?,
                 Err(why) => {
                     return Err(Failure::new(
                         Exit::Refused,

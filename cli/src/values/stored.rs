@@ -8,6 +8,8 @@ use serde_json::Value;
 
 /// The JSON parser reads 127 levels, and the line of an export is one of them.
 const DEPTH_MAX: usize = 126;
+/// The library stores up to 1,023 levels, and each may have a mark.
+const STORED_DEPTH_MAX: usize = 2_048;
 /// A key that is a map is shown as text, so its quotes double with each key around it.
 const KEY_DEPTH_MAX: usize = 4;
 
@@ -45,6 +47,15 @@ pub(super) fn split_prefix(bytes: &[u8]) -> (&[u8], &[u8]) {
 pub(crate) fn show(bytes: &[u8]) -> Option<Value> {
     let (_, mut rest) = split_prefix(bytes);
     take(&mut rest, DEPTH_MAX, KEY_DEPTH_MAX).filter(|_| rest.is_empty())
+}
+
+/// Returns a value only if it is too deep for [`show`]. It needs the large stack of the thread that runs the command.
+pub(crate) fn show_if_deep(bytes: &[u8]) -> Option<Value> {
+    if show(bytes).is_some() {
+        return None;
+    }
+    let (_, mut rest) = split_prefix(bytes);
+    take(&mut rest, STORED_DEPTH_MAX, KEY_DEPTH_MAX).filter(|_| rest.is_empty())
 }
 
 /// Returns the text of a key.

@@ -42,6 +42,17 @@ async fn status((addr, token): (&str, &str), request: &str, headers: &str) -> u1
     String::from_utf8_lossy(&line[9..]).parse().unwrap()
 }
 
+/// Returns the whole response to a request that only reads.
+pub(crate) async fn get(urls: &Value, path: &str) -> String {
+    let (addr, _) = parts(&urls["url"]);
+    let mut stream = TcpStream::connect(addr).await.unwrap();
+    let request = format!("GET {path} HTTP/1.1\r\nhost: {addr}\r\nconnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    soon(path, stream.read_to_string(&mut response)).await.unwrap();
+    response
+}
+
 const READ: &str = "GET /api/overview?scope=jobs";
 const CHANGE: &str = "POST /api/change";
 

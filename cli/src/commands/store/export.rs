@@ -2,7 +2,7 @@
 
 use base64ct::{Base64, Encoding};
 use haulout::actor::{StoredRow, StoredRows};
-use haulout::messages::{OutsideMessage, PendingMessages, StoredKey};
+use haulout::messages::{OutsideMessage, PendingMessage, PendingMessages, StoredKey};
 use haulout::{ChildId, SavedState, SavedStates, Store, StoreError};
 use haulout_console::json;
 use serde_json::{Value, json};
@@ -11,6 +11,7 @@ use super::messages::Cursor;
 use super::{row_lines, state_lines};
 use crate::failure::{Exit, Failure, Result};
 use crate::output::Output;
+use crate::values::nesting::{PARSED_LEVELS_MAX, is_deeper};
 
 pub(super) const FORMAT: u64 = 1;
 /// It makes 0.1.2 ask for a later version.
@@ -118,11 +119,22 @@ async fn print_messages(out: &Output, scope: &str, mut cursor: Cursor) -> Result
         && let Some(message) = cursor.next().await?
     {
         let mut line = line("message", scope, message.to(), &message.to_bytes());
-        line["message"] = json::exported_message(&message);
+        line["message"] = shown_message(&message);
         out.json(&line)?;
         count += 1;
     }
     Ok(count)
+}
+
+/// Returns the readable part of a message's line. It has no `value` if the line would then be too deep for a parser.
+pub(super) fn shown_message(message: &PendingMessage) -> Value {
+    let mut shown = json::exported_message(message);
+    if is_deeper(&shown, PARSED_LEVELS_MAX - 1)
+        && let Some(fields) = shown.as_object_mut()
+    {
+        fields.remove("value");
+    }
+    shown
 }
 
 /// Prints all pages of a listing, and returns the number of their lines.

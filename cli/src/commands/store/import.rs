@@ -13,7 +13,7 @@ use base64ct::{Base64, Encoding};
 use haulout::actor::StoredRow;
 use haulout::messages::{OutsideMessage, PendingMessage, StoredKey};
 use haulout::{ChildId, Store, StoredChild};
-use haulout_console::json::{exported_message, from_hex, id_json, id_text};
+use haulout_console::json::{from_hex, id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -21,12 +21,13 @@ use self::messages::ScopeMessages;
 use self::progress::Progress;
 use self::records::Records;
 use self::states::{Put, put};
-use super::export::{FORMAT, FORMAT_WITH_ROWS};
+use super::export::{FORMAT, FORMAT_WITH_ROWS, shown_message};
 use super::row_lines;
 use super::state_lines::{ImportedState, VERSIONED};
 use crate::arguments::ImportMessages;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, row};
+use crate::values::nesting::{PARSED_LEVELS_MAX, without_deep_parts};
 use crate::values::parse;
 use crate::values::stored::is_untouched;
 
@@ -66,7 +67,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
         }
         progress.report(format_args!("Checking line {number}."));
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
-        let line = parse(&line).map_err(in_line)?;
+        let line = parse_line(&line).map_err(in_line)?;
         match line["type"].as_str() {
             Some("begin") if !(FORMAT..=FORMAT_WITH_ROWS).any(|format| line["format"] == format) => {
                 return Err(failed(&"is of a later haulout: use that version"));
@@ -105,6 +106,19 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     }
 }
 
+/// Earlier releases have written lines that are too deep for the parser. Their deep part only shows what `base64` holds.
+fn parse_line(text: &[u8]) -> std::result::Result<Value, String> {
+    let why = match parse(text) {
+        Ok(line) => return Ok(line),
+        Err(why) => why,
+    };
+    let line = parse(&without_deep_parts(text).ok_or(why)?)?;
+    if line["base64"].is_string() {
+        return Ok(line);
+    }
+    Err(format!("is nested more than {PARSED_LEVELS_MAX} levels deep: such a value can be imported only as base64"))
+}
+
 /// Reads one line. The error continues a sentence.
 fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
     let scope = line["scope"]
@@ -118,7 +132,7 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
         (Some("child"), Some(bytes)) => Entry::Child(StoredChild::from_bytes(id, &bytes).ok_or("has a damaged child")?),
         (Some("message"), bytes) => {
             let message = bytes.and_then(|it| PendingMessage::from_bytes(id, &it)).ok_or("has a damaged message")?;
-            let (stored, mut shown) = (exported_message(&message), line["message"].as_object().into_iter().flatten());
+            let (stored, mut shown) = (shown_message(&message), line["message"].as_object().into_iter().flatten());
             if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_untouched(stored, shown))) {
                 return Err("has a message that differs from its base64: messages can't be edited".into());
             }

@@ -206,7 +206,9 @@ pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_firs
         out.text("")?;
     }
     out.text(format_args!("{} to {}", message.id(), json::id_text(message.to())))?;
-    let value = message.decode().map_or("(JSON can't express it)".into(), |Lenient(value)| value.to_string());
+    let value = message
+        .decode()
+        .map_or("(JSON can't express it, or it is nested too deeply)".into(), |Lenient(value)| value.to_string());
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
     let attempts = match (message.attempts(), message.starts_kind()) {
         (0, Some(kind)) if late.is_some() => format!(

@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead, Read};
 
+use crate::values::nesting::Nesting;
+
 /// Enough for the largest state: twice in base64, and as text of which each byte is escaped.
 const RECORD_BYTES_MAX: u64 = 192 << 20;
 
@@ -24,8 +26,11 @@ impl<R: BufRead> Records<R> {
                 return Ok(None);
             }
         }
-        let (number, mut nesting) =
-            (self.lines, Nesting { depth: usize::from(content(&text) == b"{"), ..Nesting::default() });
+        let number = self.lines;
+        let mut nesting = Nesting::default();
+        if content(&text) == b"{" {
+            nesting.take(b'{');
+        }
         while nesting.depth > 0 {
             let start = text.len();
             if !self.append_line(&mut text)? {
@@ -45,26 +50,6 @@ impl<R: BufRead> Records<R> {
 /// Returns a line without a byte order mark and outer spaces.
 fn content(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii()
-}
-
-#[derive(Default)]
-struct Nesting {
-    depth: usize,
-    is_in_text: bool,
-    is_escaped: bool,
-}
-
-impl Nesting {
-    fn take(&mut self, byte: u8) {
-        match byte {
-            _ if self.is_escaped => self.is_escaped = false,
-            b'\\' => self.is_escaped = true,
-            b'"' => self.is_in_text = !self.is_in_text,
-            b'{' if !self.is_in_text => self.depth += 1,
-            b'}' if !self.is_in_text => self.depth = self.depth.saturating_sub(1),
-            _ => {}
-        }
-    }
 }
 
 #[cfg(test)]
