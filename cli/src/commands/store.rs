@@ -82,6 +82,10 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
     match command {
         State::Get { id, raw, database } => {
             let state = states(context, database).await?.get(context.id(&id)?.as_bytes()).await?.ok_or_else(none)?;
+            if state.is_unfinished_import() && !raw {
+                let why = "an import of this actor is under way or was interrupted: repeat it to get the state";
+                return Err(Failure::new(Exit::Attention, why));
+            }
             if state.version() > 0 && !raw {
                 out.note(format_args!("The state has version {}.", state.version()));
             }
@@ -135,15 +139,15 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }
-        arguments::Store::Import { file, overwrite, messages, allow_count_mismatch, from_cluster, database } => {
+        arguments::Store::Import { file: path, overwrite, messages, allow_count_mismatch, from_cluster, database } => {
             // The whole file is checked before anything is written.
             let cluster = context.config()?.cluster;
-            let mut entries =
-                import::read(&context.out, &file, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
-            entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
+            let mut file =
+                import::read(&context.out, &path, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
+            file.entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
             // This is the only command that creates tables.
             let store = builder(url(database)).connect().await?;
-            import::import(&context.out, (&store, &cluster), entries, overwrite, messages).await
+            import::import(&context.out, (&store, &cluster), file, overwrite, messages).await
         }
     }
 }

@@ -10,6 +10,7 @@ mod edits;
 mod exports;
 mod guide;
 mod handlers;
+mod interruptions;
 mod lines;
 mod messages;
 mod monitoring;

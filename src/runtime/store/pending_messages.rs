@@ -120,6 +120,8 @@ impl PendingMessages {
     /// Adds exported messages, and returns how many were new. It leaves out one whose id exists, or whose receiver has an alarm of that
     /// name. Live nodes deliver them at once, so import the states first.
     ///
+    /// It writes them in order, 256 in each transaction, or fewer after a conflict with a node.
+    ///
     /// # Errors
     /// See [`PendingMessages`]. Some may have been added. Try again only if no node has run since, or they are delivered twice.
     #[doc(alias = "import")]

@@ -23,6 +23,9 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// How often a delete tries again at once, because a running child's save has locked the row or its next run has loaded.
 const DELETE_ATTEMPTS: u64 = 20;
 
+/// The state of an actor whose rows are being imported. MessagePack never uses the first byte, so no release loads it as any type.
+pub(super) const UNFINISHED_IMPORT: &[u8] = b"\xc1\x00unfinished import";
+
 /// The saved states of one scope, from [`Store::saved_states`].
 ///
 /// Reading does not disturb running children. Each request times out after 60 s.
@@ -219,6 +222,22 @@ impl SavedState {
     /// Returns the state as it is stored, which includes its [version](Self::version).
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
+    }
+
+    /// Whether this is the placeholder that [`StoredRows::put`](crate::actor::StoredRows::put) stores until it has written all rows.
+    ///
+    /// An actor can't load it, and has only a part of its rows. Repeat the import to replace it.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(states: haulout::SavedStates) -> Result<(), haulout::StoreError> {
+    /// if states.get("diary/ann").await?.is_some_and(|state| state.is_unfinished_import()) {
+    ///     println!("import diary/ann again");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn is_unfinished_import(&self) -> bool {
+        self.bytes == UNFINISHED_IMPORT
     }
 
     /// Deserializes the state in the form of its [version](Self::version), without a migration. `serde_json::Value` reads any state that

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
-use super::saved_states::{TIMEOUT, unexpected_answer};
+use super::saved_states::{TIMEOUT, UNFINISHED_IMPORT, unexpected_answer};
 use super::{DeleteStateError, SavedStates, Store, invalid};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
@@ -103,42 +103,42 @@ impl StoredRows {
 
     /// Replaces the saved state of an actor and all its tables. It is for imports, and otherwise works like [`SavedStates::put`].
     ///
-    /// Up to 10,000 rows or 8 MiB are one transaction with the state. More take several, and the actor must not start meanwhile.
+    /// Up to 10,000 rows or 8 MiB are one transaction with the state. More take several, of which the last writes the state. Until then
+    /// the actor has a [placeholder](crate::SavedState::is_unfinished_import) that it can't load, so it never runs with a part of its rows.
     ///
     /// # Errors
-    /// As for `SavedStates::put`. [`StoreError::Config`] if a row belongs to another actor, or if the actor has started before the last
-    /// transaction. Some rows may be missing after an error, so try again.
+    /// As for `SavedStates::put`. [`StoreError::Config`] if a row belongs to another actor, or if a node has tried to start the actor
+    /// before the last transaction. The placeholder may stay after an error, so try again.
     #[doc(alias = "import")]
     pub async fn put(&self, id: &ChildId, state: impl Into<Bytes>, rows: &[StoredRow]) -> Result<(), DeleteStateError> {
         if rows.iter().any(|row| row.actor() != id) {
             return Err(invalid("a row belongs to another actor").into());
         }
-        let (key, state, mut batches) =
-            (ChildKey::new(id.clone()), SavedStates::limited(state.into())?, batches(rows).into_iter());
-        let (first, mut number) = (batches.next().map(Arc::new), 1);
-        let token = self.0.with_token(&key, async |token| {
-            let save = Save { key: key.clone(), token, number, state: Some(state.clone()), kind: None };
-            self.commit(save, first.clone()).await
-        });
-        let token = token.await?;
-        for batch in batches {
-            number += 1;
-            if !self
-                .commit(Save { key: key.clone(), token, number, state: None, kind: None }, Some(batch.into()))
-                .await?
-            {
-                return Err(invalid(
-                    "an actor has started while its rows were imported: stop all nodes, and import again",
-                )
-                .into());
+        let key = ChildKey::new(id.clone());
+        let state = SavedStates::limited(state.into())?;
+        let batches: Vec<_> = batches(rows).into_iter().map(Arc::new).collect();
+        let write = async |token: u64, at: usize| {
+            let state = match at {
+                _ if at + 1 == batches.len() => Some(state.clone()),
+                0 => Some(Bytes::from_static(UNFINISHED_IMPORT)),
+                _ => None,
+            };
+            let save = Save { key: key.clone(), token, number: at as u64 + 1, state, kind: None };
+            self.commit(save, batches[at].clone()).await
+        };
+        let token = self.0.with_token(&key, |token| write(token, 0)).await?;
+        for at in 1..batches.len() {
+            if !write(token, at).await? {
+                let why = "an actor has started while its rows were imported: stop all nodes, and import again";
+                return Err(invalid(why).into());
             }
         }
         Ok(())
     }
 
     /// Returns whether it is done. Without a state, it keeps the stored one.
-    async fn commit(&self, save: Save, rows: Option<Arc<RowChanges>>) -> Result<bool, StoreError> {
-        let changes = Changes { rows, ..Changes::default() };
+    async fn commit(&self, save: Save, rows: Arc<RowChanges>) -> Result<bool, StoreError> {
+        let changes = Changes { rows: Some(rows), ..Changes::default() };
         let exchange = Exchange { keeps_state: save.state.is_none(), changes, ..Exchange::default() }.into();
         match self
             .0

@@ -105,6 +105,12 @@ async fn has_versions(states: &SavedStates) -> Result<bool> {
 
 async fn print_states(out: &Output, scope: &str, states: &SavedStates) -> Result<usize> {
     let line = |state: &SavedState| {
+        if state.is_unfinished_import() {
+            let id = json::id_text(state.id());
+            out.note(format_args!(
+                "{id} has no state and only a part of its rows, because its import is not finished."
+            ));
+        }
         let mut line = line("state", scope, state.id(), state.bytes());
         state_lines::complete(&mut line, state);
         line

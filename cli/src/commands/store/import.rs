@@ -1,11 +1,13 @@
 //! `store import`.
 
+pub(super) mod journal;
 mod messages;
 mod progress;
 mod records;
 mod states;
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
 use std::io::{BufReader, Read};
 use std::path::Path;
 
@@ -17,6 +19,7 @@ use haulout_console::json::{from_hex, id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use self::journal::Stage;
 use self::messages::ScopeMessages;
 use self::progress::Progress;
 use self::records::Records;
@@ -48,8 +51,16 @@ pub(super) enum Entry {
     Changed,
 }
 
-/// Reads an export of a cluster, and returns each entry with its scope.
-pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bool) -> Result<Vec<(String, Entry)>> {
+/// The content of an export.
+pub(super) struct File {
+    /// Each entry with its scope.
+    pub(super) entries: Vec<(String, Entry)>,
+    /// It identifies the file when an interrupted import is repeated by the same program.
+    hash: u64,
+}
+
+/// Reads an export of a cluster.
+pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bool) -> Result<File> {
     let failed = |why: &dyn std::fmt::Display| {
         Failure::usage(format_args!("nothing was imported, because {} {why}", path.display()))
     };
@@ -59,12 +70,14 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     };
     let (mut records, mut progress) = (Records::new(BufReader::new(source)), Progress::new(out));
     let (mut entries, mut is_open, mut has_ended, mut first_entry) = (Vec::new(), false, false, 0);
+    let mut hasher = DefaultHasher::new();
     while let Some((number, line)) = records.next().map_err(|error| failed(&format_args!("can't be read: {error}")))? {
         if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
             return Err(failed(&format_args!(
                 "is compressed with {tool}: use `{tool} -dc FILE | haulout store import -`"
             )));
         }
+        hasher.write(&line);
         progress.report(format_args!("Checking line {number}."));
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse_line(&line).map_err(in_line)?;
@@ -102,7 +115,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     match is_open {
         true => Err(failed(&"is cut off: its last line is missing")),
         false if entries.is_empty() && !has_ended => Err(failed(&"is empty")),
-        false => Ok(entries),
+        false => Ok(File { entries, hash: hasher.finish() }),
     }
 }
 
@@ -188,7 +201,7 @@ impl Sorted {
                 Entry::Child(child) => all.children.entry(scope).or_default().push(child),
                 Entry::Message(message) => of_scope.push(message),
                 Entry::Key(key) => of_scope.keys.push(key),
-                Entry::Outside(message) => of_scope.outside.push(message),
+                Entry::Outside(message) => of_scope.push_outside(message),
                 Entry::Changed => of_scope.has_changed = true,
             }
         }
@@ -217,6 +230,13 @@ async fn import_states(
         {
             let (rows, (scope, id)) = (all.rows.remove(&of).unwrap_or_default(), of);
             let (to, count) = ((store.saved_states(cluster, &scope), store.rows(cluster, &scope)), rows.len());
+            let stage = all.messages.get(&scope).and_then(ScopeMessages::interrupted);
+            if let Some(Stage::Messages { has_all_states: true, .. }) = stage {
+                tally.unchanged += 1 + count;
+                continue;
+            }
+            // Once messages were added, a state may have their effect, and they are not added again.
+            let overwrites = overwrites && !matches!(stage, Some(Stage::Messages { .. }));
             writes.spawn(async move { (put(to, &id, (state, rows), overwrites).await, scope, id, count) });
         }
         let Some(ended) = writes.join_next().await else { return Ok(tally) };
@@ -241,21 +261,27 @@ async fn import_states(
 pub(super) async fn import(
     out: &Output,
     (store, cluster): (&Store, &str),
-    entries: Vec<(String, Entry)>,
+    file: File,
     overwrites: bool,
     choice: Option<ImportMessages>,
 ) -> Result {
-    let mut all = Sorted::new(entries)?;
+    let mut all = Sorted::new(file.entries)?;
     for (scope, messages) in &mut all.messages {
-        messages.check((store, cluster), scope, choice).await?;
+        messages.check((store, cluster), scope, choice, file.hash).await?;
+    }
+    for (scope, messages) in &mut all.messages {
+        if messages.interrupted().is_some() {
+            out.note(format_args!("Continuing the interrupted import into {scope}."));
+        }
+        messages.begin().await?;
     }
     // States first, because live nodes start a child as soon as it is there.
     let mut tally = import_states(out, (store, cluster), &mut all, overwrites).await?;
-    let (Sorted { children, messages, .. }, progress) = (all, Progress::new(out));
-    for (scope, messages) in messages {
-        messages.import(out, store.messages(cluster, &scope), &scope, &mut tally).await?;
+    let progress = Progress::new(out);
+    for (scope, messages) in &mut all.messages {
+        messages.import(out, store.messages(cluster, scope), scope, &mut tally).await?;
     }
-    for (scope, children) in children {
+    for (scope, children) in all.children {
         progress.begin(children.len(), format_args!("children of {scope}"));
         let imported = store.import_children(cluster, &scope, children).await?;
         (tally.written[1], tally.unchanged) = (tally.written[1] + imported.added, tally.unchanged + imported.unchanged);
@@ -265,6 +291,9 @@ pub(super) async fn import(
                 .into_iter()
                 .map(|id| (scope.clone(), id, "the store has another spec for this child, or its termination")),
         );
+    }
+    for messages in all.messages.into_values() {
+        messages.finish().await?;
     }
     if overwrites && tally.written[0] > 0 {
         out.note("A running child keeps its old state until its next save, which fails. Use haulout restart on those that run.");

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use self::outside::Outside;
 use self::summary::Summary;
+use super::import::journal::is_mark;
 use super::{connect, scopes};
 use crate::arguments::{Database, MessageFilter, Messages};
 use crate::context::{Context, only};
@@ -60,7 +61,7 @@ impl Cursor {
 
     pub(super) async fn next(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
         while let Some(message) = self.next_of_any_request().await? {
-            let is_shown = self.has_tasks || message.task().is_none();
+            let is_shown = !is_mark(&message) && (self.has_tasks || message.task().is_none());
             if is_shown && self.request.as_deref().is_none_or(|request| request == message.name()) {
                 return Ok(Some(message));
             }

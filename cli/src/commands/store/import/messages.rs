@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages, StoredKey};
+use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages, SendError, StoredKey};
 use haulout::{ChildId, Store, StoreError};
 use haulout_console::json::id_text;
 
+use super::journal::{BATCH_MAX, Journal, Stage, is_mark};
 use super::{Progress, Tally};
 use crate::arguments::ImportMessages;
 use crate::commands::store::messages::Cursor;
@@ -15,9 +16,11 @@ use crate::output::Output;
 /// The messages that a file has for one scope.
 #[derive(Default)]
 pub(super) struct ScopeMessages {
-    /// After `check`, only those that are to be added.
-    new: BTreeMap<MessageId, PendingMessage>,
-    pub(super) outside: Vec<OutsideMessage>,
+    /// After `check`, these two have only the messages that are to be added.
+    new: BTreeMap<MessageId, Numbered<PendingMessage>>,
+    outside: Vec<Numbered<OutsideMessage>>,
+    /// After `check`, if the file has messages for this scope and the user may read those of the store.
+    journal: Option<Journal>,
     pub(super) keys: Vec<StoredKey>,
     /// How many of them the store has.
     unchanged: usize,
@@ -34,13 +37,31 @@ pub(super) struct ScopeMessages {
     pub(super) replaced: BTreeSet<ChildId>,
 }
 
+/// A message, and how many of the scope's messages in the file are done once it is.
+struct Numbered<T> {
+    number: usize,
+    message: T,
+}
+
 fn alarm(message: &PendingMessage) -> Option<(ChildId, String)> {
     Some((message.to().clone(), message.alarm()?.into()))
 }
 
 impl ScopeMessages {
     pub(super) fn push(&mut self, message: PendingMessage) {
-        self.new.insert(message.id(), message);
+        // An earlier release exports marks like other messages.
+        if !is_mark(&message) {
+            self.new.insert(message.id(), Numbered { number: 0, message });
+        }
+    }
+
+    pub(super) fn push_outside(&mut self, message: OutsideMessage) {
+        self.outside.push(Numbered { number: self.outside.len() + 1, message });
+    }
+
+    /// Returns where an earlier import of the same file was interrupted.
+    pub(super) fn interrupted(&self) -> Option<Stage> {
+        self.journal.as_ref()?.interrupted
     }
 
     /// Compares them with the store before anything is written, and refuses a risk that the operator has not chosen.
@@ -49,16 +70,23 @@ impl ScopeMessages {
         (store, cluster): (&Store, &str),
         scope: &str,
         choice: Option<ImportMessages>,
+        file_hash: u64,
     ) -> Result<()> {
-        let (messages, skips) = (store.messages(cluster, scope), choice == Some(ImportMessages::Skip));
+        let messages = store.messages(cluster, scope);
+        let skips = choice == Some(ImportMessages::Skip);
         let refused = |why: String| Failure::new(Exit::Refused, format_args!("nothing was imported, because {why}"));
         let unusable = |error| match error {
             StoreError::Permission(_) => refused(format!("the file has durable messages: {error}")),
             error => error.into(),
         };
+        for (number, numbered) in (self.outside.len() + 1..).zip(self.new.values_mut()) {
+            numbered.number = number;
+        }
+        let has_messages = !self.new.is_empty() || !self.outside.is_empty();
         match self.compare(Cursor::all(messages.clone())).await {
+            Ok(()) if has_messages => self.journal = Some(Journal::read(messages.clone(), file_hash).await?),
             // States and children need no rights on the tables for messages.
-            Err(StoreError::Permission(_)) if skips || self.new.is_empty() => {}
+            Err(StoreError::Permission(_)) if skips || !has_messages => {}
             result => result.map_err(unusable)?,
         }
         if skips {
@@ -66,26 +94,61 @@ impl ScopeMessages {
             self.outside.clear();
         }
         self.compare_outside(&messages).await.map_err(unusable)?;
+        if let Some(Stage::Messages { done, .. }) = self.interrupted() {
+            self.skip(done);
+        }
         if let Some(id) = self.new.keys().next() {
             // The store lacks this message, so nothing changes. Unlike a listing, it fails without the tables or the right to write.
             messages.retry([*id]).await.map_err(unusable)?;
         }
-        let (count, remedy) = (self.new.len() + self.outside.len(), "--messages add or --messages skip");
         if choice.is_some() {
-            Ok(())
-        } else if self.has_changed || self.has_repeated_states && count > 0 {
-            Err(refused(format!(
+            return Ok(());
+        }
+        let count = self.count();
+        let remedy = "--messages add or --messages skip";
+        if self.has_changed || self.has_repeated_states && count > 0 {
+            return Err(refused(format!(
                 "the file does not show the scope {scope} at one moment, so durable messages may be lost or delivered twice. \
                  Export again, or accept that with {remedy}"
-            )))
-        } else if count > 0 && store.scopes(cluster).await?.iter().any(|it| it == scope) {
-            Err(refused(format!(
+            )));
+        }
+        match self.interrupted() {
+            None if count > 0 && store.scopes(cluster).await?.iter().any(|it| it == scope) => Err(refused(format!(
                 "this store already has the scope {scope}, and may have delivered {count} of the file's durable messages before. \
                  Import into a new store, or stop all nodes and choose {remedy}"
-            )))
-        } else {
-            Ok(())
+            ))),
+            // Their marks are transactions of their own, so the last batch may have been written without its mark.
+            Some(Stage::Messages { .. }) if !self.outside.is_empty() && has_opted_in(&messages).await? => {
+                Err(refused(format!(
+                    "a node has run in the scope {scope} since this import was interrupted, and may have delivered up to {BATCH_MAX} \
+                     of the remaining messages from outside. Those without a key would arrive twice. Stop all nodes and choose {remedy}"
+                )))
+            }
+            _ => Ok(()),
         }
+    }
+
+    fn count(&self) -> usize {
+        self.new.len() + self.outside.len()
+    }
+
+    /// Drops the messages that an interrupted import has done. The store lacks those that were delivered since.
+    fn skip(&mut self, done: usize) {
+        let count_before = self.count();
+        self.new.retain(|_, numbered| numbered.number > done);
+        self.outside.retain(|numbered| numbered.number > done);
+        self.unchanged += count_before - self.count();
+    }
+
+    /// Records that the import has begun. This is its first write, because any other would make a repetition look like a second import.
+    pub(super) async fn begin(&mut self) -> Result<()> {
+        let count = self.count();
+        let Some(journal) = &mut self.journal else { return Ok(()) };
+        journal.delete_others().await?;
+        if count > 0 {
+            journal.record(Stage::States, Vec::new()).await?;
+        }
+        Ok(())
     }
 
     async fn compare(&mut self, mut stored: Cursor) -> std::result::Result<(), StoreError> {
@@ -102,15 +165,27 @@ impl ScopeMessages {
     }
 
     async fn compare_outside(&mut self, messages: &PendingMessages) -> std::result::Result<(), StoreError> {
-        let (mut page, mut stored) = (Vec::new(), BTreeSet::new());
-        while !self.outside.is_empty() {
-            page = messages.outside(page.last()).await?;
-            if page.is_empty() {
-                break;
-            }
-            stored.extend(page.iter().map(|it| (it.to().clone(), it.to_bytes())));
+        if self.outside.is_empty() {
+            return Ok(());
         }
-        self.unchanged += self.outside.extract_if(.., |it| stored.contains(&(it.to().clone(), it.to_bytes()))).count();
+        // They have no id, and one statement can send equal ones. So they are counted.
+        let mut stored = BTreeMap::<_, usize>::new();
+        let mut page = messages.outside(None).await?;
+        while !page.is_empty() {
+            for message in &page {
+                *stored.entry((message.to().clone(), message.to_bytes())).or_default() += 1;
+            }
+            page = messages.outside(page.last()).await?;
+        }
+        for numbered in std::mem::take(&mut self.outside) {
+            match stored.get_mut(&(numbered.message.to().clone(), numbered.message.to_bytes())) {
+                Some(count) if *count > 0 => {
+                    *count -= 1;
+                    self.unchanged += 1;
+                }
+                _ => self.outside.push(numbered),
+            }
+        }
         Ok(())
     }
 
@@ -141,7 +216,7 @@ impl ScopeMessages {
 
     /// Adds them. The tally must have the states that were left out, and no children yet.
     pub(super) async fn import(
-        mut self,
+        &mut self,
         out: &Output,
         messages: PendingMessages,
         scope: &str,
@@ -155,26 +230,35 @@ impl ScopeMessages {
         let conflicts: BTreeSet<_> = tally.left_out.iter().filter(|it| it.0 == scope).map(|it| it.1.clone()).collect();
         // They go with the state, which may lack the effect of their requests, or may have it already.
         self.keys.retain(|key| !conflicts.contains(key.to()));
-        self.outside.retain(|message| !conflicts.contains(message.to()));
-        let (keys, outside) = (self.keys.len(), self.outside.len());
-        let new_keys = messages.put_keys(self.keys).await?;
-        messages.put_outside(self.outside).await?;
-        (tally.keys, tally.unchanged) = (tally.keys + new_keys, tally.unchanged + keys - new_keys);
-        let mut added = Vec::new();
-        for message in self.new.into_values() {
-            let mut leave_out = |why| tally.left_out.push((scope.into(), message.to().clone(), why));
-            if conflicts.contains(message.to()) {
-                leave_out("a message is left out with its state, because the stored state may include its effect");
-            } else if alarm(&message).is_some_and(|it| self.other_alarms.contains(&it)) {
-                leave_out("the store has another alarm of the same name: delete that one to import this one");
+        self.outside.retain(|numbered| !conflicts.contains(numbered.message.to()));
+        for numbered in std::mem::take(&mut self.new).into_values() {
+            let message = &numbered.message;
+            let why = if conflicts.contains(message.to()) {
+                "a message is left out with its state, because the stored state may include its effect"
+            } else if alarm(message).is_some_and(|alarm| self.other_alarms.contains(&alarm)) {
+                "the store has another alarm of the same name: delete that one to import this one"
             } else {
-                added.push(message);
-            }
+                self.new.insert(message.id(), numbered);
+                continue;
+            };
+            tally.left_out.push((scope.into(), message.to().clone(), why));
         }
-        let count = added.len();
+        let has_all_states = conflicts.is_empty();
+        let count = self.count();
+        if count > 0
+            && let Some(journal) = &mut self.journal
+        {
+            journal.record(Stage::Messages { done: 0, has_all_states }, Vec::new()).await?;
+        }
+
+        let keys = self.keys.len();
+        let new_keys = messages.put_keys(std::mem::take(&mut self.keys)).await?;
+        tally.keys += new_keys;
+        tally.unchanged += keys - new_keys;
+
         Progress::new(out).begin(count, format_args!("messages of {scope}"));
-        let written = messages.put(added).await?;
-        tally.written[2] += written + outside;
+        let written = self.write(&messages, has_all_states).await?;
+        tally.written[2] += written;
         tally.unchanged += self.unchanged + count.saturating_sub(written);
         if self.has_new_states && self.others > 0 {
             out.note(format_args!(
@@ -188,4 +272,37 @@ impl ScopeMessages {
         }
         Ok(())
     }
+
+    /// Writes the messages in the order of their numbers, and returns how many were new.
+    async fn write(&mut self, messages: &PendingMessages, has_all_states: bool) -> Result<usize> {
+        let Some(journal) = &mut self.journal else { return Ok(0) };
+        let mut written = 0;
+        for batch in self.outside.chunks(BATCH_MAX) {
+            let done = batch.last().map_or(0, |numbered| numbered.number);
+            messages.put_outside(batch.iter().map(|numbered| numbered.message.clone()).collect()).await?;
+            journal.record(Stage::Messages { done, has_all_states }, Vec::new()).await?;
+            written += batch.len();
+        }
+        let durable: Vec<_> = self.new.values().collect();
+        for batch in durable.chunks(BATCH_MAX) {
+            let done = batch.last().map_or(0, |numbered| numbered.number);
+            let batch = batch.iter().map(|numbered| numbered.message.clone()).collect();
+            written += journal.record(Stage::Messages { done, has_all_states }, batch).await?;
+        }
+        Ok(written)
+    }
+
+    /// Records that the whole import has ended.
+    pub(super) async fn finish(self) -> Result<()> {
+        if let Some(journal) = self.journal {
+            journal.close().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a node has ever opted in to messages from outside. It sends one to a kind that does not exist, so nothing is stored.
+async fn has_opted_in(messages: &PendingMessages) -> Result<bool> {
+    let probe = OutsideMessage::json("haulout:import", "probe", "probe", "{}").map_err(Failure::usage)?;
+    Ok(!matches!(messages.send(probe).await, Err(SendError::NotOptedIn)))
 }

@@ -1,7 +1,7 @@
 //! Imports the saved state of one child, with its rows.
 
 use haulout::actor::{StoredRow, StoredRows};
-use haulout::{ChildId, DeleteStateError, SavedStates};
+use haulout::{ChildId, DeleteStateError, SavedState, SavedStates};
 
 use crate::commands::store::state_lines::ImportedState;
 use crate::failure::Result;
@@ -26,7 +26,9 @@ pub(super) async fn put(
     rows.sort_by(|one, other| (one.table(), one.sort_key()).cmp(&(other.table(), other.sort_key())));
     rows.dedup();
     let stored = states.get(id.as_bytes()).await?;
-    if let Some(stored) = &stored {
+    // Only an import writes the placeholder, and no actor can have run with it.
+    let is_unfinished = stored.as_ref().is_some_and(SavedState::is_unfinished_import);
+    if let Some(stored) = stored.as_ref().filter(|_| !is_unfinished) {
         state = match state.replacing(stored) {
             Ok(state)
                 if state.bytes == stored.bytes() && (rows.is_empty() || has_exactly(&tables, id, &rows).await?) =>
@@ -44,8 +46,11 @@ pub(super) async fn put(
             state.doubt.get_or_insert("the stored rows are kept, because the file has none".into());
         }
     }
-    let result =
-        if rows.is_empty() { states.put(id, state.bytes).await } else { tables.put(id, state.bytes, &rows).await };
+    let result = if rows.is_empty() && !is_unfinished {
+        states.put(id, state.bytes).await
+    } else {
+        tables.put(id, state.bytes, &rows).await
+    };
     Ok(match result {
         Err(DeleteStateError::Locked) => {
             Put::LeftOut("a node holds the lock of this exclusive child: terminate it first")
