@@ -156,6 +156,29 @@ impl ChildRef {
         PreparedCall { within, ..self.ask(name, Ok(body.into()), true) }.run().await.map(to_plain)
     }
 
+    /// Like [`call_raw`](Self::call_raw), with an [idempotency key](CallChild::key) of 1 to 255 bytes. The child must be an actor.
+    ///
+    /// # Errors
+    /// Those of `call_raw` and of [`CallChild::key`].
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(account: haulout::ChildRef, body: Vec<u8>) -> Result<(), haulout::CallError> {
+    /// let reply = account.call_raw_with_key("deposit", body, "evt_1", std::time::Duration::from_secs(5)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn call_raw_with_key(
+        &self,
+        name: &str,
+        body: impl Into<Bytes>,
+        key: &str,
+        within: Duration,
+    ) -> Result<Bytes, CallError> {
+        let mut call = PreparedCall { within, ..self.ask(name, Ok(body.into()), true) };
+        call.set_key(key);
+        call.run().await.map(to_plain)
+    }
+
     pub(super) fn prepare<R: Request>(&self, body: Result<Bytes, String>, wants_reply: bool) -> PreparedCall {
         PreparedCall { is_idempotent: R::IDEMPOTENT, ..self.ask(R::NAME, body, wants_reply) }
     }
