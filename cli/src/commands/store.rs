@@ -8,6 +8,7 @@ mod state_lines;
 pub(super) mod tasks;
 
 use base64ct::{Base64, Encoding};
+use haulout::proto::store::state_header;
 use haulout::{SavedStates, Store, StoreBuilder};
 use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
@@ -15,23 +16,41 @@ use serde_json::json;
 use crate::arguments::{self, Database, State};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
+use crate::values::stored::show_if_deep;
 
-/// Connects to a store. Unless it `may_create` one, a mistyped path is an error and not an empty store.
-pub(super) async fn connect(database: Database, may_create: bool) -> Result<Store> {
-    Ok(builder(database, may_create)?.connect().await?)
+/// Connects to a store, and leaves its schema as it is. Tables that an operator's role creates would be unusable for the service.
+pub(super) async fn connect(database: Database) -> Result<Store> {
+    Ok(existing(database)?.connect().await?)
 }
 
-fn builder(Database { store }: Database, may_create: bool) -> Result<StoreBuilder> {
-    let from_env =
-        || ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os).find(|url| !url.is_empty());
-    let Some(url) = store.or_else(|| from_env()?.into_string().ok()) else {
-        return Ok(Store::builder_from_env());
-    };
-    let path = url.trim().strip_prefix("sqlite:").map(|path| path.strip_prefix("//").unwrap_or(path));
-    match path.filter(|path| !may_create && !std::path::Path::new(path).exists()) {
-        Some(path) => Err(Failure::usage(format_args!("there is no SQLite file {path}"))),
-        None => Ok(Store::builder(url)),
+/// Returns a builder that creates nothing. A mistyped path is an error of the command line.
+pub(super) fn existing(database: Database) -> Result<StoreBuilder> {
+    let url = url(database);
+    if let Some(path) = url.as_deref().and_then(sqlite_path)
+        && !std::path::Path::new(path).exists()
+    {
+        return Err(Failure::usage(format_args!("there is no SQLite file {path}")));
     }
+    Ok(builder(url).existing_only())
+}
+
+/// Returns `None` if only the `PG*` variables can name the database.
+fn url(database: Database) -> Option<String> {
+    if database.store.is_some() {
+        return database.store;
+    }
+    let mut variables = ["HAULOUT_STORE", "DATABASE_URL"].into_iter().filter_map(std::env::var_os);
+    variables.find(|url| !url.is_empty())?.into_string().ok()
+}
+
+fn sqlite_path(url: &str) -> Option<&str> {
+    let path = url.trim().strip_prefix("sqlite:")?;
+    let path = path.strip_prefix("//").unwrap_or(path);
+    Some(path.strip_suffix("?mode=rwc").unwrap_or(path))
+}
+
+fn builder(url: Option<String>) -> StoreBuilder {
+    url.map_or_else(Store::builder_from_env, Store::builder)
 }
 
 /// Returns the scope that `--scope` names, or else all that the cluster has in the store.
@@ -54,7 +73,7 @@ async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<S
 }
 
 async fn states(context: &Context, database: Database) -> Result<SavedStates> {
-    let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+    let (cluster, store) = (context.config()?.cluster, connect(database).await?);
     Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
@@ -63,16 +82,24 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
     match command {
         State::Get { id, raw, database } => {
             let state = states(context, database).await?.get(context.id(&id)?.as_bytes()).await?.ok_or_else(none)?;
+            if state.is_unfinished_import() && !raw {
+                let why = "an import of this actor is under way or was interrupted: repeat it to get the state";
+                return Err(Failure::new(Exit::Attention, why));
+            }
             if state.version() > 0 && !raw {
                 out.note(format_args!("The state has version {}.", state.version()));
             }
-            match state.decode() {
+            let value = match state.decode() {
+                Ok(Lenient(value)) => Ok(value),
+                Err(why) => show_if_deep(state_header::split(state.bytes()).1).ok_or(why),
+            };
+            match value {
                 _ if raw && out.is_json => {
                     out.json(&json!({"base64": Base64::encode_string(state.bytes()), "version": state.version()}))?
                 }
                 _ if raw => out.bytes(state.bytes())?,
-                Ok(Lenient(value)) if out.is_json => out.json(&value)?,
-                Ok(Lenient(value)) => out.pretty_json(&value)?,
+                Ok(value) if out.is_json => out.json(&value)?,
+                Ok(value) => out.pretty_json(&value)?,
                 Err(why) => {
                     return Err(Failure::new(
                         Exit::Refused,
@@ -108,18 +135,19 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             Ok(Exit::Fine)
         }
         arguments::Store::Export { without_messages, database } => {
-            let (cluster, store) = (context.config()?.cluster, builder(database, false)?.connect_snapshot().await?);
+            let (cluster, store) = (context.config()?.cluster, existing(database)?.connect_snapshot().await?);
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }
-        arguments::Store::Import { file, overwrite, messages, allow_count_mismatch, from_cluster, database } => {
+        arguments::Store::Import { file: path, overwrite, messages, allow_count_mismatch, from_cluster, database } => {
             // The whole file is checked before anything is written.
             let cluster = context.config()?.cluster;
-            let mut entries =
-                import::read(&context.out, &file, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
-            entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
-            import::import(&context.out, (&connect(database, true).await?, &cluster), entries, overwrite, messages)
-                .await
+            let mut file =
+                import::read(&context.out, &path, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
+            file.entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
+            // This is the only command that creates tables.
+            let store = builder(url(database)).connect().await?;
+            import::import(&context.out, (&store, &cluster), file, overwrite, messages).await
         }
     }
 }

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use self::outside::Outside;
 use self::summary::Summary;
+use super::import::journal::is_mark;
 use super::{connect, scopes};
 use crate::arguments::{Database, MessageFilter, Messages};
 use crate::context::{Context, only};
@@ -24,7 +25,7 @@ use crate::output::{Output, clock, row, span};
 const SUMMARIZED_MAX: usize = 20_000;
 
 async fn open(context: &Context, database: Database) -> Result<PendingMessages> {
-    let (cluster, store) = (context.config()?.cluster, connect(database, false).await?);
+    let (cluster, store) = (context.config()?.cluster, connect(database).await?);
     Ok(store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
@@ -60,7 +61,7 @@ impl Cursor {
 
     pub(super) async fn next(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
         while let Some(message) = self.next_of_any_request().await? {
-            let is_shown = self.has_tasks || message.task().is_none();
+            let is_shown = !is_mark(&message) && (self.has_tasks || message.task().is_none());
             if is_shown && self.request.as_deref().is_none_or(|request| request == message.name()) {
                 return Ok(Some(message));
             }
@@ -206,7 +207,9 @@ pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_firs
         out.text("")?;
     }
     out.text(format_args!("{} to {}", message.id(), json::id_text(message.to())))?;
-    let value = message.decode().map_or("(JSON can't express it)".into(), |Lenient(value)| value.to_string());
+    let value = message
+        .decode()
+        .map_or("(JSON can't express it, or it is nested too deeply)".into(), |Lenient(value)| value.to_string());
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
     let attempts = match (message.attempts(), message.starts_kind()) {
         (0, Some(kind)) if late.is_some() => format!(

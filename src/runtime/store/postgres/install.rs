@@ -8,10 +8,11 @@ use tokio_postgres::{Client, Row};
 
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
-use super::statement::get;
+use super::statement::{get, malformed};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
+use crate::runtime::store::builder::Opening;
 use crate::runtime::store::{columns, invalid, schema};
 
 /// The schema that holds the store.
@@ -23,6 +24,7 @@ pub(super) struct Schema {
     usable: AtomicU32,
     has_warned: AtomicBool,
     has_warned_of_messages: AtomicBool,
+    has_warned_of_updates: AtomicBool,
 }
 
 /// An addition to the schema, by its number. Each needs those before it.
@@ -55,6 +57,21 @@ impl Schema {
                     %schema,
                     "the store's newer functions for durable messages can't be used, so one kind's backlog delays others and a deploy may \
                      reorder messages; run the SQL of Store::schema_sql, GRANT the rights on all functions again, and restart"
+                )
+            );
+        }
+    }
+
+    /// Logs once that updates of durable children are written without the fifth addition.
+    pub(super) fn report_older_updates(&self) {
+        if !self.has_warned_of_updates.swap(true, Ordering::Relaxed) {
+            line!(
+                NODE,
+                [schema = self.name.clone()],
+                warn!(
+                    %schema,
+                    "the store's newer function for updates of durable children can't be used, so concurrent updates can lose a \
+                     child; run the SQL of Store::schema_sql, GRANT the rights on all tables and functions again, and restart"
                 )
             );
         }
@@ -94,29 +111,79 @@ const ADDED_FUNCTIONS: [&str; 8] = [
     "save_states_with_kinds",
 ];
 
-/// If the schema is up to date, this needs no right to create anything.
-pub(super) async fn install(client: &Client, name: &str) -> Result<Schema> {
-    let mut found = read_store(client, name).await?;
-    if found.is_none_or(|(_, version)| version < schema::VERSION.into()) {
-        let migrated = client.batch_execute(&schema::postgres_sql(name)?).await;
-        found = read_store(client, name).await?;
-        // Above READ COMMITTED, a node that has waited for another does not see its tables, and fails to create them again.
-        if let (Err(error), false) = (migrated, found.is_some_and(|(_, version)| version >= schema::VERSION.into())) {
-            let is_taken = matches!(error.code(), Some(&SqlState::DUPLICATE_TABLE | &SqlState::DUPLICATE_FUNCTION));
-            return Err(if is_taken { occupied() } else { classify(error) });
-        }
+/// Opens the schema for a pool. If it is up to date, this needs no right to create anything.
+pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Result<Schema> {
+    if opening == Opening::Any {
+        migrate(client, name).await?;
     }
-    let (id, version) = found.ok_or(StoreError::Replaced)?;
-    columns::check_version(version)?;
-    let (has_warned, has_warned_of_messages) = Default::default();
-    let installed =
-        Schema { name: name.to_owned(), id, usable: schema::ADDITIONS.into(), has_warned, has_warned_of_messages };
-    match add(client, name).await {
+    let installed = match find(client, name).await? {
+        Some(schema) => schema,
+        None if opening == Opening::Any => return Err(StoreError::Replaced),
+        None => return Err(no_store(name)),
+    };
+    match open_additions(client, name, opening).await {
         Ok(()) => {}
         Err(error) if is_transient(&error) => return Err(error),
         Err(error) => installed.forgo(Addition::Kinds, &error),
     }
+    check_encoding(client).await?;
     Ok(installed)
+}
+
+/// Returns the schema as it is, or `None` if it has no store. It only reads. The additions that it lacks show when they are used.
+pub(super) async fn find(client: &Client, name: &str) -> Result<Option<Schema>> {
+    let Some((id, version)) = read_store(client, name).await? else { return Ok(None) };
+    columns::check_version(version)?;
+    Ok(Some(Schema {
+        name: name.to_owned(),
+        id,
+        usable: schema::ADDITIONS.into(),
+        has_warned: AtomicBool::new(false),
+        has_warned_of_messages: AtomicBool::new(false),
+        has_warned_of_updates: AtomicBool::new(false),
+    }))
+}
+
+pub(super) fn no_store(name: &str) -> StoreError {
+    StoreError::NoStore(format!("haulout's tables are not in the schema {name}").into())
+}
+
+/// Creates the store, unless the schema has one of this version.
+async fn migrate(client: &Client, name: &str) -> Result<()> {
+    if has_version(client, name).await? {
+        return Ok(());
+    }
+    let Err(error) = client.batch_execute(&schema::postgres_sql(name)?).await else { return Ok(()) };
+    // Above READ COMMITTED, a node that has waited for another does not see its tables, and fails to create them again.
+    if has_version(client, name).await? {
+        return Ok(());
+    }
+    let is_taken = matches!(error.code(), Some(&SqlState::DUPLICATE_TABLE | &SqlState::DUPLICATE_FUNCTION));
+    Err(if is_taken { occupied() } else { classify(error) })
+}
+
+/// Whether the schema has a store of this version or a later one.
+async fn has_version(client: &Client, name: &str) -> Result<bool> {
+    let found = read_store(client, name).await?;
+    Ok(found.is_some_and(|(_, version)| version >= schema::VERSION.into()))
+}
+
+/// Warns of a database that can't hold every character. SQL_ASCII can, because it stores the bytes of UTF-8 without a conversion.
+async fn check_encoding(client: &Client) -> Result<()> {
+    let rows = select(client, "SELECT current_setting('server_encoding')", &[]).await.map_err(classify)?;
+    let encoding: String = get(rows.first().ok_or_else(malformed)?, 0)?;
+    if !matches!(encoding.as_str(), "UTF8" | "SQL_ASCII") {
+        line!(
+            NODE,
+            [encoding],
+            warn!(
+                %encoding,
+                "the database's encoding is not UTF8, so rows with other characters can't be saved, and their actors fail; \
+                 move the store to a UTF8 database before you use tables"
+            )
+        );
+    }
+    Ok(())
 }
 
 /// Whether the next attempt may succeed.
@@ -124,9 +191,13 @@ fn is_transient(error: &StoreError) -> bool {
     matches!(error, StoreError::Unreachable(_) | StoreError::Timeout | StoreError::ReadOnly(_))
 }
 
-/// Creates the additions if they are missing, and checks the rights on the first. Those on the others show when they are used.
-async fn add(client: &Client, name: &str) -> Result<()> {
-    if !has_addition(client, name, schema::ADDITIONS).await? {
+/// Creates the missing additions if it may, and checks the rights on the first. Those on the others show when they are used.
+async fn open_additions(client: &Client, name: &str, opening: Opening) -> Result<()> {
+    if opening == Opening::Existing {
+        if !has_addition(client, name, Addition::Kinds as u32).await? {
+            return Err(StoreError::Replaced);
+        }
+    } else if !has_addition(client, name, schema::ADDITIONS).await? {
         let added = client.batch_execute(&schema::postgres_sql(name)?).await.map_err(classify);
         // As for the other tables, another node may have been first.
         if added.as_ref().is_err_and(is_transient) || !has_addition(client, name, Addition::Kinds as u32).await? {
