@@ -25,3 +25,5 @@ mod v0_1_1;
 mod v0_1_2;
 #[cfg(feature = "v0_1_3")]
 mod v0_1_3;
+#[cfg(feature = "v0_1_4")]
+mod v0_1_4;
