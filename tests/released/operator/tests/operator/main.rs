@@ -9,3 +9,5 @@ mod recorded;
 mod service;
 #[cfg(feature = "v0_1_3")]
 mod v0_1_3;
+#[cfg(feature = "v0_1_4")]
+mod v0_1_4;

@@ -109,7 +109,7 @@ pub(super) async fn saved(store: &Store, key: &str) -> Option<Account> {
     state.map(|state| state.decode().unwrap())
 }
 
-pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let poll = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,8 +1,8 @@
 //! What 0.1.3 added for operators, the databases that it has written, and its SQL.
 
-mod bank;
-mod dumps;
-mod sql;
+pub(crate) mod bank;
+pub(crate) mod dumps;
+pub(crate) mod sql;
 
 use haulout_console::{Console, Token};
 

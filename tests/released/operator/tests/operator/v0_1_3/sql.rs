@@ -33,14 +33,20 @@ fn functions(definitions: &BTreeSet<String>) -> Vec<&str> {
 
 #[tokio::test]
 async fn every_function_and_table_keeps_its_definition_in_an_upgraded_and_in_a_new_schema() {
-    let ((client, upgraded, upgraded_url), (_, new, new_url)) = (restore("upgraded").await, postgres("created").await);
+    let (client, upgraded, upgraded_url) = restore("upgraded").await;
+    assert_definitions_stay(&client, upgraded, upgraded_url, 52).await;
+}
+
+/// Compares the restored schema of a release, which has this many functions, with its upgrade and with a new schema.
+pub(crate) async fn assert_definitions_stay(client: &Client, upgraded: String, upgraded_url: String, count: usize) {
+    let (_, new, new_url) = postgres(&format!("new_{upgraded}")).await;
     // The search path decides whether names are printed with their schema.
     client.batch_execute("RESET search_path").await.unwrap();
-    let released = definitions(&client, &upgraded).await;
-    assert_eq!(functions(&released).len(), 52);
+    let released = definitions(client, &upgraded).await;
+    assert_eq!(functions(&released).len(), count);
     for (schema, url) in [(upgraded, upgraded_url), (new, new_url)] {
         Store::connect(url).await.unwrap();
-        let todays = definitions(&client, &schema).await;
+        let todays = definitions(client, &schema).await;
         assert_eq!(released.difference(&todays).next(), None, "in {schema}");
         let mut names = functions(&todays);
         names.retain(|name| functions(&released).contains(name));

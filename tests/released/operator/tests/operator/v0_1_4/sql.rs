@@ -1,0 +1,136 @@
+//! The SQL of 0.1.4: the functions that its nodes call, and `send` and the views with their documented grants.
+
+use std::time::{Duration, SystemTime};
+
+use haulout::Store;
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+
+use super::connection::connect;
+use super::dumps::{restore, restore_sqlite};
+use super::wallets::{self, CLUSTER, Provider, SCOPE, books};
+use crate::service::Directory;
+use crate::v0_1_3::bank::until;
+use crate::v0_1_3::sql::assert_definitions_stay;
+
+/// 2096-10-02 07:06:40 UTC, in seconds since 1970.
+const FUTURE: u64 = 4_000_000_000;
+
+#[tokio::test]
+async fn every_function_and_table_keeps_its_definition_in_an_upgraded_and_in_a_new_schema() {
+    let (client, schema, url) = restore("wallets_upgraded").await;
+    assert_definitions_stay(&client, schema, url, 78).await;
+}
+
+/// Creates a role that may use the schema and has one more right, and connects as that.
+async fn connect_with_right(owner: &Client, schema: &str, url: &str, right: &str) -> Client {
+    let grants = format!(
+        "CREATE USER {schema} PASSWORD 'secret'; GRANT USAGE ON SCHEMA {schema} TO {schema}; GRANT {right} TO {schema}"
+    );
+    owner.batch_execute(&grants).await.unwrap();
+    let (_, server) = url.split_once('@').unwrap();
+    connect(&format!("postgres://{schema}:secret@{server}")).await
+}
+
+/// Checks that Dora gets deposits of 1 and 2 cents, and that this many messages wait for her until 2096.
+async fn check_dora(store: &Store, waiting: usize) {
+    let supervisor = wallets::start(store, Provider::Up).await;
+    let messages = store.messages(CLUSTER, SCOPE);
+    let dora = haulout::ChildId::new("wallet/dora").unwrap();
+    until("they are moved", async || messages.outside(None).await.unwrap().is_empty()).await;
+    until("those that are due are handled", async || {
+        let pending = messages.page(Some(&dora), None).await.unwrap();
+        let future = SystemTime::UNIX_EPOCH + Duration::from_secs(FUTURE);
+        pending.iter().filter(|message| message.due() == future).count() == waiting
+            && pending.iter().all(|message| message.due() >= future)
+    })
+    .await;
+    assert_eq!(books(&supervisor, "dora").await.entries, [1, 2]);
+    supervisor.node().leave().await.unwrap();
+}
+
+/// Method: the role gets its right on the schema of 0.1.4, and sends after today's code has upgraded that.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_with_the_grant_on_send_uses_every_argument() {
+    let (owner, schema, url) = restore("wallets_sender").await;
+    let sender = connect_with_right(&owner, &schema, &url, &format!("EXECUTE ON FUNCTION {schema}.send")).await;
+    let store = Store::connect(&url).await.unwrap();
+    let send = format!("SELECT {schema}.send");
+    let dora = "'wallets', 'wallet', 'dora'";
+    for sql in [
+        format!(r#"{send}({dora}, 'deposit', '{{"cents": 1}}', 'key', NULL, 'haulout')"#),
+        format!(r#"BEGIN; {send}({dora}, 'deposit', '{{"cents": 4}}'); ROLLBACK"#),
+        format!(r#"BEGIN; {send}({dora}, 'deposit', '{{"cents": 2}}'); COMMIT"#),
+        format!("{send}({dora}, 'audit', due => '2096-10-02 07:06:40+00', cluster => 'haulout')"),
+    ] {
+        sender.batch_execute(&sql).await.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+    }
+    for arguments in [
+        "'other', 'wallet', 'dora', 'deposit'",
+        "'wallets', 'other', 'dora', 'deposit'",
+        "'wallets', 'wallet', 'dora', 'other'",
+        "'wallets', 'wallet', 'dora', 'deposit', key => repeat('k', 256)",
+    ] {
+        let refused = sender.batch_execute(&format!("{send}({arguments})")).await.unwrap_err();
+        assert_eq!(refused.code(), Some(&SqlState::INVALID_PARAMETER_VALUE), "{arguments}");
+    }
+    // The manual withdraws messages in this way.
+    sender.batch_execute(&format!("{send}('wallets', 'wallet', 'emil', 'audit')")).await.unwrap();
+    let withdraw = format!("DELETE FROM {schema}.outside_messages WHERE target = 'wallet/emil'");
+    assert_eq!(owner.execute(&withdraw, &[]).await.unwrap(), 1);
+    check_dora(&store, 1).await;
+}
+
+#[tokio::test]
+async fn a_role_with_the_grant_on_the_view_reads_every_column_and_cannot_send() {
+    let (owner, schema, url) = restore("wallets_reader").await;
+    let reader = connect_with_right(&owner, &schema, &url, &format!("SELECT ON {schema}.actor_rows")).await;
+    Store::connect(&url).await.unwrap();
+    let index = format!(
+        "CREATE INDEX ON {schema}.table_rows USING gin ((value::jsonb) jsonb_path_ops) WHERE table_name = 'entries'; \
+         CREATE INDEX ON {schema}.table_rows ((key_json::jsonb)) WHERE table_name = 'entries'"
+    );
+    owner.batch_execute(&index).await.unwrap();
+
+    let query = format!(
+        r#"SELECT cluster, scope, kind, actor, table_name, key, sort_key, value,
+           concat_ws(' ', cluster, scope, kind, actor, table_name, key, encode(sort_key, 'hex'), value)
+           FROM {schema}.actor_rows WHERE value @> '{{"cents": 600}}'"#
+    );
+    let row = reader.query_one(&query, &[]).await.unwrap();
+    let types: Vec<&str> = row.columns()[..8].iter().map(|column| column.type_().name()).collect();
+    assert_eq!(types, ["text", "text", "text", "text", "text", "jsonb", "bytea", "jsonb"]);
+    assert_eq!(row.get::<_, &str>(8), r#"haulout wallets wallet ann entries 2 2102 {"cents": 600}"#);
+
+    let send = format!("SELECT {schema}.send('wallets', 'wallet', 'dora', 'audit')");
+    let refused = reader.batch_execute(&send).await.unwrap_err();
+    assert_eq!(refused.code(), Some(&SqlState::INSUFFICIENT_PRIVILEGE));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_views_of_sqlite_have_every_column() {
+    let dir = Directory::new("wallets-views");
+    let store = Store::connect(restore_sqlite(&dir)).await.unwrap();
+    let database = rusqlite::Connection::open(dir.0.join("store.db")).unwrap();
+    let index = "CREATE INDEX by_cents ON haulout_table_rows (value ->> 'cents') WHERE table_name = 'entries'";
+    database.execute_batch(index).unwrap();
+    let query = "SELECT printf('%s %s %s %s %s %s %s %s', cluster, scope, kind, actor, table_name, key, hex(sort_key), value) \
+                 FROM haulout_actor_rows WHERE key ->> '$' = 2 AND value ->> 'cents' = 600";
+    let row: String = database.query_row(query, [], |row| row.get(0)).unwrap();
+    assert_eq!(row, r#"haulout wallets wallet ann entries 2 2102 {"cents":600}"#);
+
+    let send = "INSERT INTO haulout_send (scope, kind, actor, request, body, key, due, cluster) VALUES";
+    let dora = "'wallets', 'wallet', 'dora'";
+    for sql in [
+        format!(r#"{send} ({dora}, 'deposit', '{{"cents": 1}}', 'key', NULL, 'haulout')"#),
+        format!(r#"BEGIN; {send} ({dora}, 'deposit', '{{"cents": 4}}', NULL, NULL, NULL); ROLLBACK"#),
+        format!(r#"BEGIN; {send} ({dora}, 'deposit', '{{"cents": 2}}', NULL, NULL, NULL); COMMIT"#),
+        format!("{send} ({dora}, 'audit', NULL, NULL, '2096-10-02 07:06:40', NULL)"),
+        format!("{send} ({dora}, 'audit', NULL, NULL, {FUTURE}, NULL)"),
+    ] {
+        database.execute_batch(&sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+    }
+    let refused = database.execute_batch(&format!("{send} ({dora}, 'other', NULL, NULL, NULL, NULL)")).unwrap_err();
+    assert_eq!(refused.sqlite_error_code(), Some(rusqlite::ErrorCode::ConstraintViolation));
+    check_dora(&store, 2).await;
+}
