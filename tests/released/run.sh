@@ -100,6 +100,7 @@ cluster_with() {
     "$today/mixed-cluster" --store "$released/service" "$today/stored"
   fi
   if has_actors "$version"; then .ci/postgres "$today/mixed-cluster" --transfers "$released/bank" "$today/bank"; fi
+  if has_tasks "$version"; then .ci/postgres "$today/mixed-cluster" --payments "$released/wallets" "$today/wallets"; fi
   # 0.1.0 has neither calls nor state transfer.
   if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
 }
@@ -109,11 +110,12 @@ build_services() {
   local tree=$1 name=$2 programs
   shift 2
   case $name in
-    today) programs=(service counters next stored savers bank mixed-cluster) ;;
+    today) programs=(service counters next stored savers bank wallets mixed-cluster) ;;
     0.1.0) programs=(service) ;;
     0.1.[12]) programs=(service counters) ;;
+    0.1.3) programs=(service counters bank) ;;
     */plain) programs=(savers) ;;
-    *) programs=(service counters bank) ;;
+    *) programs=(service counters bank wallets) ;;
   esac
   cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --package mixed-cluster \
     "${programs[@]/#/--bin=}" "$@"
@@ -150,6 +152,11 @@ has_store() {
 # Whether a release has actors, durable messages and the test kit.
 has_actors() {
   [[ $1 != 0.1.[012] ]]
+}
+
+# Whether a release has tasks, tables, keys and messages from outside.
+has_tasks() {
+  [[ $1 != 0.1.[0123] ]]
 }
 
 # Calls a function with the version and the tree of each release that the history has.

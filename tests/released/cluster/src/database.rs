@@ -1,4 +1,4 @@
-//! The databases of the scenarios with saves and transfers. They are read with their own command-line programs, independently of haulout.
+//! The databases of the scenarios with a store. They are used through their own command-line programs, independently of haulout.
 
 use std::path::PathBuf;
 use std::process::{self, Command};
@@ -39,21 +39,59 @@ impl Database {
         self.select("count(*)", "durable_messages")
     }
 
+    /// Counts the messages from outside that no node has moved, and the moved ones that are not handled yet.
+    pub(crate) fn undelivered_messages(&self) -> Result<u64, String> {
+        // In this order, a message that is moved meanwhile is not missed.
+        let unmoved = self.select("count(*)", "outside_messages")?;
+        let moved = self.select("count(*)", "durable_messages WHERE alarm IS NULL")?;
+        Ok(unmoved + moved)
+    }
+
+    /// Returns a line for each row of all actors, with `|` between these columns.
+    pub(crate) fn actor_rows(&self, columns: &str) -> Result<String, String> {
+        self.run(&format!("SELECT {columns} FROM {}actor_rows", self.prefix()), Access::Read)
+    }
+
+    /// Executes statements in one transaction.
+    pub(crate) fn execute(&self, statements: &str) -> Result<(), String> {
+        self.run(&format!("BEGIN; {statements}; COMMIT"), Access::Write)?;
+        Ok(())
+    }
+
     fn select(&self, number: &str, table: &str) -> Result<u64, String> {
-        let output = match self {
-            Database::Sqlite(path) => Command::new("sqlite3")
-                .args(["-readonly", "-cmd", ".timeout 20000"])
-                .arg(path)
-                .arg(format!("SELECT {number} FROM haulout_{table}"))
-                .output(),
-            Database::Postgres { url, schema, psql } => {
-                Command::new(psql).args(["-XAtc", &format!("SELECT {number} FROM {schema}.{table}"), url]).output()
+        let output = self.run(&format!("SELECT {number} FROM {}{table}", self.prefix()), Access::Read)?;
+        output.trim().parse().map_err(|_| format!("{number} of {table} is {output:?}"))
+    }
+
+    /// Returns what precedes the name of each table and view.
+    fn prefix(&self) -> String {
+        match self {
+            Database::Sqlite(_) => "haulout_".into(),
+            Database::Postgres { schema, .. } => format!("{schema}."),
+        }
+    }
+
+    fn run(&self, sql: &str, access: Access) -> Result<String, String> {
+        let output = match (self, access) {
+            (Database::Sqlite(path), Access::Read) => {
+                Command::new("sqlite3").args(["-readonly", "-cmd", ".timeout 20000"]).arg(path).arg(sql).output()
             }
+            (Database::Sqlite(path), Access::Write) => {
+                Command::new("sqlite3").args(["-cmd", ".timeout 20000"]).arg(path).arg(sql).output()
+            }
+            (Database::Postgres { url, psql, .. }, _) => Command::new(psql).args(["-XAtc", sql, url]).output(),
         };
         let output = output.map_err(|error| format!("the command-line program of {self} can't be run: {error}"))?;
-        let parsed = String::from_utf8_lossy(&output.stdout).trim().parse();
-        parsed.map_err(|_| format!("{table} can't be read: {}", String::from_utf8_lossy(&output.stderr)))
+        if !output.status.success() {
+            return Err(format!("{self} has refused {sql:.200}: {}", String::from_utf8_lossy(&output.stderr)));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into())
     }
+}
+
+enum Access {
+    Read,
+    Write,
 }
 
 impl fmt::Display for Database {

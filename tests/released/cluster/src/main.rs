@@ -9,6 +9,7 @@
 //! `mixed-cluster --saves RELEASED TODAYS` takes two builds of `savers`, and upgrades and rolls back a cluster with a store under saves:
 //! on SQLite, and on the PostgreSQL server that `.ci/postgres` starts.
 //! `mixed-cluster --transfers RELEASED TODAYS` does the same with two builds of `bank`, under transfers between actors.
+//! `mixed-cluster --payments RELEASED TODAYS` does the same with two builds of `wallets`, with tasks, rows and keys.
 
 mod addresses;
 mod calls;
@@ -17,6 +18,8 @@ mod database;
 mod deployment;
 mod journal;
 mod ledger;
+mod payments;
+mod payments_ledger;
 mod process;
 mod saves;
 mod saves_ledger;
@@ -45,6 +48,9 @@ fn main() -> ExitCode {
         [flag, released, todays] if flag.as_os_str() == "--transfers" => {
             play_on_each_database("transfers", (released, todays), &dir, &transfers::NAMES, transfers::play)
         }
+        [flag, released, todays] if flag.as_os_str() == "--payments" => {
+            play_on_each_database("payments", (released, todays), &dir, &payments::NAMES, payments::play)
+        }
         [released, todays, next] => {
             play(&Builds { released: released.clone(), todays: todays.clone(), next: next.clone() }, &dir)
         }
@@ -54,6 +60,7 @@ fn main() -> ExitCode {
             eprintln!("       mixed-cluster --store RELEASED STORED   a released build of `service`, and `stored`");
             eprintln!("       mixed-cluster --saves RELEASED TODAYS   two builds of `savers`, under .ci/postgres");
             eprintln!("       mixed-cluster --transfers RELEASED TODAYS   the same with two builds of `bank`");
+            eprintln!("       mixed-cluster --payments RELEASED TODAYS    the same with two builds of `wallets`");
             return ExitCode::from(2);
         }
     };
