@@ -86,6 +86,39 @@ impl StoredRows {
         Ok(rows)
     }
 
+    /// Like [`page`](Self::page), but returns only the rows of the tables with this name.
+    ///
+    /// It skips the rest of any other table that a statement has ended in, so it takes up to one statement for each large table.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the database fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(store: haulout::Store) -> Result<(), haulout::StoreError> {
+    /// for row in store.rows("shop", "orders").page_of_table("lines", None, None).await? {
+    ///     println!("{} {}", row.actor(), row.value());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn page_of_table(
+        &self,
+        table: &str,
+        of: Option<&ChildId>,
+        after: Option<&StoredRow>,
+    ) -> Result<Vec<StoredRow>, StoreError> {
+        let mut after = after.map(|row| row.0.position.clone());
+        loop {
+            let mut page = self.list(of, after, LISTED_MAX).await?;
+            let Some(last) = page.last().map(|row| row.0.position.clone()) else { return Ok(page) };
+            page.retain(|row| row.table() == table);
+            if !page.is_empty() {
+                return Ok(page);
+            }
+            after = Some(RowPosition { key: Range::all().to, ..last });
+        }
+    }
+
     async fn list(
         &self,
         of: Option<&ChildId>,
