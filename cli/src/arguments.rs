@@ -106,6 +106,8 @@ pub(crate) enum Command {
     Messages(Messages),
     /// Lists the tasks of actors that are in the store, the oldest first
     Tasks(Tasks),
+    /// Lists the rows in the tables of actors, by actor, table and key
+    Rows(Rows),
     /// Prints the store's schema, or exports or imports its contents
     #[command(subcommand)]
     Store(Store),
@@ -269,6 +271,9 @@ pub(crate) struct Call {
     /// The id is that of an actor, KIND/KEY: start it if it is idle
     #[arg(long)]
     pub(crate) actor: bool,
+    /// An idempotency key: the actor handles the request once, and a repeat gets the first reply
+    #[arg(long, value_parser = key)]
+    pub(crate) key: Option<String>,
     /// How long to wait for the reply
     #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
     pub(crate) timeout: Duration,
@@ -308,6 +313,21 @@ pub(crate) struct Tasks {
     /// Those that have had a failed attempt
     #[arg(long)]
     pub(crate) failing: bool,
+    /// At most this many
+    #[arg(long, default_value = "100")]
+    pub(crate) limit: std::num::NonZeroUsize,
+    #[command(flatten)]
+    pub(crate) database: Database,
+}
+
+#[derive(Args)]
+pub(crate) struct Rows {
+    /// Those of this actor
+    #[arg(long, value_name = "ID")]
+    pub(crate) child: Option<String>,
+    /// Those in the tables with this name
+    #[arg(long, value_name = "NAME")]
+    pub(crate) table: Option<String>,
     /// At most this many
     #[arg(long, default_value = "100")]
     pub(crate) limit: std::num::NonZeroUsize,
@@ -395,7 +415,7 @@ pub(crate) enum Messages {
 pub(crate) enum ImportMessages {
     /// Adds them, even if they may have been delivered before
     Add,
-    /// Imports only states and children
+    /// Leaves out durable messages, alarms, tasks and messages from outside
     Skip,
 }
 
@@ -409,13 +429,13 @@ pub(crate) enum Store {
     },
     /// Prints all saved states, rows, children and messages of one moment, as JSON lines
     Export {
-        /// Leaves out durable messages, alarms and idempotency keys
+        /// Leaves out durable messages, alarms, tasks, messages from outside and idempotency keys
         #[arg(long)]
         without_messages: bool,
         #[command(flatten)]
         database: Database,
     },
-    /// Adds what `export` has printed
+    /// Adds what `export` has printed. Repeat the command if it is interrupted
     Import {
         /// The file, or - for standard input
         file: PathBuf,
@@ -501,6 +521,10 @@ fn max_restarts(text: &str) -> Result<(u32, Duration), &'static str> {
     let parts =
         text.split_once('/').and_then(|(count, time)| count.parse().ok().zip(humantime::parse_duration(time).ok()));
     parts.ok_or("write it like 3/5s")
+}
+
+fn key(text: &str) -> Result<String, &'static str> {
+    if (1..=haulout::NAME_BYTES_MAX).contains(&text.len()) { Ok(text.into()) } else { Err("a key has 1 to 255 bytes") }
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {

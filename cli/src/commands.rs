@@ -39,6 +39,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::State(command) => store::state(context, command).await,
         Command::Messages(command) => store::messages::run(context, command).await,
         Command::Tasks(options) => store::tasks::run(context, options).await,
+        Command::Rows(options) => store::rows::run(context, options).await,
         Command::Store(command) => store::store(context, command).await,
         Command::Console(console) => console::serve(context, console).await,
         Command::Completions { shell } => {

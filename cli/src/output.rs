@@ -1,4 +1,4 @@
-//! Everything that is printed passes through here. It escapes control characters, keeps text within 80 columns, and cuts nothing off.
+//! Everything that is printed passes through here. It escapes control characters, keeps text within 80 columns, and cuts nothing off silently.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -194,6 +194,15 @@ macro_rules! row {
     ($($cell:expr),* $(,)?) => { vec![$($cell.to_string()),*] };
 }
 pub(crate) use row;
+
+/// Shortens a user's value to about four lines, so that it does not bury the rest of a listing.
+pub(crate) fn abridged(value: &str) -> String {
+    const CHARS_MAX: usize = 240;
+    match value.char_indices().nth(CHARS_MAX) {
+        Some((end, _)) => format!("{}… ({} more bytes: see --json)", &value[..end], value.len() - end),
+        None => value.into(),
+    }
+}
 
 /// Formats a duration in its largest unit, such as `12m`.
 pub(crate) fn span(duration: Duration) -> String {

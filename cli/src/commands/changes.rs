@@ -110,7 +110,7 @@ fn actor_spec(id: &ChildId) -> Option<ChildSpec> {
     ChildSpec::raw(id, kind, "").ok()
 }
 
-pub(super) async fn call(context: &Context, Call { id, request, body, actor, timeout }: Call) -> Result {
+pub(super) async fn call(context: &Context, Call { id, request, body, actor, key, timeout }: Call) -> Result {
     let (id, out) = (context.id(&id)?, &context.out);
     let bytes = if body.raw { body.bytes()? } else { to_message_pack(&body.json()?) };
     let child = match actor_spec(&id) {
@@ -118,7 +118,14 @@ pub(super) async fn call(context: &Context, Call { id, request, body, actor, tim
         Some(spec) => context.client().await?.on_demand(spec),
         None => return Err(Failure::usage("the id of an actor is KIND/KEY, such as account/alice")),
     };
-    let reply = child.call_raw(&request, bytes, timeout).await.map_err(|error| match Failure::from(error) {
+    let result = match &key {
+        Some(key) => child.call_raw_with_key(&request, bytes, key, timeout).await,
+        None => child.call_raw(&request, bytes, timeout).await,
+    };
+    let reply = result.map_err(|error| match Failure::from(error) {
+        Failure(Exit::Unanswered, why) if key.is_some() => {
+            Failure::new(Exit::Unanswered, format_args!("{why}. Repeat the command with the same key"))
+        }
         Failure(Exit::NotFound, why) if !actor && actor_spec(&id).is_some() => {
             Failure::new(Exit::NotFound, format_args!("{why}. If it is an idle actor, add --actor"))
         }

@@ -1,9 +1,10 @@
-//! The commands that use the database and no node: `state`, `messages`, `tasks` and `store`.
+//! The commands that use the database and no node: `state`, `messages`, `tasks`, `rows` and `store`.
 
 mod export;
 mod import;
 pub(super) mod messages;
 mod row_lines;
+pub(super) mod rows;
 mod state_lines;
 pub(super) mod tasks;
 

@@ -97,6 +97,8 @@ async fn values_of_any_depth_are_listed() {
     let cluster = filled().await;
     cluster.run("haulout messages list").await.expect(0, &["to diary/30000", "nested too deeply"]);
     cluster.run("haulout messages list --json").await.expect(0, &[&json(127), "diary/30000"]);
+    cluster.run("haulout rows").await.expect(0, &["diary/30000 notes"]);
+    cluster.run("haulout rows --json").await.expect(0, &[&json(30_000)]);
     cluster.run("haulout tasks").await.expect(0, &["No task is open"]);
     for depth in [125, 128, 129, 600, 1_023] {
         let state = cluster.run(&format!("haulout state get diary/{depth} --json")).await;

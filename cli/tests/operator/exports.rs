@@ -125,3 +125,8 @@ async fn an_export_needs_no_new_tables_and_omits_nothing_silently() {
         cluster.run(&line).await.expect(0, &[phrase]);
     }
 }
+
+#[tokio::test]
+async fn the_help_says_that_an_export_without_messages_has_no_tasks() {
+    Cluster::without_nodes().run("haulout store export --help").await.expect(0, &["alarms, tasks"]);
+}

@@ -6,6 +6,7 @@ use serde_json::json;
 use crate::bank::{self, list};
 use crate::cluster::{Cluster, until};
 use crate::guide::follow;
+use crate::lines::{Message, write_file};
 
 /// Goal: each command changes exactly what it names. Method: the node is killed first, so that no attempt interferes.
 #[tokio::test]
@@ -92,4 +93,17 @@ async fn a_call_starts_an_idle_actor() {
     cluster.run("haulout call --actor account/carol open 0").await.expect(0, &[]);
     assert_eq!(cluster.json("haulout state get account/carol").await["cents"], 100);
     cluster.run("haulout describe account/carol").await.expect(0, &["on demand", "arguments none"]);
+}
+
+#[tokio::test]
+async fn a_large_body_does_not_bury_the_error() {
+    let cluster = Cluster::without_nodes();
+    let text = "é".repeat(30_000);
+    let body = rmp_serde::to_vec(&text).unwrap();
+    write_file(&cluster, [Message { error: Some("it is too long"), ..Message::new(1, "diary/ann", &body) }.line()]);
+    cluster.run("haulout store import file").await.expect(0, &[]);
+    let listed = cluster.run("haulout messages list").await;
+    listed.expect(0, &["more bytes: see --json", "last error it is too long"]);
+    assert!(listed.text.lines().count() < 12, "{}", listed.text);
+    assert_eq!(list(&cluster, "").await[0]["value"], text);
 }

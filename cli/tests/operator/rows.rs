@@ -4,9 +4,11 @@ use haulout::actor::{Actor, ActorContext, Handle, Table};
 use haulout::{BoxError, Request};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::cluster::{Cluster, has, until};
 use crate::guide::follow;
+use crate::lines;
 
 const NOTES: Table<u64, String> = Table::new("notes");
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports/4.jsonl");
@@ -123,4 +125,60 @@ async fn a_large_table_is_copied_whole_and_goes_with_its_actor() {
     cluster.run("haulout store import file --store sqlite:copy.db").await.expect(0, &["states: 0", "Left out: 0"]);
     cluster.run("haulout delete diary/ann && haulout store export").await.expect(0, &[r#""format":1"#]);
     await_notes(&cluster, "[]").await;
+}
+
+/// Method: a table of more than two pages lies before and between those that are asked for.
+#[tokio::test]
+async fn rows_are_listed_by_actor_and_table() {
+    let cluster = Cluster::without_nodes();
+    let long = format!("\"{}\"", "é".repeat(1_000));
+    let mut all = vec![lines::line("state", "diary/ann", b"\x80"), lines::line("state", "diary/bob", b"\x80")];
+    all.extend((0..2_100).map(|key| lines::row("diary/ann", "log", key, "0")));
+    all.extend((0..1_100).map(|key| lines::row("diary/bob", "log", key, "0")));
+    all.push(lines::row("diary/ann", "notes", 1, "\"hello\""));
+    all.push(lines::row("diary/bob", "notes", 1, "{\"red\":\n\"\u{9b}31m\"}"));
+    all.push(lines::row("diary/bob", "notes", 2, &long));
+    lines::write_file(&cluster, all);
+    cluster.run("haulout store import file").await.expect(0, &[]);
+
+    let one = follow(&cluster, "haulout rows --child diary/ann --table notes").await;
+    assert_eq!(one.text, "ACTOR      TABLE  KEY  VALUE\ndiary/ann  notes  1    \"hello\"\n");
+    for (flags, phrase) in [
+        ("", "diary/ann log 99 0 There are more than 100"),
+        ("--table notes", "more bytes: see --json"),
+        ("--table notes", r#"{"red":\n"\u{9b}31m"}"#),
+        ("--table note", "No row was found"),
+        ("--child diary/eve", "No row was found"),
+    ] {
+        cluster.run(&format!("haulout rows {flags}")).await.expect(0, &[phrase]);
+    }
+    for (flags, count, has_more) in [
+        ("--table notes --limit 3", 3, false),
+        ("--table notes --limit 2", 2, true),
+        ("--table log --limit 5000", 3_200, false),
+        ("--child diary/bob --limit 5000", 1_102, false),
+    ] {
+        let listed = cluster.json(&format!("haulout rows {flags}")).await;
+        assert_eq!((listed["rows"].as_array().unwrap().len(), &listed["more"]), (count, &json!(has_more)), "{flags}");
+    }
+    let notes = cluster.json("haulout rows --table notes").await;
+    let first = json!({"child": "diary/ann", "table": "notes", "key": "1", "json": "\"hello\"", "value": "hello"});
+    assert_eq!((&notes["rows"][0], &notes["rows"][2]["json"]), (&first, &json!(long)));
+}
+
+#[tokio::test]
+async fn a_call_with_a_key_runs_once() {
+    let mut cluster = Cluster::without_nodes();
+    cluster.add("node-a", "diaries").await;
+    let call = async |text: &str, key: &str| {
+        cluster
+            .run(&format!(r#"haulout call --json --actor diary/ann write '{{"text": "{text}"}}' --key '{key}'"#))
+            .await
+    };
+    for _ in 0..2 {
+        call("hello", "note-1").await.expect(0, &[r#"[[1,"hello"]]"#]);
+    }
+    call("other", "note-1").await.expect(5, &["key"]);
+    call("other", "").await.expect(2, &["1 to 255 bytes"]);
+    call("other", "note-2").await.expect(0, &[r#"[[2,"other"],[1,"hello"]]"#]);
 }

@@ -19,7 +19,7 @@ use super::{connect, scopes};
 use crate::arguments::{Database, MessageFilter, Messages};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
-use crate::output::{Output, clock, row, span};
+use crate::output::{Output, abridged, clock, row, span};
 
 /// A list that is cut ends with a summary of this many messages at most, so that it stays quick in a large store.
 const SUMMARIZED_MAX: usize = 20_000;
@@ -127,12 +127,21 @@ pub(in crate::commands) async fn run(context: &Context, command: Messages) -> Re
     }
 }
 
+/// Whether the text of an error says that the store has the schema of an earlier release, in which no such message can exist.
+fn lacks_tables(why: &str) -> bool {
+    why.contains("to create the tables for")
+}
+
 async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bool) -> Result {
     let ids = cursor.select(named).await?;
     let selected = ids.len();
-    let (count, result, state) = match deletes {
-        true => (cursor.messages.delete(ids).await?, "deleted", "pending"),
-        false => (cursor.messages.retry(ids).await?, "retried", "pending and due"),
+    let (edited, result, state) = match deletes {
+        true => (cursor.messages.delete(ids).await, "deleted", "pending"),
+        false => (cursor.messages.retry(ids).await, "retried", "pending and due"),
+    };
+    let count = match edited {
+        Err(StoreError::Permission(why)) if lacks_tables(&why) => 0,
+        edited => edited?,
     };
     if count == 0 {
         return Err(Failure::new(Exit::NotFound, format_args!("no such message is {state}")));
@@ -207,9 +216,10 @@ pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_firs
         out.text("")?;
     }
     out.text(format_args!("{} to {}", message.id(), json::id_text(message.to())))?;
-    let value = message
-        .decode()
-        .map_or("(JSON can't express it, or it is nested too deeply)".into(), |Lenient(value)| value.to_string());
+    let value =
+        message.decode().map_or("(JSON can't express it, or it is nested too deeply)".into(), |Lenient(value)| {
+            abridged(&value.to_string())
+        });
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
     let attempts = match (message.attempts(), message.starts_kind()) {
         (0, Some(kind)) if late.is_some() => format!(

@@ -3,7 +3,7 @@
 use haulout::messages::{OutsideMessage, SendError};
 use serde_json::json;
 
-use super::open;
+use super::{lacks_tables, open};
 use crate::arguments::{Body, SendMessage};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
@@ -30,6 +30,7 @@ pub(super) async fn run(
             Failure::new(Exit::Unanswered, format_args!("{error}. Repeat the command"))
         }
         SendError::InDoubt(_) => Failure::new(Exit::Unanswered, error),
+        SendError::NotSent(why) if lacks_tables(&why) => Failure::new(Exit::Refused, SendError::NotOptedIn),
         _ => Failure::new(Exit::Refused, error),
     })?;
     let unless = if key.is_some() { ", unless that has had this key" } else { "" };
