@@ -10,6 +10,7 @@ use haulout_console::json;
 use crate::arguments::Common;
 use crate::failure::{Failure, Result};
 use crate::output::Output;
+use crate::sqlite_log::NewLog;
 
 /// Each search for new scopes opens a connection and asks every node.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
@@ -19,6 +20,8 @@ pub(crate) struct Context {
     config: OnceLock<Config>,
     common: Common,
     pub(crate) out: Output,
+    /// It is set if the command is the first to open an SQLite file.
+    pub(crate) sqlite_log: OnceLock<NewLog>,
 }
 
 #[allow(clippy::disallowed_methods, reason = "it only names the operator in the nodes' logs")]
@@ -35,7 +38,7 @@ fn operator(tool: &str) -> String {
 
 impl Context {
     pub(crate) fn new(common: Common) -> Self {
-        Context { out: Output { is_json: common.json }, common, config: OnceLock::new() }
+        Context { out: Output { is_json: common.json }, common, config: OnceLock::new(), sqlite_log: OnceLock::new() }
     }
 
     pub(crate) fn id(&self, text: &str) -> Result<ChildId> {

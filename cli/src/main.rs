@@ -5,6 +5,7 @@ mod commands;
 mod context;
 mod failure;
 mod output;
+mod sqlite_log;
 mod values;
 
 use std::process::ExitCode;
@@ -41,7 +42,14 @@ fn run() -> ExitCode {
     let context = Context::new(common);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::usage(format!("cannot start its threads: {error}")));
-    let exit = match runtime.and_then(|runtime| runtime.block_on(commands::run(command, &context))) {
+    let command = async {
+        let result = commands::run(command, &context).await;
+        if let Some(log) = context.sqlite_log.get() {
+            log.await_removal().await;
+        }
+        result
+    };
+    let exit = match runtime.and_then(|runtime| runtime.block_on(command)) {
         Ok(exit) => exit,
         Err(Failure(exit, message)) => {
             context.out.error(exit, &message);

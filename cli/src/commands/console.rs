@@ -12,8 +12,8 @@ use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 
 /// Does not wait for the database, because the console is needed most in an outage.
-fn open(database: arguments::Database) -> Result<Store> {
-    Ok(super::store::existing(database)?.connect_lazy()?)
+fn open(context: &Context, database: arguments::Database) -> Result<Store> {
+    Ok(super::store::existing(context, database)?.connect_lazy()?)
 }
 
 pub(super) async fn serve(
@@ -36,7 +36,7 @@ pub(super) async fn serve(
     console = context.clients("console").await?.into_iter().fold(console, Console::scope);
     // The variables alone are not enough: a console that shares the service's environment must not expose its data unasked.
     if show_state || database.store.is_some() {
-        match open(database) {
+        match open(context, database) {
             Ok(store) => console = console.store(store, context.config()?.cluster),
             Err(Failure(_, why)) => crate::output::warn(&format!("saved states and messages are not shown: {why}")),
         }

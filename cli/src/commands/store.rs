@@ -8,6 +8,8 @@ pub(super) mod rows;
 mod state_lines;
 pub(super) mod tasks;
 
+use std::path::Path;
+
 use base64ct::{Base64, Encoding};
 use haulout::proto::store::state_header;
 use haulout::{SavedStates, Store, StoreBuilder};
@@ -17,22 +19,23 @@ use serde_json::json;
 use crate::arguments::{self, Database, State};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
+use crate::sqlite_log::NewLog;
 use crate::values::stored::show_if_deep;
 
 /// Connects to a store, and leaves its schema as it is. Tables that an operator's role creates would be unusable for the service.
-pub(super) async fn connect(database: Database) -> Result<Store> {
-    Ok(existing(database)?.connect().await?)
+pub(super) async fn connect(context: &Context, database: Database) -> Result<Store> {
+    Ok(existing(context, database)?.connect().await?)
 }
 
 /// Returns a builder that creates nothing. A mistyped path is an error of the command line.
-pub(super) fn existing(database: Database) -> Result<StoreBuilder> {
+pub(super) fn existing(context: &Context, database: Database) -> Result<StoreBuilder> {
     let url = url(database);
     if let Some(path) = url.as_deref().and_then(sqlite_path)
-        && !std::path::Path::new(path).exists()
+        && !Path::new(path).exists()
     {
         return Err(Failure::usage(format_args!("there is no SQLite file {path}")));
     }
-    Ok(builder(url).existing_only())
+    Ok(builder(context, url).existing_only())
 }
 
 /// Returns `None` if only the `PG*` variables can name the database.
@@ -50,7 +53,12 @@ fn sqlite_path(url: &str) -> Option<&str> {
     Some(path.strip_suffix("?mode=rwc").unwrap_or(path))
 }
 
-fn builder(url: Option<String>) -> StoreBuilder {
+fn builder(context: &Context, url: Option<String>) -> StoreBuilder {
+    if let Some(path) = url.as_deref().and_then(sqlite_path)
+        && let Some(log) = NewLog::of(Path::new(path))
+    {
+        let _ = context.sqlite_log.set(log);
+    }
     url.map_or_else(Store::builder_from_env, Store::builder)
 }
 
@@ -74,7 +82,7 @@ async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<S
 }
 
 async fn states(context: &Context, database: Database) -> Result<SavedStates> {
-    let (cluster, store) = (context.config()?.cluster, connect(database).await?);
+    let (cluster, store) = (context.config()?.cluster, connect(context, database).await?);
     Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
@@ -136,7 +144,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             Ok(Exit::Fine)
         }
         arguments::Store::Export { without_messages, database } => {
-            let (cluster, store) = (context.config()?.cluster, existing(database)?.connect_snapshot().await?);
+            let (cluster, store) = (context.config()?.cluster, existing(context, database)?.connect_snapshot().await?);
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }
@@ -147,7 +155,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
                 import::read(&context.out, &path, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
             file.entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
             // This is the only command that creates tables.
-            let store = builder(url(database)).connect().await?;
+            let store = builder(context, url(database)).connect().await?;
             import::import(&context.out, (&store, &cluster), file, overwrite, messages).await
         }
     }

@@ -15,6 +15,7 @@ mod lines;
 mod messages;
 mod monitoring;
 mod rows;
+mod schemas;
 mod service;
 mod tasks;
 mod troubles;

@@ -25,7 +25,7 @@ use crate::output::{Output, abridged, clock, row, span};
 const SUMMARIZED_MAX: usize = 20_000;
 
 async fn open(context: &Context, database: Database) -> Result<PendingMessages> {
-    let (cluster, store) = (context.config()?.cluster, connect(database).await?);
+    let (cluster, store) = (context.config()?.cluster, connect(context, database).await?);
     Ok(store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 

@@ -16,7 +16,7 @@ pub(in crate::commands) async fn run(context: &Context, options: Rows) -> Result
     let limit = options.limit.get();
     let child = options.child.map(|id| context.id(&id)).transpose()?;
     let cluster = context.config()?.cluster;
-    let store = connect(options.database).await?;
+    let store = connect(context, options.database).await?;
     let scope = only(scopes(context, &store, &cluster).await?)?;
 
     let mut rows = read(&store.rows(&cluster, &scope), child.as_ref(), options.table.as_deref(), limit).await?;
