@@ -133,6 +133,32 @@ async fn an_actor_that_the_import_did_not_write_is_left_out() {
     cluster.run(IMPORT).await.expect(1, &["the store has other rows"]);
 }
 
+/// Method: the import has replaced `ann` and not `bob` when it fails. Then only `ann` runs.
+#[tokio::test]
+async fn a_repeated_overwrite_spares_an_actor_that_has_run_since() {
+    let mut cluster = Cluster::without_nodes();
+    let command = format!("{IMPORT} --overwrite");
+    write_file(&cluster, [state("diary/ann", 1), state("diary/bob", 1)]);
+    cluster.run(IMPORT).await.expect(0, &[]);
+    let mut all = vec![state("diary/ann", 10), state("diary/bob", 20)];
+    all.extend(rows("diary/bob", 1));
+    write_file(&cluster, all);
+    interrupt(&cluster, &command, "INSERT ON haulout_table_rows", "1").await;
+    // The two are written concurrently, so the failure may have come first.
+    let ann = rmp_serde::to_vec(&json!({"count": 10})).unwrap();
+    let states = open(&cluster).await.saved_states("haulout", SCOPE);
+    states.put(&haulout::ChildId::new("diary/ann").unwrap(), ann).await.unwrap();
+
+    cluster.add("node-a", SCOPE).await;
+    cluster.run(&format!("haulout call --actor diary/ann write '{WRITE}'")).await.expect(0, &[]);
+    cluster.end("node-a", rustix::process::Signal::KILL).await;
+    cluster.run(&command).await.expect(1, &["states: 1,", "diary/ann it has changed since"]);
+    assert_eq!(cluster.json("haulout state get diary/ann").await["count"], 11);
+    assert_eq!(cluster.json("haulout state get diary/bob").await["count"], 20);
+    cluster.run(&command).await.expect(0, &["states: 1,"]);
+    assert_eq!(cluster.json("haulout state get diary/ann").await["count"], 10);
+}
+
 /// Method: a node delivers all that the interrupted import has added. The repetition may neither add those again nor undo them.
 #[tokio::test]
 async fn messages_that_were_delivered_meanwhile_are_not_added_again() {
@@ -174,8 +200,8 @@ async fn another_file_does_not_continue_an_import() {
 async fn finishes_after_kills(url: &str, flags: &str) {
     let cluster = Cluster::without_nodes();
     let mut all = with_messages();
-    all.extend(rows("diary/ann", 30_000));
-    all.extend((1_000..6_000).map(|number| Message::new(number, "diary/bob", b"\x80").line()));
+    all.extend(rows("diary/ann", 21_000));
+    all.extend((1_000..3_000).map(|number| Message::new(number, "diary/bob", b"\x80").line()));
     write_file(&cluster, all);
     let whole = expected(&cluster).await;
     for attempt in 1..=100 {

@@ -1,5 +1,6 @@
 //! `store import`.
 
+mod fingerprints;
 pub(super) mod journal;
 mod messages;
 mod progress;
@@ -23,7 +24,7 @@ use self::journal::Stage;
 use self::messages::ScopeMessages;
 use self::progress::Progress;
 use self::records::Records;
-use self::states::{Put, put};
+use self::states::{Overwrite, Put, put};
 use super::export::{FORMAT, FORMAT_WITH_ROWS, shown_message};
 use super::row_lines;
 use super::state_lines::{ImportedState, VERSIONED};
@@ -221,6 +222,7 @@ async fn import_states(
     all: &mut Sorted,
     overwrites: bool,
 ) -> Result<Tally> {
+    let earlier = if overwrites { fingerprints::record(store, cluster, all).await? } else { BTreeMap::new() };
     let (mut writes, mut progress, total) = (JoinSet::new(), Progress::new(out), all.states.len());
     let mut tally = Tally::default();
     progress.begin(total, "states");
@@ -228,6 +230,7 @@ async fn import_states(
         while writes.len() < CONCURRENT_MAX
             && let Some((of, state)) = all.states.pop_first()
         {
+            let before = earlier.get(&of).copied();
             let (rows, (scope, id)) = (all.rows.remove(&of).unwrap_or_default(), of);
             let (to, count) = ((store.saved_states(cluster, &scope), store.rows(cluster, &scope)), rows.len());
             let stage = all.messages.get(&scope).and_then(ScopeMessages::interrupted);
@@ -235,9 +238,14 @@ async fn import_states(
                 tally.unchanged += 1 + count;
                 continue;
             }
-            // Once messages were added, a state may have their effect, and they are not added again.
-            let overwrites = overwrites && !matches!(stage, Some(Stage::Messages { .. }));
-            writes.spawn(async move { (put(to, &id, (state, rows), overwrites).await, scope, id, count) });
+            let overwrite = match before {
+                _ if !overwrites => Overwrite::Never,
+                Some(before) => Overwrite::IfUnchanged(before),
+                // A state may have the effect of messages that are not added again.
+                None if matches!(stage, Some(Stage::Messages { .. })) => Overwrite::Never,
+                None => Overwrite::Always,
+            };
+            writes.spawn(async move { (put(to, &id, (state, rows), overwrite).await, scope, id, count) });
         }
         let Some(ended) = writes.join_next().await else { return Ok(tally) };
         let (result, scope, id, rows) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;

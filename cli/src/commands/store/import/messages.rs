@@ -19,8 +19,8 @@ pub(super) struct ScopeMessages {
     /// After `check`, these two have only the messages that are to be added.
     new: BTreeMap<MessageId, Numbered<PendingMessage>>,
     outside: Vec<Numbered<OutsideMessage>>,
-    /// After `check`, if the file has messages for this scope and the user may read those of the store.
-    journal: Option<Journal>,
+    /// After `check`, if the user may read the messages of the store.
+    pub(super) journal: Option<Journal>,
     pub(super) keys: Vec<StoredKey>,
     /// How many of them the store has.
     unchanged: usize,
@@ -84,10 +84,10 @@ impl ScopeMessages {
         }
         let has_messages = !self.new.is_empty() || !self.outside.is_empty();
         match self.compare(Cursor::all(messages.clone())).await {
-            Ok(()) if has_messages => self.journal = Some(Journal::read(messages.clone(), file_hash).await?),
+            Ok(()) => self.journal = Some(Journal::read(messages.clone(), file_hash).await?),
             // States and children need no rights on the tables for messages.
             Err(StoreError::Permission(_)) if skips || !has_messages => {}
-            result => result.map_err(unusable)?,
+            Err(error) => return Err(unusable(error)),
         }
         if skips {
             self.new.clear();
@@ -144,8 +144,8 @@ impl ScopeMessages {
     pub(super) async fn begin(&mut self) -> Result<()> {
         let count = self.count();
         let Some(journal) = &mut self.journal else { return Ok(()) };
-        journal.delete_others().await?;
         if count > 0 {
+            journal.delete_others().await?;
             journal.record(Stage::States, Vec::new()).await?;
         }
         Ok(())

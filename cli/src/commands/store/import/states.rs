@@ -3,6 +3,7 @@
 use haulout::actor::{StoredRow, StoredRows};
 use haulout::{ChildId, DeleteStateError, SavedState, SavedStates};
 
+use super::fingerprints::fingerprint;
 use crate::commands::store::state_lines::ImportedState;
 use crate::failure::Result;
 
@@ -16,12 +17,23 @@ pub(super) enum Put {
     LeftOut(&'static str),
 }
 
+/// What happens to a stored state or to stored rows that differ from the file's.
+#[derive(Clone, Copy)]
+pub(super) enum Overwrite {
+    Never,
+    Always,
+    /// Only if they still have this fingerprint, which an interrupted import has recorded.
+    IfUnchanged(u64),
+}
+
+const HAS_RUN: &str = "it has changed since the import was interrupted: to replace it anyway, import once more";
+
 /// An actor's rows are replaced only if the file has any for it, because an earlier release exports none.
 pub(super) async fn put(
     (states, tables): (SavedStates, StoredRows),
     id: &ChildId,
     (mut state, mut rows): (ImportedState, Vec<StoredRow>),
-    overwrites: bool,
+    overwrite: Overwrite,
 ) -> Result<Put> {
     rows.sort_by(|one, other| (one.table(), one.sort_key()).cmp(&(other.table(), other.sort_key())));
     rows.dedup();
@@ -29,13 +41,18 @@ pub(super) async fn put(
     // Only an import writes the placeholder, and no actor can have run with it.
     let is_unfinished = stored.as_ref().is_some_and(SavedState::is_unfinished_import);
     if let Some(stored) = stored.as_ref().filter(|_| !is_unfinished) {
+        let has_run = match overwrite {
+            Overwrite::IfUnchanged(before) => fingerprint(&states, &tables, id, !rows.is_empty()).await? != before,
+            _ => false,
+        };
         state = match state.replacing(stored) {
             Ok(state)
                 if state.bytes == stored.bytes() && (rows.is_empty() || has_exactly(&tables, id, &rows).await?) =>
             {
                 return Ok(Put::Unchanged);
             }
-            Ok(state) if overwrites => state,
+            Ok(_) if has_run => return Ok(Put::LeftOut(HAS_RUN)),
+            Ok(state) if !matches!(overwrite, Overwrite::Never) => state,
             Ok(state) if state.bytes == stored.bytes() => {
                 return Ok(Put::LeftOut("the store has other rows: add --overwrite to replace them"));
             }
