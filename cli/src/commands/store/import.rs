@@ -8,7 +8,7 @@ mod records;
 mod states;
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::Hasher;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
@@ -19,6 +19,7 @@ use haulout::{ChildId, Store, StoredChild};
 use haulout_console::json::{from_hex, id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
+use twox_hash::XxHash3_64;
 
 use self::journal::Stage;
 use self::messages::ScopeMessages;
@@ -56,7 +57,7 @@ pub(super) enum Entry {
 pub(super) struct File {
     /// Each entry with its scope.
     pub(super) entries: Vec<(String, Entry)>,
-    /// It identifies the file when an interrupted import is repeated by the same program.
+    /// It identifies the file when an interrupted import is repeated.
     hash: u64,
 }
 
@@ -71,7 +72,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     };
     let (mut records, mut progress) = (Records::new(BufReader::new(source)), Progress::new(out));
     let (mut entries, mut is_open, mut has_ended, mut first_entry) = (Vec::new(), false, false, 0);
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = XxHash3_64::new();
     while let Some((number, line)) = records.next().map_err(|error| failed(&format_args!("can't be read: {error}")))? {
         if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
             return Err(failed(&format_args!(

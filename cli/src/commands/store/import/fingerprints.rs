@@ -4,11 +4,12 @@
 //! nor the file has run since, so the repetition leaves it out.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 use haulout::actor::StoredRows;
 use haulout::{ChildId, SavedState, SavedStates, Store, StoreError};
 use tokio::task::JoinSet;
+use twox_hash::XxHash3_64;
 
 use super::journal::Journal;
 use super::{CONCURRENT_MAX, Sorted};
@@ -31,7 +32,7 @@ pub(super) async fn fingerprint(
     id: &ChildId,
     with_rows: bool,
 ) -> std::result::Result<u64, StoreError> {
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = XxHash3_64::new();
     let state = states.get(id.as_bytes()).await?;
     let bytes = state.as_ref().map(SavedState::bytes);
     bytes.hash(&mut hasher);
