@@ -1,5 +1,6 @@
 //! `store import`.
 
+mod fingerprints;
 pub(super) mod journal;
 mod messages;
 mod progress;
@@ -7,7 +8,7 @@ mod records;
 mod states;
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::Hasher;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
@@ -18,12 +19,13 @@ use haulout::{ChildId, Store, StoredChild};
 use haulout_console::json::{from_hex, id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
+use twox_hash::XxHash3_64;
 
 use self::journal::Stage;
 use self::messages::ScopeMessages;
 use self::progress::Progress;
 use self::records::Records;
-use self::states::{Put, put};
+use self::states::{Overwrite, Put, put};
 use super::export::{FORMAT, FORMAT_WITH_ROWS, shown_message};
 use super::row_lines;
 use super::state_lines::{ImportedState, VERSIONED};
@@ -55,7 +57,7 @@ pub(super) enum Entry {
 pub(super) struct File {
     /// Each entry with its scope.
     pub(super) entries: Vec<(String, Entry)>,
-    /// It identifies the file when an interrupted import is repeated by the same program.
+    /// It identifies the file when an interrupted import is repeated.
     hash: u64,
 }
 
@@ -70,7 +72,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     };
     let (mut records, mut progress) = (Records::new(BufReader::new(source)), Progress::new(out));
     let (mut entries, mut is_open, mut has_ended, mut first_entry) = (Vec::new(), false, false, 0);
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = XxHash3_64::new();
     while let Some((number, line)) = records.next().map_err(|error| failed(&format_args!("can't be read: {error}")))? {
         if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
             return Err(failed(&format_args!(
@@ -221,6 +223,7 @@ async fn import_states(
     all: &mut Sorted,
     overwrites: bool,
 ) -> Result<Tally> {
+    let earlier = if overwrites { fingerprints::record(store, cluster, all).await? } else { BTreeMap::new() };
     let (mut writes, mut progress, total) = (JoinSet::new(), Progress::new(out), all.states.len());
     let mut tally = Tally::default();
     progress.begin(total, "states");
@@ -228,6 +231,7 @@ async fn import_states(
         while writes.len() < CONCURRENT_MAX
             && let Some((of, state)) = all.states.pop_first()
         {
+            let before = earlier.get(&of).copied();
             let (rows, (scope, id)) = (all.rows.remove(&of).unwrap_or_default(), of);
             let (to, count) = ((store.saved_states(cluster, &scope), store.rows(cluster, &scope)), rows.len());
             let stage = all.messages.get(&scope).and_then(ScopeMessages::interrupted);
@@ -235,9 +239,14 @@ async fn import_states(
                 tally.unchanged += 1 + count;
                 continue;
             }
-            // Once messages were added, a state may have their effect, and they are not added again.
-            let overwrites = overwrites && !matches!(stage, Some(Stage::Messages { .. }));
-            writes.spawn(async move { (put(to, &id, (state, rows), overwrites).await, scope, id, count) });
+            let overwrite = match before {
+                _ if !overwrites => Overwrite::Never,
+                Some(before) => Overwrite::IfUnchanged(before),
+                // A state may have the effect of messages that are not added again.
+                None if matches!(stage, Some(Stage::Messages { .. })) => Overwrite::Never,
+                None => Overwrite::Always,
+            };
+            writes.spawn(async move { (put(to, &id, (state, rows), overwrite).await, scope, id, count) });
         }
         let Some(ended) = writes.join_next().await else { return Ok(tally) };
         let (result, scope, id, rows) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
