@@ -37,7 +37,7 @@
 //! ```
 
 // This module uses only the public interface of the crate, `for_actors`, and a few hidden methods of public types. H1 to H9 are the rules
-// in `docs/internals/messages.md`, K1 to K9 those in `docs/internals/tasks.md`, and W1 to W8 and O1 to O7 those in
+// in `docs/internals/messages.md`, K1 to K9 those in `docs/internals/tasks.md`, and W1 to W8 and O1 to O9 those in
 // `docs/internals/sql.md`.
 
 mod actor_ref;
@@ -85,7 +85,7 @@ pub use resources::ResourceType;
 #[cfg(feature = "json")]
 pub use sql_message::SqlMessage;
 pub use streams::Subscriber;
-pub use tables::{Rows, Table, TableError, TableKey, TableReader, TableRef};
+pub use tables::{DeletedRows, Rows, Table, TableError, TableKey, TableReader, TableRef};
 pub use tasks::{Finish, Task, TaskContext, TaskError, TaskOptions};
 
 /// The saved state of an actor, and the list of its requests. The [module](self) has an example.
@@ -95,8 +95,8 @@ pub use tasks::{Finish, Task, TaskContext, TaskError, TaskOptions};
 /// way with a new [`VERSION`](Self::VERSION). Fields that serde skips are reset whenever a handler fails, so keep pools and clients in
 /// [`ActorOptions::resource`].
 ///
-/// A default that differs each time, such as a random code, is saved before the first handler runs. One that changes slowly, such as the
-/// date, needs [`ActorContext::force_save`].
+/// A default that differs each time, such as a random code, is saved before the first handler runs, even one that only reads.
+/// [`ActorRef::if_exists`] avoids that. A default that changes slowly, such as the date, needs [`ActorContext::force_save`].
 pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The name under which nodes register this type, and the first part of each id. It must not change, or the saved states and messages
     /// stay behind under their old ids.

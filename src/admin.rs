@@ -27,7 +27,7 @@ pub use handlers::{HandlerError, HandlerStats, Handlers, RunningHandler};
 pub use history::{HistoryEntry, HistoryEvent};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
-pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus};
+pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
 pub(crate) use status::{Observations, RefusedHost};
 pub use tasks::{TaskInfo, TaskState};

@@ -23,7 +23,7 @@ use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use admin::AdminError;
 pub use calls::{CallError, InDoubt, Undelivered};
 #[cfg(feature = "runtime")]
-pub(crate) use calls::{OWN_REFUSAL, UNAUTHORISED};
+pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};

@@ -32,6 +32,7 @@ pages! {
     configuration "configuration",
     console "console",
     deployments "deployments",
+    erasing "erasing" tested,
     failure_detection "failure-detection",
     glossary "glossary",
     guarantees "guarantees",

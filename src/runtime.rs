@@ -45,16 +45,22 @@ pub use store::{OutsideMessage, PendingMessage, PendingMessages, StoredKey, Stor
 pub(crate) mod for_actors {
     pub(crate) use super::api::actors::{StartActor, TaskKind};
     pub(crate) use super::child::handler_monitor::{abridged, with_sources};
+    pub(crate) use super::child::inbox::Conditions;
     pub(crate) use super::child::state_codec::StateType;
     pub(crate) use super::child::task_monitor::TaskMonitor;
     pub(crate) use super::child::work::{Awake, Working};
-    pub(crate) use super::codec::json;
+    #[cfg(feature = "json")]
+    pub(crate) use super::codec::jsonb;
     pub(crate) use super::codec::values::read as read_request;
+    pub(crate) use super::codec::{bodies, depth, json, outline};
     pub(crate) use super::rpc::request::write as write_reply;
     pub(crate) use super::store::task_rows;
     #[cfg(feature = "json")]
-    pub(crate) use super::store::{check_schema_name, outside::checked_key, outside::json_body};
+    pub(crate) use super::store::{
+        check_schema_name, outside::JSON_BYTES_MAX, outside::checked_key, outside::json_body,
+    };
     pub use super::{SendToActor, StoredRow, StoredRows};
+    pub(crate) use crate::error::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL};
     pub(crate) use crate::proto::rpc::Metadata;
     pub(crate) use crate::proto::store::messages::{from_system_time, to_system_time};
     pub(crate) use crate::proto::store::outside::AcceptedKind;

@@ -49,6 +49,36 @@ impl<A: Actor> ActorRef<A> {
         ActorRef { metadata, ..self }
     }
 
+    /// Returns a handle whose requests are only for an actor that exists: one with a saved state. They never create one.
+    ///
+    /// Otherwise no handler runs. A call or a subscription fails with [`Undelivered::NotFound`](crate::Undelivered::NotFound), and a
+    /// message is dropped when it is due. A repeat of a call with a key still gets its first reply. The actor is started to find out, which
+    /// costs what any first request does. A node of 0.1.4 refuses such a call, and leaves such a message waiting.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use haulout::actor::{Actor, ActorContext, Handle};
+    /// # use haulout::{BoxError, CallError, Undelivered};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account { cents: u64 }
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Balance {}
+    /// # haulout::impl_request!(Balance as "balance" => u64);
+    /// # impl Actor for Account { const KIND: &'static str = "account"; type Requests = (Balance,); }
+    /// # impl Handle<Balance> for Account {
+    /// #     async fn handle(&mut self, _: Balance, _: &mut ActorContext<Self>) -> Result<u64, BoxError> { Ok(self.cents) }
+    /// # }
+    /// async fn balance(bank: &haulout::Supervisor, name: &str) -> Result<Option<u64>, CallError> {
+    ///     match bank.actor::<Account>(name).if_exists().call(Balance {}).await {
+    ///         Err(CallError::Undelivered(Undelivered::NotFound)) => Ok(None),
+    ///         result => result.map(Some),
+    ///     }
+    /// }
+    /// ```
+    #[must_use]
+    #[doc(alias = "existing", alias = "no_create")]
+    pub fn if_exists(&self) -> Self {
+        ActorRef { child: self.child.only_if_exists(), ..self.clone() }
+    }
+
     /// Calls the actor, like [`ChildRef::call`]. The reply comes when the handler's changes are committed. With a
     /// [key](CallChild::key), the handler runs once however often the call is made.
     ///
@@ -62,7 +92,7 @@ impl<A: Actor> ActorRef<A> {
         self.child.call(request).with_all_metadata(&self.metadata)
     }
 
-    /// Sends the actor a durable message from outside, of up to 64 KiB. It is in the store when this returns `Ok`, and then changes the
+    /// Sends the actor a durable message from outside, of up to 64 KiB and 127 levels. It is in the store when this returns `Ok`, and then changes the
     /// actor's state exactly once. It does not wait for the handler, whose reply is dropped.
     ///
     /// The scope must have [opted in](crate::ScopeBuilder::outside_messages). haulout tries until the [time](SendToActor::within) is up,
@@ -92,7 +122,7 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        SendToActor::new(self.child.clone(), Message::to(&self.child, request), self.metadata.clone())
+        SendToActor::new(self.child.clone(), Message::with_digest(&self.child, request), self.metadata.clone())
     }
 
     /// Sends the actor a request that it answers with a stream, like [`ChildRef::subscribe`].

@@ -94,7 +94,7 @@ impl ActorType {
     /// Returns the names of the requests that can come as a message.
     pub(super) fn message_names(&self) -> Vec<Arc<str>> {
         let requests =
-            self.routes.iter().filter(|route| matches!(route.handler, Handler::Request(_) | Handler::Read(_)));
+            self.routes.iter().filter(|route| matches!(route.handler, Handler::Request(..) | Handler::Read(..)));
         requests.map(|route| route.name.into()).collect()
     }
 }

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use super::run_context::RunContext;
 use super::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
+use crate::for_actors::request_keys::KeyDeletion;
 use crate::for_actors::task_rows;
 use crate::messages::{Delivery, Message};
 use crate::{BoxError, ChildContext, ChildSpec, Request};
@@ -13,7 +14,7 @@ use crate::{BoxError, ChildContext, ChildSpec, Request};
 /// The context of a handler.
 ///
 /// Its rows, messages, alarms, tasks, published items and its delete take effect when its state is committed, and not at all if it fails. It
-/// also fails if a message is invalid or exceeds 64 KiB, or if it has more than 10,000 messages, alarms and cancellations or 16 MiB of them.
+/// also fails if a message is invalid, exceeds 64 KiB or has more than 127 levels, or if it has more than 10,000 messages, alarms and cancellations or 16 MiB of them.
 ///
 /// # Example
 /// ```
@@ -89,7 +90,8 @@ impl<A: Actor> ActorContext<A> {
     }
 
     /// Starts a [`Task`] once this handler is committed. It replaces a task with the same name, of 1 to 200 bytes, as if that was
-    /// [cancelled](Self::cancel_task). An actor can have any number of tasks. The handler fails if the input exceeds 64 KiB.
+    /// [cancelled](Self::cancel_task). An actor can have any number of tasks. The handler fails if the input exceeds 64 KiB or has more than
+    /// 127 levels.
     #[doc(alias = "spawn")]
     pub fn start_task<T: Task<A>, I>(&self, name: &str, task: T)
     where
@@ -115,9 +117,23 @@ impl<A: Actor> ActorContext<A> {
     }
 
     /// Deletes the saved state, all rows, alarms and tasks when this handler has succeeded, including what it changes or starts after this
-    /// call. Its messages are sent, and open streams stay. A later request finds the actor's `Default`.
+    /// call. Its messages are sent, and open streams stay. A later request finds the actor's `Default`. Its idempotency keys stay until they
+    /// expire, so a late repeat has no effect.
     pub fn delete(&self) {
         self.run.effects().deletes = true;
+    }
+
+    /// Like [`delete`](Self::delete), and also deletes the actor's idempotency keys with their replies, in the same commit. A request that
+    /// comes again with one of them is then handled as a new one. See [`manual::erasing`](crate::manual::erasing).
+    ///
+    /// Some keys stay until they expire, because they guard retries: that of this request, those of messages that are still pending, and
+    /// those that haulout has generated. The commit takes a few seconds for each million keys. It fails on PostgreSQL without schema
+    /// addition 6.
+    #[doc(alias = "erase", alias = "purge", alias = "forget")]
+    pub fn delete_with_keys(&self) {
+        self.delete();
+        let own = self.run.delivery.as_ref().and_then(Delivery::key_link);
+        self.run.tables.delete_keys(KeyDeletion { own });
     }
 
     /// Saves the state when this handler has succeeded, even if it is unchanged.

@@ -14,7 +14,7 @@ use super::run_context::RunContext;
 use super::streams::{AnySubscriber, Subscriber};
 use super::tasks::Outcome;
 use super::{Actor, ActorContext, Finish, Handle, HandleRead, HandleStream, ReadContext, Task};
-use crate::for_actors::{json, read_request, task_rows, write_reply};
+use crate::for_actors::{bodies, read_request, task_rows, write_reply};
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildContext, ReplyTo, Request, SaveError};
 
@@ -58,7 +58,7 @@ pub(super) type AnyRequest = Box<dyn Any + Send>;
 pub(super) type Decode = fn(&[u8], bool) -> Result<AnyRequest, String>;
 
 pub(super) fn decode<R: Request>(body: &[u8], is_message: bool) -> Result<AnyRequest, String> {
-    let request: R = if is_message { json::read_message(body) } else { read_request(body) }?;
+    let request: R = if is_message { bodies::read(body) } else { read_request(body) }?;
     Ok(Box::new(request))
 }
 

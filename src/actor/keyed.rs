@@ -1,46 +1,119 @@
 //! Calls with an idempotency key: a repeat gets the recorded reply, and no handler runs for it (O4).
 
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
 use bytes::Bytes;
 
 use super::commits::Commits;
 use super::effects::Effects;
+use super::panics::guarded;
 use super::state::Write;
 use super::tables::Tables;
-use crate::for_actors::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall, RequestKey};
-use crate::{BoxError, Received};
+use crate::for_actors::outline::{HashRequest, KeyedRequest, RequestRecord};
+use crate::for_actors::request_keys::{REPLY_BYTES_MAX, RecordedCall, RequestKey};
+use crate::for_actors::{KEY_CONFLICT, OWN_REFUSAL};
+use crate::{BoxError, ChildContext, Received, StoreError};
 
-/// The key of a call that has not come before, and the digest of its request.
-pub(super) struct NewCall(RequestKey, Digest);
+/// The most keys of queued calls that are looked up together. With the largest replies, that is 8 MiB.
+const SHARED_MAX: usize = 128;
+/// How long such an answer is used. Its call may have been withdrawn, and the key may expire or be deleted before it comes again.
+const SHARED_FOR: Duration = Duration::from_secs(1);
 
-/// Answers a repeat. Returns any other call, which the handler has to [record](NewCall::record). An error ends the run.
-pub(super) async fn look_up(
-    (commits, tables): (&mut Commits, &Tables),
-    received: Received,
-    (key, digest): (RequestKey, Digest),
-) -> Result<Option<(Received, NewCall)>, BoxError> {
-    let recorded = match commits.during(tables.recorded(&key)).await {
-        Ok(Ok(None)) => return Ok(Some((received, NewCall(key, digest)))),
-        Ok(Ok(Some(call))) if call.digest == digest => Ok(call.reply),
-        Ok(Ok(Some(_))) => {
-            Err("haulout: its key was used for another request: give each request a key of its own".to_owned())
+/// A call whose key is not looked up yet.
+pub(super) struct KeyedCall {
+    key: RequestKey,
+    request: KeyedRequest,
+}
+
+/// A call whose key has not come before.
+pub(super) struct NewCall {
+    key: RequestKey,
+    record: RequestRecord,
+}
+
+/// What the store has said about the keys of the calls that are still in the inbox.
+///
+/// Only the handler of a call records its key, and that call takes its answer first. So no answer outlasts a change of its key by this run.
+#[derive(Default)]
+pub(super) struct Lookups {
+    answers: BTreeMap<RequestKey, Option<RecordedCall>>,
+    until: Option<SystemTime>,
+}
+
+impl Lookups {
+    /// Returns the call that has had this key. A statement for it also asks for the keys of the queued calls.
+    async fn find(
+        &mut self,
+        child: &ChildContext,
+        tables: &Tables,
+        key: &RequestKey,
+    ) -> Result<Option<RecordedCall>, StoreError> {
+        if let Some(answer) = self.answers.remove(key)
+            && Some(child.now()) < self.until
+        {
+            return Ok(answer);
         }
-        Ok(Err(error)) => Err(format!("haulout: cannot look up its key: {error}")),
-        Err(error) => {
-            // The caller sends it again.
-            drop(received.into_raw());
-            return Err(error);
+        if let Some(answer) = tables.uncommitted_call(key) {
+            return Ok(answer);
         }
-    };
-    // The first call may not be committed yet.
+        let mut keys = child.queued_keys(SHARED_MAX);
+        // The store may not know yet what an earlier handler has recorded.
+        keys.retain(|queued| tables.uncommitted_call(queued).is_none());
+        keys.push(key.clone());
+        let calls = tables.stored_calls(&keys).await?;
+        self.answers = keys.into_iter().zip(calls).collect();
+        self.until = Some(child.now() + SHARED_FOR);
+        Ok(self.answers.remove(key).flatten())
+    }
+}
+
+impl KeyedCall {
+    pub(super) fn new(key: RequestKey, name: &'static str, body: Bytes, hash: HashRequest) -> Self {
+        KeyedCall { key, request: KeyedRequest { name, body, hash } }
+    }
+
+    /// Answers a repeat. Returns any other call, which the handler has to [record](NewCall::record). An error ends the run.
+    pub(super) async fn look_up(
+        self,
+        received: Received,
+        child: &ChildContext,
+        tables: &Tables,
+        lookups: &mut Lookups,
+        commits: &mut Commits,
+    ) -> Result<Option<(Received, NewCall)>, BoxError> {
+        let KeyedCall { key, request } = self;
+        let reply = match commits.during(lookups.find(child, tables, &key)).await {
+            Ok(Ok(None)) => match guarded(|| request.record()) {
+                Ok(record) => return Ok(Some((received, NewCall { key, record }))),
+                Err(panic) => Err(panic),
+            },
+            Ok(Ok(Some(first))) => {
+                let reply = guarded(|| request.reply_from(&first));
+                reply.ok().flatten().ok_or_else(|| KEY_CONFLICT.to_owned())
+            }
+            Ok(Err(error)) => Err(format!("{OWN_REFUSAL}cannot look up its key: {error}")),
+            Err(error) => {
+                // The caller sends it again.
+                drop(received.into_raw());
+                return Err(error);
+            }
+        };
+        commits.push(Write::Keep, answer_without_handler(received, reply));
+        Ok(None)
+    }
+}
+
+/// Returns the effect that answers a call. It waits for earlier commits, because the answer may depend on one of them.
+pub(super) fn answer_without_handler(received: Received, reply: Result<Bytes, String>) -> Effects {
     let mut effects = Effects::default();
     if let Some((_, to)) = received.into_raw() {
-        effects.after_commit.push(Box::new(|_, _| match recorded {
+        effects.after_commit.push(Box::new(|_, _| match reply {
             Ok(reply) => to.send_raw(reply),
             Err(why) => to.refuse(why),
         }));
     }
-    commits.push(Write::Keep, effects);
-    Ok(None)
+    effects
 }
 
 impl NewCall {
@@ -50,7 +123,7 @@ impl NewCall {
         if reply.len() > REPLY_BYTES_MAX {
             return Err(format!("the reply has {} bytes, and with a key the limit is {REPLY_BYTES_MAX}", reply.len()));
         }
-        tables.record(self.0, RecordedCall { digest: self.1, reply });
+        tables.record(self.key, self.record.with_reply(reply));
         Ok(())
     }
 }

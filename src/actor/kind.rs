@@ -28,22 +28,33 @@ pub(super) struct KindState {
     dropped_fields: Mutex<BTreeSet<String>>,
     has_had_unreadable: AtomicBool,
     has_had_unknown_task: AtomicBool,
+    has_stored_default: AtomicBool,
     has_tables: AtomicBool,
 }
 
 impl KindState {
     pub(super) fn new(actor: &'static ActorType, task_types: Vec<Arc<TaskType>>) -> Self {
-        let (listings, (dropped_fields, has_had_unreadable, has_had_unknown_task, has_tables)) =
-            (Semaphore::new(LISTINGS_MAX), Default::default());
         KindState {
             actor,
             name: actor.kind.into(),
             task_types,
-            listings,
-            dropped_fields,
-            has_had_unreadable,
-            has_had_unknown_task,
-            has_tables,
+            listings: Semaphore::new(LISTINGS_MAX),
+            dropped_fields: Mutex::default(),
+            has_had_unreadable: AtomicBool::new(false),
+            has_had_unknown_task: AtomicBool::new(false),
+            has_stored_default: AtomicBool::new(false),
+            has_tables: AtomicBool::new(false),
+        }
+    }
+
+    /// Logs once that a `Default` is saved although no handler has changed it, because it would differ in the next run (H9).
+    pub(super) fn report_stored_default(&self) {
+        if !self.has_stored_default.swap(true, Ordering::Relaxed) {
+            warn!(
+                target: "haulout::scope", kind = self.actor.kind,
+                "the default of an actor differs each time, so every request to an unknown key stores a state; make the default constant, \
+                 or look actors up with if_exists"
+            );
         }
     }
 

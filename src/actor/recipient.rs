@@ -37,6 +37,11 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
         self.ctx.run.send(Message::to(self.to.child(), request).map(|message| message.at(due)));
     }
 
+    /// Makes its messages and calls only for an actor that exists, like [`ActorRef::if_exists`].
+    pub fn if_exists(self) -> Self {
+        Recipient { to: self.to.if_exists(), ..self }
+    }
+
     /// Sets the timeout of [`call`](Self::call). Default: 5 s.
     pub fn within(self, time: Duration) -> Self {
         Recipient { within: Some(time), ..self }

@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use super::erased::{self, Decode, Start, Subscribe};
 use super::tasks::{Begin, begin};
 use super::{Actor, Finish, Handle, HandleRead, HandleStream, Task};
+use crate::for_actors::outline::{HashRequest, hash_request};
 use crate::{DeclaredRequest, Request};
 
 /// Lists a request in [`Actor::Requests`] as one that changes nothing, and has a [`HandleRead`].
@@ -70,26 +71,30 @@ use private::{At, Listed, Nothing, ReadAt};
 
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
-    Request(Decode),
-    Read(Decode),
+    Request(Decode, HashRequest),
+    Read(Decode, HashRequest),
     Stream(Decode, Subscribe),
     Task(fn() -> TypeId, Begin),
 }
 
 impl Route {
     pub(super) fn may_change_state(&self) -> bool {
-        !matches!(self.handler, Handler::Read(_))
+        !matches!(self.handler, Handler::Read(..))
     }
 }
 
 impl<A: Handle<R>, R: Request> Listed<A> for R {
-    const ROUTE: Route =
-        Route { name: R::NAME, handler: Handler::Request(erased::decode::<R>), start: erased::handle::<A, R> };
+    const ROUTE: Route = {
+        let handler = Handler::Request(erased::decode::<R>, hash_request::<R>);
+        Route { name: R::NAME, handler, start: erased::handle::<A, R> }
+    };
 }
 
 impl<A: HandleRead<R>, R: Request> Listed<A> for ReadOnly<R> {
-    const ROUTE: Route =
-        Route { name: R::NAME, handler: Handler::Read(erased::decode::<R>), start: erased::handle_read::<A, R> };
+    const ROUTE: Route = {
+        let handler = Handler::Read(erased::decode::<R>, hash_request::<R>);
+        Route { name: R::NAME, handler, start: erased::handle_read::<A, R> }
+    };
 }
 
 impl<A: HandleStream<R>, R: Request<Reply: Sync>> Listed<A> for Streamed<R> {

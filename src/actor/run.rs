@@ -2,21 +2,24 @@
 
 use std::sync::Arc;
 
+use tracing::debug;
+
 use super::ActorOptions;
 use super::actor_type::ActorType;
 use super::checks::UNDONE_WITH_EARLIER;
 use super::commits::Commits;
 use super::effects::Effects;
 use super::erased::{AnyContext, AnyReply, AnyRequest, Arguments, Decode, Subscribe};
-use super::keyed::{self, NewCall};
+use super::keyed::{KeyedCall, Lookups, NewCall, answer_without_handler};
 use super::kind::KindState;
 use super::panics::{caught, guarded};
 use super::requests::{Handler, Route};
 use super::run_context::RunContext;
-use super::state::State;
+use super::state::{State, Write};
 use super::streams::AnySubscriber;
 use super::tables::{Draft, Tables};
 use super::tasks::{Finished, TaskTable, remove_rows};
+use crate::for_actors::{Conditions, NO_SUCH_ACTOR};
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received};
 
@@ -25,6 +28,8 @@ pub(super) struct Run {
     state: State,
     ctx: Box<dyn AnyContext>,
     monitor: HandlerMonitor,
+    /// `None` until a call has a key.
+    lookups: Option<Box<Lookups>>,
     pub(super) commits: Commits,
 }
 
@@ -45,33 +50,59 @@ impl Run {
         let tasks =
             grace.map(|_| Box::new(TaskTable::new((child, (*ctx.key).into()), options, kind, state.is_stored())));
         let commits = Commits::new(child.clone(), actor, tables, tasks);
-        Ok(Run { actor, state, ctx: (actor.context)(ctx), monitor, commits })
+        Ok(Run { actor, state, ctx: (actor.context)(ctx), monitor, lookups: None, commits })
     }
 
     /// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns. An error ends the run.
     pub(super) async fn route(&mut self, mut received: Received) -> Result<(), BoxError> {
-        let key = received.take_key();
+        let Conditions { key, if_exists } = received.take_conditions();
         let Some(route) = self.actor.route(received.name()) else { return Ok(()) };
-        match (route.handler, key) {
-            (Handler::Request(decode) | Handler::Read(decode), key) => {
-                let (received, call) = match key {
-                    None => (Some(received), None),
-                    Some(key) => {
-                        keyed::look_up((&mut self.commits, &self.ctx.run().tables), received, key).await?.unzip()
-                    }
-                };
-                let Some(received) = received else { return Ok(()) };
-                self.serve((route, decode), received, call).await
-            }
-            (Handler::Stream(decode, subscribe), None) => self.serve_stream((route, decode, subscribe), received).await,
-            _ => Ok(()),
+        let mut call = None;
+        // The key comes first, so that a repeat gets its reply even if the actor has been deleted since.
+        if let Some((key, body)) = key {
+            let (Handler::Request(_, hash) | Handler::Read(_, hash)) = route.handler else { return Ok(()) };
+            let keyed = KeyedCall::new(key, route.name, body, hash);
+            let RunContext { child, tables, .. } = self.ctx.run();
+            let lookups = self.lookups.get_or_insert_default();
+            let new = keyed.look_up(received, child, tables, lookups, &mut self.commits).await?;
+            let Some((unanswered, new_call)) = new else { return Ok(()) };
+            received = unanswered;
+            call = Some(new_call);
         }
+        if if_exists && !self.exists()? {
+            self.turn_away(received);
+            return Ok(());
+        }
+        match route.handler {
+            Handler::Request(decode, _) | Handler::Read(decode, _) => self.serve(route, decode, received, call).await,
+            Handler::Stream(decode, subscribe) => self.serve_stream(route, decode, subscribe, received).await,
+            Handler::Task(..) => Ok(()),
+        }
+    }
+
+    /// Whether the actor has a saved state, or will have one when the earlier handlers are committed.
+    fn exists(&mut self) -> Result<bool, BoxError> {
+        self.rewind()?;
+        Ok(self.state.is_stored())
+    }
+
+    /// Drops a message, or refuses a call, that is only for an existing actor.
+    fn turn_away(&mut self, mut received: Received) {
+        let delivery = received.take_delivery();
+        if delivery.is_some() {
+            let child = self.ctx.run().child.id();
+            debug!(target: "haulout::scope", child = ?child.to_string(), "a message is dropped, because its actor does not exist");
+        }
+        let mut effects = answer_without_handler(received, Err(NO_SUCH_ACTOR.into()));
+        effects.done.extend(delivery);
+        self.commits.push(Write::Keep, effects);
     }
 
     /// Serves a call, a durable message or an alarm.
     async fn serve(
         &mut self,
-        (route, decode): (&Route, Decode),
+        route: &Route,
+        decode: Decode,
         mut received: Received,
         call: Option<NewCall>,
     ) -> Result<(), BoxError> {
@@ -118,7 +149,9 @@ impl Run {
     /// Serves a subscription.
     async fn serve_stream(
         &mut self,
-        (route, decode, subscribe): (&Route, Decode, Subscribe),
+        route: &Route,
+        decode: Decode,
+        subscribe: Subscribe,
         mut received: Received,
     ) -> Result<(), BoxError> {
         let read = guarded(|| received.read_with(route.name, |body| decode(body, false)));
@@ -154,11 +187,17 @@ impl Run {
         if let Some(write) = self.state.take_drawn() {
             self.commits.push(write, Effects::default());
         }
-        if let Some(snapshot) = self.commits.take_rewind() {
-            self.state.undo(Some(snapshot))?;
-        }
+        self.rewind()?;
         self.ctx.run().earlier = self.commits.confirmation();
         Ok(())
+    }
+
+    /// Takes the state back, if a check has undone handlers (H8).
+    fn rewind(&mut self) -> Result<(), BoxError> {
+        match self.commits.take_rewind() {
+            Some(snapshot) => self.state.undo(Some(snapshot)),
+            None => Ok(()),
+        }
     }
 
     /// Awaits a handler, and commits meanwhile.
@@ -221,12 +260,13 @@ impl Run {
             None => Ok(()),
         };
         kept.map_err(|why| self.monitor.reject(route.name, why))?;
-        self.ctx
-            .run()
-            .tables
-            .keep(draft, (effects.deletes, self.state.is_stored()))
-            .into_iter()
-            .for_each(|it| effects.add_rows(it));
+        if let Some(changes) = self.ctx.run().tables.keep(draft, effects.deletes, self.state.is_stored()) {
+            // What was looked up for the queued calls is no longer true.
+            if changes.key_deletion.is_some() {
+                self.lookups = None;
+            }
+            effects.add_rows(changes);
+        }
         if let Some((tasks, changes)) = self.commits.tasks.as_mut().zip(changes) {
             tasks.apply(changes, effects);
         }

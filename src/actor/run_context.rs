@@ -8,7 +8,7 @@ use tracing::Span;
 use super::confirmation::Confirmation;
 use super::effects::Effects;
 use super::tables::Tables;
-use super::tasks::{Job, NewTask};
+use super::tasks::{Job, NewTask, checked_depth};
 use super::{ActorOptions, trace};
 use crate::for_actors::{Metadata, task_rows};
 use crate::messages::{Delivery, Message, MessageError};
@@ -91,6 +91,7 @@ impl RunContext {
     }
 
     pub(super) fn start_task(&self, name: &str, task_type: &'static str, input: Result<Bytes, String>) {
+        let input = input.and_then(checked_depth);
         match input {
             _ if !(1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) => self.fail(format!(
                 "the name of a task has {} bytes, and must have 1 to {}",

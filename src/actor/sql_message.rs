@@ -7,7 +7,8 @@ use std::time::SystemTime;
 use serde::Serialize;
 
 use super::{Actor, Lists};
-use crate::for_actors::{check_schema_name, checked_key, from_system_time, json, json_body};
+use crate::for_actors::bodies::{self, Envelope};
+use crate::for_actors::{JSON_BYTES_MAX, check_schema_name, checked_key, from_system_time, json, json_body, jsonb};
 use crate::messages::MessageError;
 use crate::{ChildId, Request};
 
@@ -36,47 +37,106 @@ use crate::{ChildId, Request};
 #[must_use = "nothing is sent until its statement is executed"]
 #[doc(alias = "outbox", alias = "enqueue")]
 pub struct SqlMessage<A> {
-    arguments: Result<Arguments, MessageError>,
-    schema: String,
+    message: Untyped,
     actor: PhantomData<fn() -> A>,
 }
 
-/// The parameter of the statement.
-#[derive(Serialize)]
-struct Arguments {
+/// A message without the type of its actor. It is checked when its statement is built.
+struct Untyped {
     scope: String,
     kind: &'static str,
     actor: String,
     request: &'static str,
-    /// As text, so that SQLite leaves its numbers alone.
-    body: String,
+    /// The request as JSON, or why it has none.
+    body: Result<Vec<u8>, String>,
+    /// Whether the request is still equal after a passage through `jsonb`.
+    is_kept_by_jsonb: bool,
+    if_exists: bool,
     key: Option<String>,
-    /// In microseconds since 1970.
-    due: Option<u64>,
+    due: Option<SystemTime>,
     cluster: Option<String>,
+    schema: String,
 }
 
-impl Arguments {
-    fn new(
-        scope: &str,
-        (kind, actor): (&'static str, String),
-        (request, body): (&'static str, Result<Vec<u8>, String>),
-    ) -> Result<Self, MessageError> {
-        let body = body.map_err(|why| MessageError::Unwritable(why.into()))?;
-        ChildId::new(format!("{kind}/{actor}"))?;
-        json_body(&body)?;
-        let body = String::from_utf8_lossy(&body).into_owned();
-        Ok(Arguments { scope: scope.into(), kind, actor, request, body, key: None, due: None, cluster: None })
+/// The parameter of the statement.
+#[derive(Serialize)]
+struct Parameter<'a> {
+    scope: &'a str,
+    kind: &'a str,
+    actor: &'a str,
+    request: &'a str,
+    /// As text, so that SQLite leaves its numbers alone.
+    body: &'a str,
+    key: Option<&'a str>,
+    /// In microseconds since 1970.
+    due: Option<u64>,
+    cluster: Option<&'a str>,
+}
+
+fn unwritable(why: impl Display) -> MessageError {
+    MessageError::Unwritable(why.to_string().into())
+}
+
+impl Untyped {
+    fn request_json(&self) -> Result<&[u8], MessageError> {
+        let json = self.body.as_ref().map_err(unwritable)?;
+        json_body(json)?;
+        Ok(json)
     }
 
-    fn to_json(&self) -> Result<String, MessageError> {
-        let json = json::write(self).map_err(|why| MessageError::Unwritable(why.into()))?;
+    fn with_condition(&self, json: &[u8]) -> Vec<u8> {
+        if self.if_exists { Envelope::IfExists.around(json) } else { json.to_vec() }
+    }
+
+    /// Returns a body that arrives equal through `jsonb`. It is plain JSON if possible, because a node of 0.1.4 reads only that.
+    fn body_for_jsonb(&self) -> Result<Vec<u8>, MessageError> {
+        let json = self.request_json()?;
+        let fits = jsonb::print(json).is_some_and(|printed| self.with_condition(&printed).len() <= JSON_BYTES_MAX);
+        if fits && self.is_kept_by_jsonb {
+            return Ok(self.with_condition(json));
+        }
+        let text = bodies::as_text(json).map_err(unwritable)?;
+        Ok(self.with_condition(&text))
+    }
+
+    fn parameter(&self, body: &[u8]) -> Result<String, MessageError> {
+        ChildId::new(format!("{}/{}", self.kind, self.actor))?;
+        json_body(body)?;
+        if let Some(key) = &self.key {
+            checked_key(key)?;
+        }
+        let parameter = Parameter {
+            scope: &self.scope,
+            kind: self.kind,
+            actor: &self.actor,
+            request: self.request,
+            body: &String::from_utf8_lossy(body),
+            key: self.key.as_deref(),
+            due: self.due.map(from_system_time),
+            cluster: self.cluster.as_deref(),
+        };
+        let json = json::write(&parameter).map_err(unwritable)?;
         if !json::is_storable(&json) {
-            return Err(MessageError::Unwritable(
-                "a name or a key contains a NUL character, which SQL can't pass".into(),
-            ));
+            return Err(unwritable("a name or a key contains a NUL character, which SQL can't pass"));
         }
         Ok(String::from_utf8_lossy(&json).into_owned())
+    }
+
+    fn to_postgres(&self) -> Result<(String, String), MessageError> {
+        check_schema_name(&self.schema).map_err(unwritable)?;
+        let sql = format!(
+            "SELECT \"{}\".send(m->>'scope', m->>'kind', m->>'actor', m->>'request', (m->>'body')::jsonb, m->>'key', \
+             timestamptz 'epoch' + (m->>'due')::bigint * interval '1 microsecond', m->>'cluster') FROM (SELECT $1::text::jsonb) t (m)",
+            self.schema
+        );
+        Ok((sql, self.parameter(&self.body_for_jsonb()?)?))
+    }
+
+    fn to_sqlite(&self) -> Result<(String, String), MessageError> {
+        let sql = "INSERT INTO haulout_send (scope, kind, actor, request, body, key, due, cluster) VALUES (?1 ->> 'scope', ?1 ->> 'kind', \
+                   ?1 ->> 'actor', ?1 ->> 'request', ?1 ->> 'body', ?1 ->> 'key', (?1 ->> 'due') / 1e6, ?1 ->> 'cluster')";
+        let body = self.with_condition(self.request_json()?);
+        Ok((sql.into(), self.parameter(&body)?))
     }
 }
 
@@ -86,54 +146,64 @@ impl<A: Actor> SqlMessage<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        let arguments = Arguments::new(scope, (A::KIND, actor.to_string()), (R::NAME, json::write_exact(&request)));
-        SqlMessage { arguments, schema: "haulout".into(), actor: PhantomData }
-    }
-
-    fn change(mut self, change: impl FnOnce(&mut Arguments) -> Result<(), MessageError>) -> Self {
-        self.arguments = self.arguments.and_then(|mut arguments| change(&mut arguments).map(|()| arguments));
-        self
+        let body = json::write_exact(&request);
+        let message = Untyped {
+            scope: scope.into(),
+            kind: A::KIND,
+            actor: actor.to_string(),
+            request: R::NAME,
+            is_kept_by_jsonb: body.as_ref().is_ok_and(|json| jsonb::keeps(&request, json)),
+            body,
+            if_exists: false,
+            key: None,
+            due: None,
+            cluster: None,
+            schema: "haulout".into(),
+        };
+        SqlMessage { message, actor: PhantomData }
     }
 
     /// Gives it an idempotency key, like [`SendToActor::key`](super::SendToActor::key). Default: none.
-    pub fn key(self, key: impl Display) -> Self {
-        self.change(|arguments| checked_key(arguments.key.insert(key.to_string())).map(drop))
+    pub fn key(mut self, key: impl Display) -> Self {
+        self.message.key = Some(key.to_string());
+        self
     }
 
     /// Sets the time before which it is not delivered. Default: at once.
-    pub fn at(self, due: SystemTime) -> Self {
-        self.change(|arguments| {
-            arguments.due = Some(from_system_time(due));
-            Ok(())
-        })
+    pub fn at(mut self, due: SystemTime) -> Self {
+        self.message.due = Some(due);
+        self
+    }
+
+    /// Drops it unless the actor exists when it is due, like [`ActorRef::if_exists`](super::ActorRef::if_exists). That takes 261 bytes of
+    /// the body's limit. Default: it creates the actor.
+    pub fn if_exists(mut self) -> Self {
+        self.message.if_exists = true;
+        self
     }
 
     /// Names the [cluster](crate::Config::cluster). Default: none, which is enough unless several in the store have that scope.
-    pub fn cluster(self, cluster: &str) -> Self {
-        self.change(|arguments| {
-            arguments.cluster = Some(cluster.into());
-            Ok(())
-        })
+    pub fn cluster(mut self, cluster: &str) -> Self {
+        self.message.cluster = Some(cluster.into());
+        self
     }
 
     /// Names the PostgreSQL schema of the store. Default: `haulout`.
-    pub fn schema(self, schema: &str) -> Self {
-        SqlMessage { schema: schema.into(), ..self }
+    pub fn schema(mut self, schema: &str) -> Self {
+        self.message.schema = schema.into();
+        self
     }
 
     /// Returns the statement for PostgreSQL, and the text for its parameter `$1`. The statement depends only on the schema.
     ///
+    /// The request arrives equal. One that `jsonb` would change or make too large is sent in another form, which takes about 260 bytes
+    /// more, and which a node of 0.1.4 leaves waiting.
+    ///
     /// # Errors
-    /// [`MessageError`] if the id, the key or the schema is invalid, or if the request exceeds 65,533 bytes as JSON or would not come back
-    /// equal from that.
+    /// [`MessageError`] if the id, the key or the schema is invalid, or if the request exceeds 65,533 bytes as JSON, has more than 127
+    /// levels, or would not come back equal from JSON.
     pub fn to_postgres(&self) -> Result<(String, String), MessageError> {
-        check_schema_name(&self.schema).map_err(|error| MessageError::Unwritable(error.to_string().into()))?;
-        let sql = format!(
-            "SELECT \"{}\".send(m->>'scope', m->>'kind', m->>'actor', m->>'request', (m->>'body')::jsonb, m->>'key', \
-             timestamptz 'epoch' + (m->>'due')::bigint * interval '1 microsecond', m->>'cluster') FROM (SELECT $1::text::jsonb) t (m)",
-            self.schema
-        );
-        Ok((sql, self.arguments.as_ref().map_err(Clone::clone)?.to_json()?))
+        self.message.to_postgres()
     }
 
     /// Returns the statement for SQLite 3.38 or later, and the text for its parameter `?1`.
@@ -141,15 +211,13 @@ impl<A: Actor> SqlMessage<A> {
     /// # Errors
     /// As for [`to_postgres`](Self::to_postgres).
     pub fn to_sqlite(&self) -> Result<(String, String), MessageError> {
-        let sql = "INSERT INTO haulout_send (scope, kind, actor, request, body, key, due, cluster) VALUES (?1 ->> 'scope', ?1 ->> 'kind', \
-                   ?1 ->> 'actor', ?1 ->> 'request', ?1 ->> 'body', ?1 ->> 'key', (?1 ->> 'due') / 1e6, ?1 ->> 'cluster')";
-        Ok((sql.into(), self.arguments.as_ref().map_err(Clone::clone)?.to_json()?))
+        self.message.to_sqlite()
     }
 }
 
 impl<A> fmt::Debug for SqlMessage<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let request = self.arguments.as_ref().map(|it| (it.kind, &it.actor, it.request));
-        f.debug_tuple("SqlMessage").field(&request).finish()
+        let Untyped { kind, actor, request, .. } = &self.message;
+        f.debug_tuple("SqlMessage").field(kind).field(actor).field(request).finish()
     }
 }

@@ -104,7 +104,12 @@ impl State {
 
     /// Returns what has to be committed before the next handler shows the state to anyone.
     pub(super) fn take_drawn(&mut self) -> Option<Write> {
-        self.drawn.take().map(Write::Save).inspect(|_| self.last.is_stored = true)
+        let drawn = self.drawn.take()?;
+        if !self.last.is_stored {
+            self.kind.report_stored_default();
+        }
+        self.last.is_stored = true;
+        Some(Write::Save(drawn))
     }
 
     /// Keeps the changes of a handler that has returned `Ok`, or returns why it fails after all. If `is_final`, it is not undone later.

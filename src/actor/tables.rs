@@ -31,8 +31,8 @@ pub(super) use uncommitted::{Draft, Tables};
 /// Rows stay in the store until they are read, so an actor starts as fast with a million as with none. They are committed and undone with
 /// the handler's other changes. SQL can read them in the view `actor_rows`: see [`manual::tables`](crate::manual::tables).
 ///
-/// A value is stored as JSON, so its type may change in any way that still reads the old JSON. A [key](TableKey) may take 1 KiB and a value
-/// 1 MiB. One handler may make 10,000 puts, deletes and clears, with 16 MiB in all.
+/// A value is stored as JSON, so its type may change in any way that still reads the old JSON. A [key](TableKey) may take 1 KiB, and a value
+/// 1 MiB and 127 levels. One handler may make 10,000 puts, deletes and clears, with 16 MiB in all.
 ///
 /// # Example
 /// ```
@@ -111,8 +111,8 @@ pub enum TableError {
         /// What went wrong.
         reason: String,
     },
-    /// The rows of a range take more than 16 MiB, counting 64 bytes more for each.
-    #[error("a range of the table {table} has more than 16 MiB: read it in pages, with a limit")]
+    /// The rows of one read take more than 16 MiB, counting 64 bytes more for each.
+    #[error("a read of the table {table} has more than 16 MiB: read it in pages, with a limit or with fewer keys")]
     TooLarge {
         /// The name of the table.
         table: &'static str,
@@ -120,6 +120,17 @@ pub enum TableError {
     /// The database lacks the tables for rows, or the role lacks the rights on them. The handler fails, whatever it returns.
     #[error("cannot read rows: {0}")]
     Forbidden(StoreError),
+}
+
+/// The result of [`TableRef::delete_range`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use = "rows may remain in the range"]
+pub struct DeletedRows {
+    /// How many rows it has removed.
+    pub count: usize,
+    /// Whether rows may remain in the range. Set an alarm for those, because this handler has no room for them.
+    pub has_more: bool,
 }
 
 /// The rows of this actor in one [`Table`], from [`ActorContext::table`](super::ActorContext::table).
@@ -156,6 +167,40 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
         }
     }
 
+    /// Returns the value of each key, in the order of the keys, and `None` for one that has none. It takes a statement for each 1,000 keys.
+    ///
+    /// # Errors
+    /// [`TableError`] if a stored value is not a `V`, or if the rows take more than 16 MiB together.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::actor::{TableError, TableRef};
+    /// async fn total(prices: TableRef<'_, String, u64>) -> Result<u64, TableError> {
+    ///     let found = prices.get_many(["tea", "milk"]).await?;
+    ///     Ok(found.into_iter().flatten().sum())
+    /// }
+    /// ```
+    #[doc(alias = "multi_get", alias = "get_all")]
+    pub fn get_many<'q, Q: TableKey + ?Sized + 'q, I: IntoIterator<Item = &'q Q>>(
+        &self,
+        keys: I,
+    ) -> impl Future<Output = Result<Vec<Option<V>>, TableError>> + Send + use<'a, K, V, Q, I>
+    where
+        K: Borrow<Q>,
+    {
+        let tables = self.tables;
+        let table = self.table.name;
+        let keys = Vec::from_iter(keys.into_iter().map(encode));
+        async move {
+            let encoded = tables.read_each(table, &keys).await?;
+            let mut values = Vec::with_capacity(keys.len());
+            for (key, value) in keys.iter().zip(encoded) {
+                values.push(value.map(|value| read_value(table, key, &value)).transpose()?);
+            }
+            Ok(values)
+        }
+    }
+
     /// Inserts or replaces a row.
     ///
     /// The handler fails if a limit is exceeded, or if the value would not come back equal from JSON: if it contains a NaN, an infinity,
@@ -178,6 +223,31 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
         if key.len() <= KEY_BYTES_MAX {
             self.tables.write(self.table.name, Ok((key, None)));
         }
+    }
+
+    /// Removes the first rows whose keys are in a range, and returns how many, and whether more remain.
+    ///
+    /// Each row counts as a write. It stops when the handler has made 9,000, which leaves 1,000 for its other writes, or when it has read
+    /// 16 MiB. The rows are read first, at the cost of a [`range`](Self::range), and need not be a `V`.
+    ///
+    /// # Errors
+    /// [`TableError::Forbidden`] if the role may not read rows.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::actor::{TableError, TableRef};
+    /// /// Returns whether it has to be called again, in another handler.
+    /// async fn expire(log: TableRef<'_, u64, String>, oldest_kept: u64) -> Result<bool, TableError> {
+    ///     Ok(log.delete_range(..oldest_kept).await?.has_more)
+    /// }
+    /// ```
+    #[doc(alias = "expire", alias = "trim", alias = "ttl")]
+    pub fn delete_range<R: RangeBounds<K>>(
+        &self,
+        keys: R,
+    ) -> impl Future<Output = Result<DeletedRows, TableError>> + Send + use<'a, K, V, R> {
+        let range = keys::range(keys.start_bound().map(encode), keys.end_bound().map(encode));
+        self.tables.delete_range(self.table.name, range)
     }
 
     /// Removes all rows. It counts as one write however many there are, because they are hidden at once and removed in the background.

@@ -17,7 +17,7 @@ use thiserror::Error;
 use super::{Actor, ActorContext};
 use crate::BoxError;
 pub use context::TaskContext;
-pub(super) use job::{Begin, Job, Outcome, TaskType, begin};
+pub(super) use job::{Begin, Job, Outcome, TaskType, begin, checked_depth};
 pub use options::TaskOptions;
 pub(super) use table::{Finished, NewTask, TaskTable, remove_rows};
 

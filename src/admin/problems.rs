@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::status::RefusedHost;
 use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict};
 use crate::proto::base::sort::sort_by;
+use crate::proto::store::outside::UNMOVED_TOO_LONG;
 use crate::spec::ChildId;
 use crate::status::ChildState;
 
@@ -51,7 +52,7 @@ pub enum ProblemKind {
     Child,
     /// At least 10 requests wait for a child, the first for a second or longer.
     Inbox,
-    /// Durable messages are overdue.
+    /// Durable messages are overdue, or messages from outside have waited 10 s to be moved.
     Messages,
     /// A handler has run for 30 s or longer.
     // serde wants `Unknown` last, and its number is released.
@@ -98,9 +99,17 @@ impl ScopeStatus {
         let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
         problems
             .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
+        problems.extend(self.unmoved_problem());
         let rank = |it: &Problem| (it.kind != ProblemKind::Store, !it.is_effect);
         sort_by(&mut problems, |a, b| rank(a).cmp(&rank(b)));
         problems
+    }
+
+    fn unmoved_problem(&self) -> Option<Problem> {
+        let unmoved = self.unmoved_messages().filter(|unmoved| unmoved.oldest >= UNMOVED_TOO_LONG)?;
+        let causes = "they are a backlog, or no running node has opted in with ScopeBuilder::outside_messages";
+        let text = format!("{unmoved}: {causes}; see haulout messages list --summary");
+        Some(Problem::new(ProblemKind::Messages, text))
     }
 
     fn store_problem(&self) -> Option<Problem> {

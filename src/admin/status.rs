@@ -82,6 +82,9 @@ pub struct NodeReport {
     /// The overdue messages of the whole scope, as it last counted them. `None` if there are none, or if it does not use durable messages.
     #[serde(default)]
     pub overdue_messages: Option<OverdueMessages>,
+    /// The messages from outside that wait to be moved, as it last counted them. `None` if there are none, or if it is older than 0.1.5.
+    #[serde(default)]
+    pub unmoved_messages: Option<UnmovedMessages>,
     /// `None` if it is older than 0.1.3.
     #[serde(default)]
     pub(crate) observations: Option<Box<Observations>>,
@@ -149,10 +152,40 @@ impl fmt::Display for OverdueMessages {
             count @ OVERDUE_MAX.. => write!(f, "{count} or more durable messages are overdue, the oldest by")?,
             count => write!(f, "{count} durable messages are overdue, the oldest by")?,
         }
-        let (secs, units) = (self.oldest.as_secs(), [(86_400, "d"), (3_600, "h"), (60, "m")]);
-        let (length, unit) = units.into_iter().find(|(length, _)| secs >= 2 * length).unwrap_or((1, "s"));
-        write!(f, " {}{unit}", secs / length)
+        write_rounded(f, self.oldest)
     }
+}
+
+/// The [messages from outside](crate::manual::sql) of a scope that no node has moved to their actors yet. Each usually waits less than a
+/// second. It is a [problem](ScopeStatus::problems) when the oldest has waited 10 s.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UnmovedMessages {
+    /// Their number, up to 10,000.
+    pub count: u64,
+    /// How long ago the oldest was sent.
+    pub oldest: Duration,
+}
+
+impl fmt::Display for UnmovedMessages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.count {
+            1 => f.write_str("1 message from outside waits to be moved, for")?,
+            count @ OVERDUE_MAX.. => {
+                write!(f, "{count} or more messages from outside wait to be moved, the oldest for")?
+            }
+            count => write!(f, "{count} messages from outside wait to be moved, the oldest for")?,
+        }
+        write_rounded(f, self.oldest)
+    }
+}
+
+/// Writes a space, and a duration in the largest unit of which it has at least two.
+fn write_rounded(f: &mut fmt::Formatter<'_>, duration: Duration) -> fmt::Result {
+    let secs = duration.as_secs();
+    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
+    let (length, unit) = units.into_iter().find(|(length, _)| secs >= 2 * length).unwrap_or((1, "s"));
+    write!(f, " {}{unit}", secs / length)
 }
 
 impl MemberStatus {
@@ -208,5 +241,12 @@ impl ScopeStatus {
     pub fn overdue_messages(&self) -> Option<OverdueMessages> {
         let counts = self.reports().filter_map(|(_, it)| Some((!it.has_store_problem, it.overdue_messages?)));
         counts.max_by_key(|(is_fresh, it)| (*is_fresh, it.count, it.oldest)).map(|(_, it)| it)
+    }
+
+    /// Returns the messages from outside that wait to be moved, from the member that reports the longest wait. Each member with durable
+    /// messages counts them every 5 s, whether or not it has opted in. A member with a store problem is ignored, because its count is old.
+    pub fn unmoved_messages(&self) -> Option<UnmovedMessages> {
+        let fresh = self.reports().filter(|(_, report)| !report.has_store_problem);
+        fresh.filter_map(|(_, report)| report.unmoved_messages).max_by_key(|unmoved| unmoved.oldest)
     }
 }

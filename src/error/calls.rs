@@ -17,6 +17,17 @@ pub(crate) const UNAUTHORISED: &str = "the exclusive run no longer holds its loc
 /// nodes of every version.
 pub(crate) const OWN_REFUSAL: &str = "haulout: ";
 
+/// The refusal of a call whose key has come with another request.
+pub(crate) const KEY_CONFLICT: &str = "haulout: a request with this key was processed, and this one differs from it and had no effect: \
+                                       if it was meant as a repeat, do not send it again under a new key";
+
+/// The same from a node of 0.1.4.
+const KEY_CONFLICT_0_1_4: &str = "haulout: its key was used for another request: give each request a key of its own";
+
+/// The refusal of a call that is only for an existing actor. The caller's handle turns it into [`Undelivered::NotFound`].
+#[cfg(feature = "runtime")]
+pub(crate) const NO_SUCH_ACTOR: &str = "haulout: the actor has no saved state";
+
 /// How the refusals of haulout begin that were released without that mark.
 const UNMARKED_REFUSALS: [&str; 5] = [
     "it has failed without reading the request",
@@ -30,7 +41,13 @@ fn is_own_refusal(text: &str) -> bool {
     text.starts_with(OWN_REFUSAL) || UNMARKED_REFUSALS.iter().any(|known| text.starts_with(known))
 }
 
+fn is_key_conflict(text: &str) -> bool {
+    text == KEY_CONFLICT || text == KEY_CONFLICT_0_1_4
+}
+
 fn refusal_text(text: &str) -> String {
+    // The advice of 0.1.4 could lead to a second payment.
+    let text = if is_key_conflict(text) { KEY_CONFLICT } else { text };
     match is_own_refusal(text) {
         true => format!("the child could not handle the request: {}", text.strip_prefix(OWN_REFUSAL).unwrap_or(text)),
         false => format!("the child refused the request: {text}"),
@@ -107,6 +124,23 @@ impl CallError {
         }
     }
 
+    /// Whether the call's [key](crate::CallChild::key) was already used for a request that differs from this one.
+    ///
+    /// That first request **was processed**, and this one had no effect. Use a new key only if this is meant as a second request. A node
+    /// of 0.1.4 also reports a conflict for a repeat whose type has changed, and so does any node for a key that such a node has recorded.
+    ///
+    /// # Example
+    /// ```
+    /// fn status_code(error: &haulout::CallError) -> u16 {
+    ///     if error.is_key_conflict() { 409 } else { 503 }
+    /// }
+    /// assert_eq!(status_code(&haulout::Undelivered::InboxFull.into()), 503);
+    /// ```
+    #[doc(alias = "is_idempotency_error", alias = "is_duplicate")]
+    pub fn is_key_conflict(&self) -> bool {
+        matches!(self, CallError::Undelivered(Undelivered::Refused(text)) if is_key_conflict(text))
+    }
+
     /// Whether a retry through the same handle can help, because the cause may pass by itself: a timeout, a crash, a full inbox or an
     /// outage. It is `false` if something has to be changed first, such as the request, the configuration or the deployed code.
     ///
@@ -128,7 +162,7 @@ impl CallError {
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Undelivered {
-    /// No child with this id is known. Start it first.
+    /// No child with this id is known. Start it first. For a call with `if_exists`, the actor has no saved state.
     #[error("there is no such child")]
     NotFound,
     /// The child is not running. No node can run it, it did not start before the call timed out, or the store has kept it from taking the

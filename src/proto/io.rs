@@ -107,9 +107,9 @@ pub enum ChildEvent {
     Save(Option<Bytes>),
     /// Like `Save`, with what the run's [`Mailbox`](super::store::mailbox::Mailbox) adds. [`Output::Committed`] follows instead.
     Commit(Option<Bytes>, Arc<Exchange>),
-    /// The run reads its tables or a recorded call. [`Output::Found`] follows with this number, unless the run ends first. A run that has
+    /// The run reads its tables or recorded calls, in one statement. [`Output::Found`] follows with this number, unless the run ends first. A run that has
     /// loaded may have any number of reads, beside its save.
-    Read(u64, Box<Query>),
+    Read(u64, Vec<Query>),
     /// The run has an idle timeout.
     MayIdle,
     /// The run has been idle for this long, which is its idle timeout.
@@ -474,8 +474,8 @@ pub enum Output {
         run: RunId,
         /// The number that it has given the read.
         number: u64,
-        /// What the store has.
-        result: Result<Found, LoadError>,
+        /// What the store has, in the order of the queries.
+        result: Result<Vec<Found>, LoadError>,
     },
     /// Call a child with [`Request::wake_call`](super::rpc::Request::wake_call), and pass the result to
     /// [`Node::handle_wake_call_result`](super::Node::handle_wake_call_result).

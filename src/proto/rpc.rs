@@ -470,6 +470,11 @@ impl<C, W> Calls<C, W> {
         self.inboxes.waiting_len(to)
     }
 
+    /// Returns the requests that wait in the inbox of a child, in order of arrival.
+    pub fn queued_requests(&self, to: &Target) -> impl Iterator<Item = &Request> {
+        self.inboxes.waiting_requests(to)
+    }
+
     /// Returns the numbers of replies and streams that runs have open, and of streams that this node receives.
     pub fn open_replies(&self) -> (usize, usize) {
         (self.replies.len(), self.subscriptions.len())

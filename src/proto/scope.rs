@@ -444,7 +444,9 @@ impl Scope {
         let count = |activity| self.table.count(activity) as u64;
         let lasted = |since: Option<Time>| since.map_or(0, |since| nanos(now.since(since)));
         let seen = [self.table.desired().seen(), self.table.owned_replica().seen()];
-        let overdue = self.store.as_ref().and_then(|store| Some(store.wakes.as_ref()?.overdue())).unwrap_or_default();
+        let wakes = self.store.as_ref().and_then(|store| store.wakes.as_ref());
+        let (messages_overdue, overdue_by) = wakes.map(|wakes| wakes.overdue()).unwrap_or_default();
+        let (messages_unmoved, unmoved_for) = wakes.map(|wakes| wakes.unmoved()).unwrap_or_default();
         ScopeStats {
             members: self.roster.len() as u64,
             members_settled: self.roster.iter().filter(|(_, member)| member.record.settled).count() as u64,
@@ -459,8 +461,10 @@ impl Scope {
             children_backing_off: count(Activity::BackingOff),
             children_waiting_for_node: self.placement.held_for_node_len() as u64,
             store_failing: u64::from(matches!(self.store_status(), Some(StoreStatus::Failing(_)))),
-            messages_overdue: overdue.0,
-            overdue_nanos_max: nanos(overdue.1),
+            messages_overdue,
+            overdue_nanos_max: nanos(overdue_by),
+            messages_unmoved,
+            unmoved_nanos_max: nanos(unmoved_for),
             kinds_declined: self.runner.broken_kinds_len() as u64,
             orphan_nanos_max: lasted(self.runner.longest_downtime_since()),
             records: (self.table.records_len() + self.table.owned_len()) as u64,

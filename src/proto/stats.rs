@@ -563,6 +563,10 @@ metrics_table! {
     messages_overdue,
     /// How long ago the oldest overdue message was due, in nanoseconds. 0 if there is none.
     overdue_nanos_max,
+    /// Messages from outside that wait to be moved to their actors, in the whole scope and up to 10,000. Each node counts them every 5 s.
+    messages_unmoved,
+    /// How long ago the oldest of those was sent, in nanoseconds. 0 if there is none.
+    unmoved_nanos_max,
     /// The longest current downtime of a child that this node owns, in nanoseconds. 0 if all are running.
     orphan_nanos_max,
     /// Records that this node holds: desired children, claims and members.

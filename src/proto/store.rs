@@ -26,7 +26,7 @@ use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
 use messages::{Commit, Committed, Edit, Listed, MessageId, Polled, Scan};
 use outside::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
-use request_keys::{KeyRow, RequestKey};
+use request_keys::{DeletedKeys, KeyChoice, KeyRow, RequestKey};
 use rows::{Found, ListedRow, RowPosition, RowRead, Swept};
 
 /// The largest saved state, in bytes.
@@ -151,7 +151,7 @@ pub enum Operation {
     Poll {
         /// The most children.
         count_max: usize,
-        /// Whether to count the overdue messages too.
+        /// Whether to count the overdue messages too, and those that wait to be moved.
         counts_overdue: bool,
         /// O2: whether to report the messages from outside too.
         reports_outside: bool,
@@ -194,6 +194,13 @@ pub enum Operation {
     ListKeys(Option<(ChildKey, RequestKey)>),
     /// Adds the keys that do not exist, for an operator. None appears twice.
     PutKeys(Vec<KeyRow>),
+    /// O8: deletes keys of one actor.
+    DeleteKeys {
+        /// The actor.
+        of: ChildKey,
+        /// Which keys.
+        choice: KeyChoice,
+    },
     /// O1: opts in to messages from outside, for these kinds.
     Accept(Arc<[AcceptedKind]>),
     /// O1: appends messages from outside. A repetition appends them again, so they need keys.
@@ -203,7 +210,7 @@ pub enum Operation {
         /// What they need of the scope.
         admission: Admission,
     },
-    /// O2: moves the oldest messages from outside to the durable messages, and drops the repeats.
+    /// O2, O9: moves the oldest messages from outside of each kind to the durable messages, and drops the repeats.
     Move {
         /// How long their keys are kept, in microseconds.
         retention: u64,
@@ -302,6 +309,8 @@ pub enum Answer {
     Rows(Vec<ListedRow>),
     /// To `ListKeys`.
     Keys(Vec<KeyRow>),
+    /// To `DeleteKeys`.
+    DeletedKeys(DeletedKeys),
     /// To `Send`.
     Sent {
         /// The store's time.

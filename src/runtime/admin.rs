@@ -10,6 +10,7 @@ mod description;
 mod handle;
 mod handlers;
 mod history;
+pub(super) mod key_deletes;
 mod outside;
 mod requests;
 mod stored;

@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::admin::Admin;
+use super::admin::{Admin, key_deletes};
 use super::api::supervisor::Started;
 use super::rpc::{
     Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, Gateway, List, Request, unexpected,
@@ -223,6 +223,27 @@ impl Client {
         tokio::task::coop::consume_budget().await;
         // Each of its steps has the time of a command.
         self.gateway.ask(Delete { id: id?, by: self.operator.clone() }, 4 * CALL_TIMEOUT).await.map(drop)
+    }
+
+    /// Deletes an actor with its idempotency keys, like [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys).
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if nothing was changed, for example because the connected node runs haulout 0.1.4 or earlier. After any
+    /// other [`ClientError`] the state or the keys may still be there, so call this again. Errors are returned within 60 s.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(client: haulout::Client) -> Result<(), haulout::ClientError> {
+    /// client.delete_child_with_keys("customer/42").await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn delete_child_with_keys<I>(&self, id: I) -> Result<(), ClientError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let id = id.try_into().map_err(SpecError::from)?;
+        key_deletes::on_client(&self.gateway, self.access().scope, &id, self.delete_child::<&ChildId>(&id)).await
     }
 
     /// Lists all children of the scope as known to the connected node, sorted by id. Costs one round trip per 512 children.

@@ -15,7 +15,6 @@ mod detached;
 mod dispatcher;
 mod gateway;
 mod in_flight;
-pub(super) mod keyed;
 mod loop_requests;
 mod node_server;
 mod outcomes;
@@ -26,6 +25,7 @@ mod sweeps;
 mod timers;
 mod wake_call;
 mod watch;
+pub(super) mod wrappers;
 
 pub use call_each::{CallEach, Replies};
 pub(super) use child_ref::{Access, CALL_TIMEOUT};

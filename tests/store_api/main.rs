@@ -6,5 +6,7 @@ mod exclusive;
 mod on_demand;
 mod saved_state;
 mod sql;
+#[cfg(feature = "postgres")]
+mod sql_bodies;
 mod stops;
 mod support;

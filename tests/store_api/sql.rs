@@ -70,9 +70,14 @@ async fn check(store: Store, send: impl AsyncFn(SqlMessage<Order>, bool), count:
     assert_eq!(shop.actor_keys::<Order>(None).await.unwrap(), [KEY]);
     let pending = store.messages("haulout", "shop").page(None, None).await.unwrap();
     assert_eq!(Vec::from_iter(pending.iter().map(|it| (it.due(), it.decode()))), [(later, Some(paid(2)))]);
-    soon(shop.delete_child(format!("order/{KEY}"))).await.unwrap();
+    send(message(6).if_exists(), true).await;
+    until("it has arrived", async || count(KEY).await == 4).await;
+    soon(shop.delete_child_with_keys(format!("order/{KEY}"))).await.unwrap();
     assert_eq!(count(KEY).await, 0);
-    assert_eq!(soon(order.call(paid(5))).await.unwrap(), [paid(5)]);
+    send(message(7).if_exists(), true).await;
+    send(message(3).key(KEY), true).await;
+    until("its key is free", async || count(KEY).await == 1).await;
+    assert_eq!(soon(order.call(paid(5)).key(KEY)).await.unwrap(), [3, 5].map(paid));
     shop.node().leave().await.unwrap();
 }
 
@@ -90,17 +95,23 @@ async fn rusqlite_sends_and_reads() {
 }
 
 #[cfg(feature = "postgres")]
+pub(crate) async fn connect(url: &str) -> tokio_postgres::Client {
+    let login = url.parse::<tokio_postgres::Config>().unwrap();
+    let socket = tokio::net::TcpStream::connect(("127.0.0.1", login.get_ports()[0])).await.unwrap();
+    let (client, connection) = login.connect_raw(socket, tokio_postgres::NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+#[cfg(feature = "postgres")]
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn tokio_postgres_sends_and_reads_also_behind_pgbouncer() {
     use tokio_postgres::types::Type;
     for (server, schema) in [("HAULOUT_TEST_POSTGRES", "direct"), ("HAULOUT_TEST_PGBOUNCER", "pooled")] {
         let url = std::env::var_os(server).expect("it is run by .ci/postgres").into_string().unwrap();
-        let (login, schema) =
-            (url.parse::<tokio_postgres::Config>().unwrap(), format!("{schema}_{}", std::process::id()));
-        let socket = tokio::net::TcpStream::connect(("127.0.0.1", login.get_ports()[0])).await.unwrap();
-        let (client, connection) = login.connect_raw(socket, tokio_postgres::NoTls).await.unwrap();
-        tokio::spawn(connection);
+        let schema = format!("{schema}_{}", std::process::id());
+        let client = connect(&url).await;
         let send = async |message: SqlMessage<Order>, commits: bool| {
             let (sql, parameter) = message.schema(&schema).to_postgres().unwrap();
             client.batch_execute("BEGIN").await.unwrap();

@@ -134,6 +134,8 @@ pub(crate) struct Transaction {
     pub(crate) released: Vec<usize>,
     /// The messages from outside that it has taken from their table.
     pub(crate) moved: Vec<usize>,
+    /// If it has taken any, those that it has left there.
+    pub(crate) unmoved: Vec<usize>,
     /// How many of its accounts had the rows of their state before it, and one of those that has others after it.
     pub(crate) with_right_rows: usize,
     pub(crate) wrong_rows: Option<ChildId>,

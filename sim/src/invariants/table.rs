@@ -660,6 +660,13 @@ pub(super) const ROWS: &[Row] = &[
     row!(
         Safety,
         "messages",
+        "kinds-move-apart",
+        messages::kinds_move_apart,
+        "each move of messages from outside takes some of every kind that has any, whatever the backlog of other kinds",
+    ),
+    row!(
+        Safety,
+        "messages",
         "callers-go-first",
         messages::callers_go_first,
         "without faults, a child that a caller waits for gets room before those that only have messages",

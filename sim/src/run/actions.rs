@@ -5,18 +5,17 @@ use std::time::Duration;
 
 use haulout::ChildId;
 use haulout::proto::store::messages::Edit;
-use haulout::proto::store::outside::OutsideRow;
 use haulout::proto::{Command, InstanceId};
 
 use crate::NodeIdx;
-use crate::cluster::{Change, Cluster, StreamPlan};
+use crate::cluster::{Change, Cluster, OutsideSend, StreamPlan};
 use crate::scenario::{Action, CALL_TIMEOUT};
 
 /// The drains and the messages from outside in progress, by the index of their event.
 #[derive(Default)]
 pub(super) struct Actions {
     drains: BTreeMap<usize, (NodeIdx, InstanceId)>,
-    sends: BTreeMap<usize, (OutsideRow, u64)>,
+    sends: BTreeMap<usize, Vec<OutsideSend>>,
 }
 
 impl Actions {
@@ -50,10 +49,11 @@ impl Actions {
                 cluster.ask(node, scope, &ChildId::new(id).ok()?, CALL_TIMEOUT);
             }
             Action::Send { message, within, again } if nth == 0 => {
-                self.sends.insert(number, cluster.send_from_outside(message, *within)?);
+                self.sends.insert(number, cluster.send_from_outside(message, *within));
                 return *again;
             }
-            Action::Send { .. } => cluster.repeat_from_outside(self.sends.remove(&number)?),
+            Action::Send { .. } => cluster.repeat_from_outside(&self.sends.remove(&number)?),
+            Action::DeleteKeys { of } => cluster.delete_keys(&ChildId::new(of).ok()?),
             Action::RetryMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Retry),
             Action::DeleteMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Delete),
             Action::Restart { id } => {

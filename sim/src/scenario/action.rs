@@ -50,6 +50,8 @@ pub(crate) enum Action {
     RetryMessages { to: String },
     /// An operator deletes all messages to a child.
     DeleteMessages { to: String },
+    /// An operator deletes the idempotency keys of an account, as a delete with keys does.
+    DeleteKeys { of: String },
     /// A user subscribes to an on-demand child, and drops the stream after `lasting`. See [`StreamPlan`](crate::StreamPlan).
     Subscribe {
         id: String,
@@ -92,7 +94,7 @@ pub(crate) enum Action {
 
 impl Action {
     /// The values of `do`.
-    pub(super) const NAMES: [&str; 11] = [
+    pub(super) const NAMES: [&str; 12] = [
         "call",
         "subscribe",
         "delete",
@@ -104,6 +106,7 @@ impl Action {
         "send",
         "retry-messages",
         "delete-messages",
+        "delete-keys",
     ];
 
     pub(crate) fn at(self, at: Duration) -> Timed {
@@ -119,7 +122,7 @@ impl Action {
             Action::Send { .. } | Action::RetryMessages { .. } | Action::DeleteMessages { .. } => {
                 (None, Vec::new(), None)
             }
-            Action::Restart { id } => (Some(id), Vec::new(), None),
+            Action::Restart { id } | Action::DeleteKeys { of: id } => (Some(id), Vec::new(), None),
             Action::Drain { node: on, .. } | Action::Inspect { on } => (None, vec![on], None),
             Action::Plan { on, with, like, without } => {
                 (None, [with, like, without].into_iter().flatten().chain([on]).collect(), None)
@@ -138,9 +141,6 @@ impl Action {
     pub(super) fn check(&self) -> Result<(), ScenarioError> {
         self.steps().iter().try_for_each(AccountStep::check)?;
         match (self, self.parts()) {
-            (Action::Send { message, .. }, _) if message.count.is_some() => {
-                Err(ScenarioError("a message from outside has no `count`".into()))
-            }
             (Action::Send { message, .. }, _) => AccountStep::Send(message.clone()).check(),
             (Action::Plan { with, like, without, .. }, _)
                 if with.is_some() == without.is_some() || like.is_some() && with.is_none() =>

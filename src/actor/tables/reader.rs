@@ -30,6 +30,20 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableReader<'a, K, V> {
         self.0.get(key)
     }
 
+    /// Returns the value of each key, like [`TableRef::get_many`].
+    ///
+    /// # Errors
+    /// [`TableError`] if a stored value is not a `V`, or if the rows take more than 16 MiB together.
+    pub fn get_many<'q, Q: TableKey + ?Sized + 'q, I: IntoIterator<Item = &'q Q>>(
+        &self,
+        keys: I,
+    ) -> impl Future<Output = Result<Vec<Option<V>>, TableError>> + Send + use<'a, K, V, Q, I>
+    where
+        K: Borrow<Q>,
+    {
+        self.0.get_many(keys)
+    }
+
     /// Returns the rows whose keys are in a range, like [`TableRef::range`].
     pub fn range(&self, keys: impl RangeBounds<K>) -> Rows<'a, K, V> {
         self.0.range(keys)

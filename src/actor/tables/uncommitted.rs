@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::TableError;
+use super::{DeletedRows, TableError};
 use crate::actor::kind::KindState;
-use crate::for_actors::request_keys::{RecordedCall, RequestKey};
+use crate::for_actors::request_keys::{KeyDeletion, RecordedCall, RequestKey};
 use crate::for_actors::rows::{
     COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, PAGE_ROWS_MAX, Query, Range, RowChanges, TableChanges,
 };
@@ -18,6 +18,9 @@ use crate::{ChildContext, LoadError, StoreError};
 /// The most bytes of one range, and what each row counts beside its key and its value.
 const RANGE_BYTES_MAX: usize = 16 << 20;
 const ROW_BYTES: usize = 64;
+/// Deleting ranges ends when the handler has made this many writes, or writes of this size. The rest of its limits is for other writes.
+const RANGE_DELETES_MAX: usize = COMMIT_WRITES_MAX / 10 * 9;
+const RANGE_DELETE_BYTES_MAX: usize = COMMIT_ROW_BYTES_MAX / 4 * 3;
 
 /// What the handler that runs has written.
 #[derive(Default)]
@@ -41,6 +44,10 @@ impl Draft {
             self.changes.tables.insert(table.into(), TableChanges::default());
         }
         self.changes.tables.get_mut(table)
+    }
+
+    fn room_for_deletes(&self) -> usize {
+        if self.bytes >= RANGE_DELETE_BYTES_MAX { 0 } else { RANGE_DELETES_MAX.saturating_sub(self.writes) }
     }
 
     pub(in crate::actor) fn has_puts(&self) -> bool {
@@ -107,6 +114,11 @@ impl Tables {
         changes.calls.insert(key, call);
     }
 
+    /// Adds the deletion of the actor's keys to the draft.
+    pub(in crate::actor) fn delete_keys(&self, deletion: KeyDeletion) {
+        self.lock().draft.get_or_insert_default().changes.key_deletion = Some(deletion);
+    }
+
     /// Returns the draft of the handler that has ended, if that has any or if the store may have rows that have to be dropped with it.
     pub(in crate::actor) fn take_draft(&self, deletes: bool) -> Option<Box<Draft>> {
         let mut inner = self.lock();
@@ -118,12 +130,14 @@ impl Tables {
     pub(in crate::actor) fn keep(
         &self,
         draft: Option<Box<Draft>>,
-        (deletes, is_stored): (bool, bool),
+        deletes: bool,
+        is_stored: bool,
     ) -> Option<Arc<RowChanges>> {
         if draft.is_none() && !deletes {
             return None;
         }
-        let (mut inner, mut changes) = (self.lock(), draft.map(|draft| draft.changes).unwrap_or_default());
+        let mut inner = self.lock();
+        let mut changes = draft.map(|draft| draft.changes).unwrap_or_default();
         changes.drops_all = (deletes || inner.owes_drop && is_stored) && self.kind.has_tables();
         inner.owes_drop = !is_stored || inner.owes_drop && !changes.drops_all;
         if !is_stored {
@@ -131,8 +145,12 @@ impl Tables {
         } else if !changes.tables.is_empty() {
             changes.kind = self.kind.name.clone();
         }
-        let is_empty = !changes.drops_all && changes.tables.is_empty() && changes.calls.is_empty();
-        (!is_empty).then(|| Arc::new(changes)).inspect(|changes| inner.layers.push_back(changes.clone()))
+        if changes.is_empty() {
+            return None;
+        }
+        let changes = Arc::new(changes);
+        inner.layers.push_back(changes.clone());
+        Some(changes)
     }
 
     /// Notes that the store has committed the changes of this many handlers.
@@ -145,8 +163,8 @@ impl Tables {
     }
 
     /// W5: a failure never reaches the handler, which could take it for a missing row. Only a lack of rights does.
-    async fn ask(&self, query: Query) -> Result<Found, StoreError> {
-        match self.child.read_rows(query).await {
+    async fn ask(&self, queries: Vec<Query>) -> Result<Vec<Found>, StoreError> {
+        match self.child.read_rows(queries).await {
             Ok(found) => return Ok(found),
             Err(LoadError::Store(error @ StoreError::Permission(_))) => return Err(error),
             Err(error) => self.lock().failure = Some(Box::new(error)),
@@ -154,13 +172,34 @@ impl Tables {
         std::future::pending().await
     }
 
-    /// O4: returns the call that has had this key.
-    pub(in crate::actor) async fn recorded(&self, key: &RequestKey) -> Result<Option<RecordedCall>, StoreError> {
-        let uncommitted = self.lock().layers.iter().rev().find_map(|layer| layer.calls.get(key).cloned());
-        if uncommitted.is_some() {
-            return Ok(uncommitted);
+    /// Asks for a handler, which fails if it lacks the rights.
+    async fn ask_for_rows(&self, queries: Vec<Query>) -> Result<Vec<Found>, TableError> {
+        let result = self.ask(queries).await.map_err(TableError::Forbidden);
+        if let Err(error) = &result {
+            self.lock().draft.get_or_insert_default().error.get_or_insert_with(|| error.to_string());
         }
-        Ok(if let Found::Call(call) = self.ask(Query::Call(key.clone())).await? { call } else { None })
+        result
+    }
+
+    /// O4: returns the call that has had a key, or `Some(None)` if none has. Returns `None` if only the store knows that.
+    pub(in crate::actor) fn uncommitted_call(&self, key: &RequestKey) -> Option<Option<RecordedCall>> {
+        for layer in self.lock().layers.iter().rev() {
+            let call = layer.calls.get(key);
+            if call.is_some() || layer.key_deletion.is_some() {
+                return Some(call.cloned());
+            }
+        }
+        None
+    }
+
+    /// O4: returns what the store has for each of these keys, in one statement.
+    pub(in crate::actor) async fn stored_calls(
+        &self,
+        keys: &[RequestKey],
+    ) -> Result<Vec<Option<RecordedCall>>, StoreError> {
+        let found = self.ask(keys.iter().cloned().map(Query::Call).collect()).await?;
+        let call = |found| if let Found::Call(call) = found { call } else { None };
+        Ok(found.into_iter().map(call).collect())
     }
 
     /// Returns what is not confirmed of a range, as one change.
@@ -183,6 +222,17 @@ impl Tables {
         range: Range,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, TableError> {
+        let (rows, bytes) = self.read_up_to_limits(table, range, limit).await?;
+        if bytes > RANGE_BYTES_MAX { Err(TableError::TooLarge { table }) } else { Ok(rows) }
+    }
+
+    /// Returns the first rows of a range and their size. It ends with the row that exceeds [`RANGE_BYTES_MAX`].
+    async fn read_up_to_limits(
+        &self,
+        table: &str,
+        range: Range,
+        limit: usize,
+    ) -> Result<(Vec<(Bytes, Bytes)>, usize), TableError> {
         let TableChanges { clears, rows } = self.uncommitted(table, &range);
         let is_known = clears
             || range.from >= range.to
@@ -191,14 +241,79 @@ impl Tables {
         let mut has_more = !is_known;
         while has_more && !merge.is_full() {
             let query = Query::Rows { table: table.into(), range: merge.rest.clone(), count_max: merge.wanted() };
-            let found = self.ask(query).await.map_err(TableError::Forbidden).inspect_err(|error| {
-                self.lock().draft.get_or_insert_default().error.get_or_insert_with(|| error.to_string());
-            });
-            let Found::Rows { rows, has_more: is_cut } = found? else { break };
-            rows.into_iter().for_each(|row| merge.add_stored(row));
+            let found = self.ask_for_rows(vec![query]).await?.pop();
+            let Some(Found::Rows { rows, has_more: is_cut }) = found else { break };
+            for row in rows {
+                merge.add_stored(row);
+            }
             has_more = is_cut;
         }
-        merge.finish().ok_or(TableError::TooLarge { table })
+        Ok(merge.finish())
+    }
+
+    /// Returns the value of each key, in the same order.
+    pub(super) async fn read_each(
+        &self,
+        table: &'static str,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, TableError> {
+        let mut values = vec![None; keys.len()];
+        let mut unknown = Vec::new();
+        for (index, key) in keys.iter().enumerate() {
+            let TableChanges { clears, mut rows } = self.uncommitted(table, &Range::only(key.clone()));
+            match rows.remove(key) {
+                Some(value) => values[index] = value,
+                None if clears => {}
+                None => unknown.push(index),
+            }
+        }
+        let name: Arc<str> = table.into();
+        let mut bytes = 0;
+        while !unknown.is_empty() {
+            let asked = unknown.split_off(unknown.len().saturating_sub(PAGE_ROWS_MAX));
+            let query = |index: &usize| Query::Rows {
+                table: name.clone(),
+                range: Range::only(keys[*index].clone()),
+                count_max: 1,
+            };
+            let answers = self.ask_for_rows(asked.iter().map(query).collect()).await?;
+            for (index, found) in asked.into_iter().zip(answers) {
+                let Found::Rows { mut rows, has_more } = found else { continue };
+                match rows.pop() {
+                    Some((key, value)) => {
+                        bytes += key.len() + value.len() + ROW_BYTES;
+                        values[index] = Some(value);
+                    }
+                    // The answer had no room for it.
+                    None if has_more => unknown.push(index),
+                    None => {}
+                }
+            }
+            if bytes > RANGE_BYTES_MAX {
+                return Err(TableError::TooLarge { table });
+            }
+        }
+        Ok(values)
+    }
+
+    /// Adds the deletes of the first rows of a range to the draft, as far as that has room.
+    pub(super) async fn delete_range(&self, table: &'static str, range: Range) -> Result<DeletedRows, TableError> {
+        let room = self.lock().draft.as_ref().map_or(RANGE_DELETES_MAX, |draft| draft.room_for_deletes());
+        // One more row shows whether any remain.
+        let (rows, bytes) = self.read_up_to_limits(table, range, room + 1).await?;
+        let mut inner = self.lock();
+        let mut count = 0;
+        for (key, _) in &rows {
+            let draft = inner.draft.get_or_insert_default();
+            if draft.room_for_deletes() == 0 {
+                break;
+            }
+            if let Some(changes) = draft.admit(table, key.len()) {
+                changes.rows.insert(key.clone(), None);
+            }
+            count += 1;
+        }
+        Ok(DeletedRows { count, has_more: count < rows.len() || bytes > RANGE_BYTES_MAX })
     }
 }
 
@@ -249,11 +364,11 @@ impl Merge {
         self.push(replaced.unwrap_or((key, Some(value))));
     }
 
-    /// Returns `None` if the rows are too large.
-    fn finish(mut self) -> Option<Vec<(Bytes, Bytes)>> {
+    /// Returns the rows and their size.
+    fn finish(mut self) -> (Vec<(Bytes, Bytes)>, usize) {
         while let Some(later) = self.uncommitted.pop() {
             self.push(later);
         }
-        (self.bytes <= RANGE_BYTES_MAX).then_some(self.rows)
+        (self.rows, self.bytes)
     }
 }

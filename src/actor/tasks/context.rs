@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::checked_depth;
 use super::job::{Job, Note};
 use crate::actor::{Actor, ActorRef, HandleStream};
 use crate::for_actors::Metadata;
@@ -91,12 +92,13 @@ impl<A: Actor> TaskContext<A> {
     /// If the task is cancelled or the commit fails, the attempt is dropped here. If this future is dropped, the value may still be stored.
     ///
     /// # Errors
-    /// If the value is too large or can't be serialized. The last checkpoint stays.
+    /// If the value is too large, has more than 127 levels or can't be serialized. The last checkpoint stays.
     pub fn save_checkpoint<C: Serialize + DeserializeOwned>(
         &self,
         checkpoint: &C,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<'_, A, C> {
-        let (job, encoded) = (&self.job, task_rows::encode(checkpoint));
+        let job = &self.job;
+        let encoded = task_rows::encode(checkpoint).and_then(checked_depth);
         async move {
             let encoded = encoded.map_err(|why| format!("the checkpoint {why}"))?;
             job.progress().checkpoint = Some(encoded.clone());

@@ -12,7 +12,7 @@ use super::{Task, TaskContext, TaskError, TaskOptions};
 use crate::actor::streams::Subscribers;
 use crate::actor::{Actor, ActorOptions};
 use crate::for_actors::task_rows::{self, Head, Row, StoredTask, Value};
-use crate::for_actors::{Metadata, TaskMonitor};
+use crate::for_actors::{Metadata, TaskMonitor, depth};
 use crate::{BoxError, ChildContext};
 
 /// The encoded output of a task, or why it has none.
@@ -25,8 +25,16 @@ pub(in crate::actor) type Attempt = Pin<Box<dyn Future<Output = Result<Outcome, 
 pub(in crate::actor) type Begin = fn(&Arc<Job>, Metadata) -> Result<Attempt, String>;
 
 pub(in crate::actor) fn begin<A: Actor, T: Task<A>>(job: &Arc<Job>, attached: Metadata) -> Result<Attempt, String> {
-    let (task, context) = (task_rows::decode::<T>(&job.input)?, TaskContext::new(job.clone(), attached));
+    let input = &job.input;
+    let task: T = depth::decode_stored(input, || task_rows::decode(input))?;
+    let context = TaskContext::new(job.clone(), attached);
     Ok(Box::pin(async move { Ok(task_rows::encode(&task.run(&context).await?).map_err(TaskError::Output)) }))
+}
+
+/// Returns an encoded input or checkpoint, or the end of a sentence that says why it can't be stored.
+pub(in crate::actor) fn checked_depth(encoded: Bytes) -> Result<Bytes, String> {
+    depth::check(&encoded).map_err(|why| format!("can't be stored: {why}"))?;
+    Ok(encoded)
 }
 
 /// A type of task on one node.

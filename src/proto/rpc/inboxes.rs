@@ -467,6 +467,11 @@ impl<W> Inboxes<W> {
         self.open.get(to).map(|inbox| inbox.waiting.len())
     }
 
+    pub(super) fn waiting_requests(&self, to: &Target) -> impl Iterator<Item = &Request> {
+        let waiting = self.open.get(to).into_iter().flat_map(|inbox| &inbox.waiting);
+        waiting.map(|waiting| &waiting.request)
+    }
+
     pub(super) fn count(&mut self, now: Time, to: &Target) {
         self.open.get_mut(to).into_iter().for_each(|inbox| inbox.rate.count(now));
     }

@@ -601,8 +601,12 @@ pub enum Rule {
     KeysStopRepeats,
     /// A message with a generated key is refused after its deadline, when that key may be gone.
     LateSendsAreRefused,
-    /// An expired key stays while a message from outside that was sent before its expiry is not moved.
+    /// An expired key stays while a message from outside that has it, and was sent before its expiry, is not moved.
     KeysOutlastCopies,
+    /// A move takes the oldest messages of each kind, and not the oldest of all.
+    KindsAreMovedApart,
+    /// A delete with keys leaves the generated ones, and those of the messages that are still pending.
+    DeletesSpareRetries,
 }
 }
 

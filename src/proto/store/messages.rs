@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
-use super::outside::OutsideStatus;
+use super::outside::{OutsideStatus, Unmoved};
 use super::rows::RowChanges;
 use super::{Save, Saved};
 use crate::error::{MessageError, StoreError};
@@ -74,6 +74,11 @@ impl MessageId {
         bytes[8..16].copy_from_slice(&number.to_be_bytes());
         bytes[16..].copy_from_slice(&position.to_be_bytes());
         MessageId(bytes)
+    }
+
+    pub(crate) fn position(self) -> u32 {
+        let [.., a, b, c, d] = self.0;
+        u32::from_be_bytes([a, b, c, d])
     }
 }
 
@@ -343,6 +348,8 @@ pub struct Polled {
     pub overdue: Option<(u64, u64)>,
     /// O2: whether messages from outside wait, if that was asked for.
     pub outside: Option<OutsideStatus>,
+    /// How many of those wait, if the overdue messages were counted and the store has the SQL for that.
+    pub unmoved: Option<Unmoved>,
 }
 
 /// A message with the spec of its receiver.

@@ -3,6 +3,7 @@
 //! All times are those of the store's clock, in microseconds since 1970.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -12,12 +13,19 @@ use crate::spec::Spec;
 
 /// O6: how a body in JSON begins. MessagePack never uses the first byte, so nodes up to 0.1.3 fail to read it, whatever its type is.
 pub const JSON_PREFIX: &[u8] = b"\xc1\x00j";
-/// The most messages in one move.
+/// The most messages in one move. The kinds that have any share this equally, and the size below.
 pub const MOVED_MAX: usize = 1_000;
 /// A move ends at this size of their bodies.
 pub const MOVED_BYTES_TARGET: usize = 4 << 20;
-/// The position in the id of a moved message. No commit has that many.
-pub const MOVED_POSITION: u32 = u32::MAX;
+/// A message that has waited this long to be moved is reported.
+pub const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);
+
+/// O9: returns what moves take for the kind of a receiver: its id up to and with the first slash, or nothing if it has none.
+pub fn kind_prefix(to: &ChildKey) -> &[u8] {
+    let id = to.id().as_bytes();
+    let len = id.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
+    &id[..len]
+}
 
 /// A message that is not moved yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,8 +90,17 @@ pub enum OutsideStatus {
     Closed,
     /// No message waits.
     Empty,
-    /// Some do.
+    /// Some do, or only a move can find out.
     Waiting,
+}
+
+/// The messages that wait to be moved.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Unmoved {
+    /// Their number, up to [`OVERDUE_MAX`](super::messages::OVERDUE_MAX).
+    pub count: u64,
+    /// When the oldest of those was sent.
+    pub oldest: Option<u64>,
 }
 
 /// The answer to a move.

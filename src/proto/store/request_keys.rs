@@ -1,9 +1,11 @@
-//! The idempotency keys of calls and of messages from outside, as the store sees them (O3 to O5).
+//! The idempotency keys of calls and of messages from outside, as the store sees them (O3 to O5, O8).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::messages::MessageId;
 use crate::proto::crdt::ChildKey;
 
 /// How long a key is kept by default.
@@ -12,6 +14,14 @@ pub const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 86_400);
 pub const REPLY_BYTES_MAX: usize = 64 << 10;
 /// O3: an expired key is kept this much longer, for a copy of its message that was sent in time and is not committed yet.
 pub const EXPIRY_MARGIN: Duration = Duration::from_secs(600);
+
+/// No key expires by this time. Deleting those that do only returns when the last key expires, or this if there is none.
+pub const NO_EXPIRY: u64 = 0;
+
+/// How a generated key begins, and its length. A key that is text never begins like that.
+pub const GENERATED_PREFIX: u8 = 0xff;
+/// See [`GENERATED_PREFIX`].
+pub const GENERATED_BYTES: usize = 17;
 
 /// A key with a first byte that keeps those of calls and of messages apart.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +37,22 @@ impl RequestKey {
     pub fn of_message(key: &[u8]) -> Self {
         RequestKey([b"m", key].concat().into())
     }
+
+    /// Returns the key as its sender has given it.
+    pub fn as_sent(&self) -> &[u8] {
+        self.0.get(1..).unwrap_or_default()
+    }
+
+    /// Whether it is the key of a message.
+    pub fn is_of_message(&self) -> bool {
+        self.0.starts_with(b"m")
+    }
+
+    /// Whether haulout has generated it, for the retries of one send.
+    pub fn is_generated(&self) -> bool {
+        let key = self.as_sent();
+        self.is_of_message() && key.len() == GENERATED_BYTES && key[0] == GENERATED_PREFIX
+    }
 }
 
 /// A hash of a request, to notice a key that comes again with another one. Its two lowest bits say how it was computed.
@@ -34,9 +60,17 @@ impl RequestKey {
 pub struct Digest(pub u64);
 
 impl Digest {
-    /// Marks the hash of a typed request. The SQL function marks its own with 1.
-    pub fn of_typed(hash: u64) -> Self {
-        Digest(hash << 2)
+    const METHOD: u64 = 0b11;
+    const TYPED: u64 = 0;
+    const MESSAGE: u64 = 3;
+    // The three parts of the digest of a typed message.
+    const UNORDERED: u64 = 0xffff_f000_0000_0000;
+    const NAMES: u64 = 0x0000_0fff_ff00_0000;
+    const VALUE: u64 = 0x0000_0000_00ff_fffc;
+
+    /// Marks the hash of a typed request in which no order counts. The SQL function marks its own with 1.
+    pub fn of_typed(unordered: u64) -> Self {
+        Digest(unordered << 2)
     }
 
     /// Hashes the bytes of a body.
@@ -44,9 +78,20 @@ impl Digest {
         Digest(twox_hash::XxHash3_64::oneshot(body) << 2 | 2)
     }
 
-    /// Whether two requests are known to differ.
+    /// Combines the hashes of a typed message: the one that 0.1.4 stores, that of the names of its fields, and that of its value.
+    pub fn of_message(unordered: u64, names: u64, value: u64) -> Self {
+        let unordered = Digest::of_typed(unordered).0;
+        Digest(unordered & Self::UNORDERED | names & Self::NAMES | value & Self::VALUE | Self::MESSAGE)
+    }
+
+    /// Whether two requests are known to differ. Messages with different fields are not, because their type may have changed.
     pub fn contradicts(self, other: Digest) -> bool {
-        self != other && self.0 & 3 == other.0 & 3
+        let difference = self.0 ^ other.0;
+        match (self.0 & Self::METHOD, other.0 & Self::METHOD) {
+            (Self::MESSAGE, Self::MESSAGE) => difference & Self::NAMES == 0 && difference & Self::VALUE != 0,
+            (Self::MESSAGE, Self::TYPED) | (Self::TYPED, Self::MESSAGE) => difference & Self::UNORDERED != 0,
+            (own, others) => own == others && difference != 0,
+        }
     }
 }
 
@@ -55,7 +100,7 @@ impl Digest {
 pub struct RecordedCall {
     /// That of the request.
     pub digest: Digest,
-    /// The encoded reply. For a message, it is the name of the request.
+    /// The encoded reply, which the outline of the request may follow. For a message, it is the name of the request.
     pub reply: Bytes,
 }
 
@@ -70,4 +115,66 @@ pub struct KeyRow {
     pub call: RecordedCall,
     /// The last time of the store's clock at which a request with this key is a repeat.
     pub expires: u64,
+}
+
+/// O8: how the key of a moved message is found. The table of messages has no column for it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyLink {
+    /// The [tag](Self::tag) of the key, which is the position in the message's id.
+    Tag(u32),
+    /// A node of 0.1.4 has moved the message, so any key with this request may be its own.
+    Request(Arc<str>),
+}
+
+impl KeyLink {
+    /// No commit has that many messages, so a position with this bit is that of a moved one.
+    const MOVED: u32 = 1 << 31;
+    /// The position that 0.1.4 gives every moved message.
+    const UNTAGGED: u32 = u32::MAX;
+
+    /// Returns the tag of the key with this digest and expiry. Those are in every export, and SQL can compute it cheaply.
+    pub fn tag(digest: Digest, expires: u64) -> u32 {
+        let hash = (digest.0 >> 2) ^ expires;
+        Self::MOVED | hash as u32 & 0x3fff_ffff
+    }
+
+    /// Returns the link of the message with this id and request, or `None` if it has not come from outside.
+    pub fn of(id: MessageId, request: &str) -> Option<KeyLink> {
+        match id.position() {
+            Self::UNTAGGED => Some(KeyLink::Request(request.into())),
+            tag @ Self::MOVED.. => Some(KeyLink::Tag(tag)),
+            _ => None,
+        }
+    }
+
+    /// Returns the links that may lead to the key of a message.
+    pub fn leading_to(row: &KeyRow) -> [KeyLink; 2] {
+        let request = String::from_utf8_lossy(&row.call.reply);
+        [KeyLink::Tag(KeyLink::tag(row.call.digest, row.expires)), KeyLink::Request(request.into())]
+    }
+}
+
+/// O8: a commit deletes the keys of its actor, except for those that still guard a retry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyDeletion {
+    /// That of the message whose handler deletes them. The same commit acknowledges it, so it is no longer pending.
+    pub own: Option<KeyLink>,
+}
+
+/// Which keys of an actor are deleted outside a commit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeyChoice {
+    /// Exactly these.
+    Named(Vec<RequestKey>),
+    /// O8: those that expire by this time, except for those that still guard a retry.
+    ExpiringBy(u64),
+}
+
+/// The answer to a deletion of keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DeletedKeys {
+    /// How many were deleted.
+    pub count: usize,
+    /// For [`KeyChoice::ExpiringBy`], when the last key that the actor had before expires. Otherwise, or if it had none, 0.
+    pub last_expiry: u64,
 }

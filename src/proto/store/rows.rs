@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::request_keys::{RecordedCall, RequestKey};
+use super::request_keys::{KeyDeletion, RecordedCall, RequestKey};
 use crate::proto::crdt::ChildKey;
 
 /// The largest key of a row, in bytes of its encoding.
@@ -45,6 +45,8 @@ pub struct RowChanges {
     pub drops_all: bool,
     /// By the name of the table. They need a saved state, so a commit that deletes the state has none.
     pub tables: BTreeMap<Arc<str>, TableChanges>,
+    /// O8: whether it deletes the keys of its actor, before it records calls.
+    pub key_deletion: Option<KeyDeletion>,
     /// O4: the calls with a key that it has handled.
     pub calls: BTreeMap<RequestKey, RecordedCall>,
     /// How long those are kept, in microseconds.
@@ -72,8 +74,17 @@ impl RowChanges {
             self.kind.clone_from(&later.kind);
             self.tables.entry(name.clone()).or_default().extend(table, &Range::all());
         }
+        if later.key_deletion.is_some() {
+            self.key_deletion.clone_from(&later.key_deletion);
+            self.calls.clear();
+        }
         self.calls.extend(later.calls.iter().map(|(key, call)| (key.clone(), call.clone())));
         self.retention = self.retention.max(later.retention);
+    }
+
+    /// Whether it changes nothing.
+    pub fn is_empty(&self) -> bool {
+        !self.drops_all && self.tables.is_empty() && self.key_deletion.is_none() && self.calls.is_empty()
     }
 
     /// Whether it leaves rows to sweep.

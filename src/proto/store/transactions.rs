@@ -2,12 +2,14 @@
 //! test compares with it.
 
 mod commits;
+mod keys;
 mod outside;
 mod rows;
 
 use bytes::Bytes;
 
 pub use commits::{MessageTables, Visit};
+pub use keys::KeyTables;
 pub use outside::OutsideTables;
 pub use rows::{RowTables, TableHead, TableId};
 
@@ -49,7 +51,7 @@ pub struct Slot {
 
 /// The tables of one scope, within one transaction.
 #[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
-pub trait Tables: MessageTables + RowTables + OutsideTables {
+pub trait Tables: MessageTables + RowTables + KeyTables + OutsideTables {
     /// Returns the id of the store.
     fn id(&mut self) -> Result<u64>;
     /// Returns the header.
@@ -150,7 +152,9 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Commit(commits) => transaction.commit_all(commits),
         Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
             let outside = reports_outside.then(|| transaction.outside_status()).transpose()?;
-            Ok(Answer::Polled(Polled { outside, ..transaction.poll(*count_max, *counts_overdue, scan)? }))
+            let unmoved = counts_overdue.then(|| transaction.tables.count_outside()).transpose()?;
+            let polled = transaction.poll(*count_max, *counts_overdue, scan)?;
+            Ok(Answer::Polled(Polled { outside, unmoved, ..polled }))
         }
         Operation::ListMessages { to, after } => transaction.list_messages(to.as_ref(), *after),
         Operation::EditMessages(edit) => transaction.edit_messages(edit),
@@ -163,10 +167,11 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         }
         Operation::ListKeys(after) => transaction.list_keys(after.as_ref()),
         Operation::PutKeys(rows) => transaction.put_keys(rows),
+        Operation::DeleteKeys { of, choice } => transaction.delete_keys(of, choice).map(Answer::DeletedKeys),
         Operation::Accept(kinds) => transaction.accept(kinds),
         Operation::Send { messages, admission } => transaction.send(messages, admission),
         Operation::Move { retention } => transaction.move_outside(*retention),
-        Operation::ListOutside(after) => transaction.next_outside(*after).map(Answer::Outside),
+        Operation::ListOutside(after) => transaction.list_outside(*after).map(Answer::Outside),
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::requests::*;
-use crate::admin::{DrainProgress, HistoryEntry, NodeReport, OverdueMessages, PlannedMove, StuckChild};
+use crate::admin::{
+    DrainProgress, HistoryEntry, NodeReport, OverdueMessages, PlannedMove, StuckChild, UnmovedMessages,
+};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::Target;
 use crate::proto::{Command, Node, Page, Reply, ScopeId, Time, rpc};
@@ -91,6 +93,8 @@ impl Answers<'_> {
         self.0.measure(&mut calls);
         let overdue =
             OverdueMessages { count: stats.messages_overdue, oldest: Duration::from_nanos(stats.overdue_nanos_max) };
+        let unmoved =
+            UnmovedMessages { count: stats.messages_unmoved, oldest: Duration::from_nanos(stats.unmoved_nanos_max) };
         let mut report = NodeReport {
             haulout: env!("CARGO_PKG_VERSION").into(),
             uptime: self.0.with(|_, now| now.since(Time::ZERO)),
@@ -99,6 +103,7 @@ impl Answers<'_> {
             has_store_problem: !matches!(store, None | Some(StoreStatus::Durable | StoreStatus::Starting)),
             store: store.map(|status| status.to_string().into()),
             overdue_messages: (overdue.count > 0).then_some(overdue),
+            unmoved_messages: (unmoved.count > 0).then_some(unmoved),
             observations: Some(Box::new(observations)),
         };
         // The program and the console of 0.1.2 would say that nothing needs attention.

@@ -15,7 +15,7 @@ use crate::error::{AdminError, ClientError, SendError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::micros;
 use crate::proto::store::outside::{OutsideRow, Sent};
-use crate::proto::store::request_keys::Digest;
+use crate::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX};
 use crate::proto::{ScopeId, Time};
 use crate::runtime::rpc::Access;
 use crate::runtime::store::outside::{is_refusal, is_valid};
@@ -36,9 +36,9 @@ pub(in crate::runtime) async fn send(access: &Access, mut row: OutsideRow, withi
     let (dispatcher, is_generated) = (&access.dispatcher, row.key.is_none());
     let (until, mut doubt, mut pause) = (dispatcher.clock.now() + within.min(WITHIN_MAX), None, RETRY_PAUSE_MIN);
     if is_generated {
-        // No key of a user begins with this byte.
-        let random: [u8; 16] = random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
-        row.key = Some([&[0xff][..], &random].concat().into());
+        let random: [u8; GENERATED_BYTES - 1] =
+            random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
+        row.key = Some([&[GENERATED_PREFIX][..], &random].concat().into());
     }
     loop {
         let origin = dispatcher.store_origin.load(Ordering::Relaxed);

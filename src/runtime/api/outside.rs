@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::error::{MessageError, SendError};
 use crate::proto::rpc::Metadata;
 use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::request_keys::Digest;
 use crate::runtime::admin::send_outside;
 use crate::runtime::child::durable_messages::Message;
 use crate::runtime::rpc::{CALL_TIMEOUT, ChildRef};
@@ -19,14 +20,15 @@ use crate::runtime::sync::BoxCall;
 #[must_use = "nothing happens until it is awaited"]
 pub struct SendToActor {
     to: ChildRef,
-    message: Result<Message, MessageError>,
+    /// With the digest of its request.
+    message: Result<(Message, Digest), MessageError>,
     metadata: Metadata,
     key: Option<Bytes>,
     within: Duration,
 }
 
 impl SendToActor {
-    pub(crate) fn new(to: ChildRef, message: Result<Message, MessageError>, metadata: Metadata) -> Self {
+    pub(crate) fn new(to: ChildRef, message: Result<(Message, Digest), MessageError>, metadata: Metadata) -> Self {
         SendToActor { to, message, metadata, key: None, within: CALL_TIMEOUT }
     }
 
@@ -47,7 +49,7 @@ impl SendToActor {
     /// Sets the time before which the message is not delivered, by the store's clock. Default: at once. It can't be cancelled.
     #[doc(alias = "schedule", alias = "delay")]
     pub fn at(self, due: SystemTime) -> Self {
-        SendToActor { message: self.message.map(|message| message.at(due)), ..self }
+        SendToActor { message: self.message.map(|(message, digest)| (message.at(due), digest)), ..self }
     }
 
     /// Sets how long haulout keeps trying to store the message. Default: 5 s.
@@ -72,7 +74,8 @@ impl IntoFuture for SendToActor {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let row = OutsideRow { key: self.key, ..self.message?.into_outside(&self.metadata)? };
+            let (message, digest) = self.message?;
+            let row = OutsideRow { key: self.key, ..message.into_outside(digest, &self.metadata)? };
             send_outside(&self.to.access().map_err(MessageError::from)?, row, self.within).await
         })
     }

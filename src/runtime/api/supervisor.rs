@@ -12,7 +12,7 @@ use super::node::Node;
 use super::or_update::StartOrUpdate;
 use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError};
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
-use crate::runtime::admin::Admin;
+use crate::runtime::admin::{Admin, key_deletes};
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, PEEKED_MAX, Request, unexpected};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::Clock;
@@ -213,6 +213,32 @@ impl Supervisor {
             Reply::Terminated(result) => result,
             other => Err(unexpected(other).into()),
         }
+    }
+
+    /// Like [`delete_child`](Self::delete_child), and also deletes the idempotency keys of that actor with their replies. A request that
+    /// comes again with one of them is then handled as a new one. See [`manual::erasing`](crate::manual::erasing).
+    ///
+    /// Some keys stay until they expire, because they guard retries: those of messages that are still pending, those that haulout has
+    /// generated, and those that are recorded while this runs. It takes two more statements, and a few seconds for each million keys.
+    ///
+    /// # Errors
+    /// As for `delete_child`. After `NotDurable` the keys may still be there, so call this again. It is `NotApplied` on PostgreSQL without
+    /// schema addition 6.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::TerminateError> {
+    /// supervisor.delete_child_with_keys("customer/42").await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "gdpr", alias = "forget")]
+    pub async fn delete_child_with_keys<I>(&self, id: I) -> Result<(), TerminateError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let id = id.try_into().map_err(SpecError::from)?;
+        key_deletes::on_node(self.access(), &id, self.delete_child::<&ChildId>(&id)).await
     }
 
     /// Lists the children known to this node, sorted by id.

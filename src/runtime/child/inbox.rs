@@ -14,12 +14,12 @@ use super::durable_messages::Delivery;
 use super::idle_timer::IdleTimer;
 use super::reply_to::{Answering, ReplyTo};
 use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
-use crate::proto::store::request_keys::{Digest, RequestKey};
+use crate::proto::store::request_keys::RequestKey;
 use crate::proto::wire::values::to_plain;
 use crate::proto::{ChildEvent, Command, Time};
-use crate::runtime::codec::{json, shapes};
-use crate::runtime::rpc::keyed;
+use crate::runtime::codec::{bodies, depth};
 use crate::runtime::rpc::request::{self, Request};
+use crate::runtime::rpc::wrappers;
 use crate::runtime::system::simulation::delivery_fault;
 
 /// How long a child may take one request after the other before it yields. tokio's budget counts operations, and 128 slow requests would
@@ -240,6 +240,14 @@ pub struct Received {
     unreadable: Option<String>,
 }
 
+/// What decides whether an actor's handler runs for a request.
+pub(crate) struct Conditions {
+    /// The idempotency key of a call, and its encoded request.
+    pub(crate) key: Option<(RequestKey, Bytes)>,
+    /// Whether the request is only for an actor that has a saved state.
+    pub(crate) if_exists: bool,
+}
+
 impl Received {
     /// Returns the request and its reply handle if it is an `R`. Returns `None` if it has another type, was already read, or is a
     /// [durable message](Self::read_durable).
@@ -280,16 +288,17 @@ impl Received {
     /// # Ok(()) }
     /// ```
     pub fn read_durable<R: Request>(&mut self) -> Option<(R, Delivery)> {
-        self.read_durable_with(R::NAME, json::read_message)
+        self.read_durable_with(R::NAME, bodies::read)
     }
 
     /// The same, with the name of the request and the function that deserializes it.
-    pub(crate) fn read_durable_with<T>(
+    pub(crate) fn read_durable_with<T: Send>(
         &mut self,
         name: &str,
-        decode: impl FnOnce(&[u8]) -> Result<T, String>,
+        decode: impl Fn(&[u8]) -> Result<T, String> + Sync,
     ) -> Option<(T, Delivery)> {
-        let decoded = decode(self.delivery.as_ref().filter(|delivery| delivery.name() == name)?.body());
+        let body = self.delivery.as_ref().filter(|delivery| delivery.name() == name)?.body();
+        let decoded = depth::decode_stored(bodies::without_prefix(body), || decode(body));
         let request = decoded.map_err(|why| self.unreadable = Some(why)).ok()?;
         Some((request, self.delivery.take()?))
     }
@@ -318,7 +327,7 @@ impl Received {
     /// Returns the request as raw bytes, or `None` if it was already read, is durable or has a [key](crate::CallChild::key). A typed request
     /// is MessagePack with field names.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
-        let taken = self.taken.take_if(|taken| !keyed::is_keyed(&taken.request))?;
+        let taken = self.taken.take_if(|taken| !wrappers::is_wrapped(&taken.request))?;
         let reply = self.answer(&taken);
         Some((to_plain(taken.request.body), reply))
     }
@@ -334,12 +343,20 @@ impl Received {
         }
     }
 
-    /// Returns the idempotency key of a call with the digest of its request, which can be read from now on.
-    pub(crate) fn take_key(&mut self) -> Option<(RequestKey, Digest)> {
-        let request = &mut self.taken.as_mut()?.request;
-        let key = RequestKey::of_call(&keyed::unwrap(request)?);
-        let body = request.body.clone();
-        Some((key, Digest::of_typed(shapes::digest(self.name(), &body))))
+    /// Returns what the sender has asked of an actor. The request can be read from now on.
+    pub(crate) fn take_conditions(&mut self) -> Conditions {
+        let Some(Taken { request, .. }) = &mut self.taken else {
+            let if_exists = self.delivery.as_ref().is_some_and(|delivery| bodies::is_only_if_exists(delivery.body()));
+            return Conditions { key: None, if_exists };
+        };
+        let key = wrappers::take_key(request);
+        let if_exists = wrappers::take_if_exists(request);
+        Conditions { key: key.map(|key| (RequestKey::of_call(&key), request.body.clone())), if_exists }
+    }
+
+    /// Returns the delivery of a durable message, without reading its request.
+    pub(crate) fn take_delivery(&mut self) -> Option<Delivery> {
+        self.delivery.take()
     }
 
     /// Marks a request as taken. A send is acknowledged now, because it expects no reply.

@@ -57,7 +57,7 @@ pub(crate) enum Completed {
     Save(Result<Fetched, SaveError>),
 }
 
-type Reader = oneshot::Sender<Result<Found, LoadError>>;
+type Reader = oneshot::Sender<Result<Vec<Found>, LoadError>>;
 
 /// The reads of a run that are in progress, by their numbers.
 #[derive(Default)]

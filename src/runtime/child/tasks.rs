@@ -269,7 +269,7 @@ impl Tasks {
     }
 
     /// Passes the result of a read to its run. The stop signal of one that is superseded comes first.
-    pub(crate) fn complete_read(&mut self, run: RunId, number: u64, result: Result<Found, LoadError>) {
+    pub(crate) fn complete_read(&mut self, run: RunId, number: u64, result: Result<Vec<Found>, LoadError>) {
         let Some(reader) = self.runs.get(run).and_then(|run| run.ctx.store_use()?.take_read(number)) else { return };
         match result {
             Ok(_) => self.wake_batches.add(move |_| drop(reader.send(result))),

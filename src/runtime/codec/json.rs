@@ -6,8 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use super::{shapes, values};
-use crate::proto::store::outside::JSON_PREFIX;
+use super::{depth, shapes, values};
 
 #[cfg(feature = "json")]
 mod parser {
@@ -41,6 +40,7 @@ pub(crate) use parser::{read, write};
 pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
     const EXAMPLES: &str = "JSON has no NaN, no infinity, and no Some(None)";
     let json = write(value)?;
+    depth::check_json(&json)?;
     if has_nul(&json) {
         return Err("it contains a NUL character, which PostgreSQL's jsonb refuses".into());
     }
@@ -68,16 +68,6 @@ fn has_nul(mut json: &[u8]) -> bool {
     false
 }
 
-/// Decodes the body of a durable message, in whichever encoding it has.
-pub(crate) fn read_message<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    match body.strip_prefix(JSON_PREFIX) {
-        // This is the default of the SQL function, and serde reads a struct without braces only from `null`.
-        Some(json @ b"{}") => read(json).or_else(|why| read(b"null").map_err(|_| why)),
-        Some(json) => read(json),
-        None => values::read(body),
-    }
-}
-
 #[cfg(all(test, feature = "json"))]
 mod tests {
     use super::*;
@@ -89,13 +79,5 @@ mod tests {
         assert!(write_exact(&"a\\\0".to_owned()).unwrap_err().contains("NUL"));
         assert_eq!(write_exact(&"\\u0000".to_owned()).unwrap(), br#""\\u0000""#);
         assert!(write_exact(&(0.1 + 0.2, 1e-310, -0.0, f32::MAX, u128::MAX, Some(Some(1)))).is_ok());
-    }
-
-    #[test]
-    fn the_default_body_fits_a_request_without_fields() {
-        #[derive(serde::Deserialize)]
-        struct Ping;
-        assert!(read_message::<Ping>(b"\xc1\x00j{}").is_ok() && read_message::<u8>(b"\xc1\x00j{}").is_err());
-        assert!(values::read::<IgnoredAny>(b"\xc1\x00j{}").is_err(), "an older node must not read it");
     }
 }

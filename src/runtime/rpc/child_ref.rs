@@ -13,6 +13,7 @@ use super::dispatcher::Dispatcher;
 use super::gateway::Gateway;
 use super::in_flight::PreparedCall;
 use super::request::{self, Request};
+use super::wrappers;
 use crate::error::{CallError, InDoubt, SpecError, Undelivered};
 use crate::proto::rpc::{self, RequestName, RequestOptions, Target};
 use crate::proto::wire::values::to_plain;
@@ -74,7 +75,7 @@ impl Access {
 
     fn hold(self, to: Target, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
         self.dispatcher.with(|calls, _| calls.hold(&to));
-        Arc::new(ChildHandle { access: self, to, start })
+        Arc::new(ChildHandle { access: self, to, start, if_exists: false })
     }
 }
 
@@ -84,6 +85,8 @@ pub(super) struct ChildHandle {
     pub(super) to: Target,
     /// The spec with which calls start the child.
     start: Option<Arc<Spec>>,
+    /// Whether its requests are only for an actor that has a saved state.
+    if_exists: bool,
 }
 
 impl Drop for ChildHandle {
@@ -101,6 +104,19 @@ impl ChildRef {
     /// Returns the child, and the spec with which it is started on demand.
     pub(in crate::runtime) fn address(&self) -> Result<(Target, Option<Arc<Spec>>), SpecError> {
         self.handle.as_ref().map(|handle| (handle.to.clone(), handle.start.clone())).map_err(Clone::clone)
+    }
+
+    /// Returns a handle whose requests are only for an actor that has a saved state.
+    pub(crate) fn only_if_exists(&self) -> ChildRef {
+        let Ok(handle) = &self.handle else { return self.clone() };
+        let ChildHandle { access, to, start, .. } = &**handle;
+        access.dispatcher.with(|calls, _| calls.hold(to));
+        let handle = ChildHandle { access: access.clone(), to: to.clone(), start: start.clone(), if_exists: true };
+        ChildRef { handle: Ok(Arc::new(handle)) }
+    }
+
+    pub(in crate::runtime) fn is_only_if_exists(&self) -> bool {
+        self.handle.as_ref().is_ok_and(|handle| handle.if_exists)
     }
 
     pub(in crate::runtime) fn access(&self) -> Result<Access, SpecError> {
@@ -191,7 +207,8 @@ impl ChildRef {
         let request = body.map_err(|why| Undelivered::Unwritable(why.into())).and_then(|body| {
             let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
             let options = self.handle.as_ref().map(|handle| handle.options()).unwrap_or_default();
-            Ok(rpc::Request { name, body, wants_reply, options })
+            let request = rpc::Request { name, body, wants_reply, options };
+            if self.is_only_if_exists() { wrappers::add_if_exists(request) } else { Ok(request) }
         });
         PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
     }
@@ -211,7 +228,10 @@ impl ChildHandle {
     }
 
     /// Adds the reason why the child was not reached, if it is known.
-    pub(super) fn explain(&self, error: CallError) -> CallError {
+    pub(super) fn explain(&self, mut error: CallError) -> CallError {
+        if self.if_exists {
+            error = wrappers::explain_if_exists(error);
+        }
         match self.access.gateway.as_ref().and_then(|gateway| gateway.outage()) {
             Some(why) if error == Undelivered::NotReached.into() => Undelivered::NoNode(why).into(),
             _ => self.access.dispatcher.explain(&self.to, error),
@@ -266,11 +286,13 @@ impl<R> CallChild<R> {
     /// with the handler's changes, and are kept for the [retention period](crate::ScopeBuilder::key_retention), even if the actor is
     /// deleted. A handler that fails records nothing. A key belongs to its actor, so two actors may have the same.
     ///
-    /// haulout sends the call again by itself whenever that can help, until its time is up. It costs a read before the handler, and a
-    /// commit even if that changes nothing.
+    /// A request is a repeat if it equals the first in all fields that both have, so its type may change in between.
+    ///
+    /// haulout sends the call again by itself whenever that can help, until its time is up. It costs a read before the handler, which
+    /// queued calls share, and a commit even if that changes nothing.
     ///
     /// # Errors
-    /// [`Undelivered::Refused`] if the key was used for another request, if the reply exceeds 64 KiB, or if the child is not an actor or
+    /// [`Undelivered::Refused`] if the key was [used for another request](CallError::is_key_conflict), if the reply exceeds 64 KiB, or if the child is not an actor or
     /// runs on haulout 0.1.3 or earlier. Once an attempt has been [in doubt](CallError::InDoubt), only a reply ends that: a later refusal
     /// is reported as in doubt too. Make the call again with the same key.
     ///

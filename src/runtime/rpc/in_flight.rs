@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildHandle;
-use super::keyed;
 use super::sweeps::{Progress, SWEEP_INTERVAL};
+use super::wrappers;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
 use crate::proto::rpc::{self, CallNo};
 use crate::proto::{ScopeId, Time};
@@ -71,8 +71,8 @@ impl PreparedCall {
     pub(super) fn set_key(&mut self, key: &str) {
         self.is_idempotent = true;
         self.request = std::mem::replace(&mut self.request, Err(Undelivered::NotFound)).and_then(|mut request| {
-            keyed::unwrap(&mut request);
-            keyed::wrap(request, key)
+            wrappers::take_key(&mut request);
+            wrappers::add_key(request, key)
         });
     }
 
@@ -113,7 +113,7 @@ impl InFlight {
         let (began, _calling) = (self.began, self.child().and_then(Calling::begin));
         let result = match (self.wait().await, self.retry.take()) {
             (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
-            (Err(error), Some(retry)) if keyed::is_keyed(&retry.0) => Err(keyed::explain(error)),
+            (Err(error), Some(retry)) if wrappers::is_keyed(&retry.0) => Err(wrappers::explain_keyed(error)),
             (result, _) => result,
         };
         self.count(began, &result);
@@ -205,7 +205,7 @@ impl InFlight {
         loop {
             // A request can't end the run of an actor, so with a key the cause is its store.
             let may_be_cause = matches!(error, CallError::InDoubt(InDoubt::Crashed | InDoubt::Dropped));
-            failures += u32::from(may_be_cause && !keyed::is_keyed(&request));
+            failures += u32::from(may_be_cause && !wrappers::is_keyed(&request));
             let within = until.since(dispatcher.clock.now()).saturating_sub(pause);
             if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE_MIN {
                 return Err(doubt.into());

@@ -14,9 +14,11 @@ use crate::error::{MessageError, SendError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{MESSAGE_BYTES_MAX, TIME_MAX, from_system_time, to_system_time};
 use crate::proto::store::outside::{Admission, JSON_PREFIX, OutsideRow, Sent};
-use crate::proto::store::request_keys::{Digest, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey};
+use crate::proto::store::request_keys::{
+    DeletedKeys, Digest, KeyChoice, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey,
+};
 use crate::proto::store::{Answer, Operation};
-use crate::runtime::codec::json;
+use crate::runtime::codec::{bodies, depth, json};
 use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
 
 /// The first byte of both encodings. Users keep exports, so every later version must read this one.
@@ -26,6 +28,8 @@ type ExportedMessage<'a> =
     (u8, Option<Arc<Spec>>, &'a str, &'a [u8], Option<u64>, Option<&'a [u8]>, u64, Option<u64>, Option<u64>);
 /// That of a key: the key, the digest, the reply and the expiry.
 type ExportedKey<'a> = (u8, &'a [u8], u64, &'a [u8], u64);
+/// The largest body in JSON.
+pub(crate) const JSON_BYTES_MAX: usize = MESSAGE_BYTES_MAX - JSON_PREFIX.len();
 /// How many one transaction imports. With the largest bodies, that is 16 MiB.
 const BATCH_MAX: usize = 256;
 
@@ -50,7 +54,7 @@ pub struct OutsideMessage {
     kind: Option<Arc<str>>,
 }
 
-/// An idempotency key in the store, of a call or of a message from outside. It is for exports.
+/// An idempotency key in the store, of a call or of a message from outside, from [`PendingMessages::keys`].
 #[derive(Clone)]
 pub struct StoredKey(KeyRow);
 
@@ -159,6 +163,44 @@ impl PendingMessages {
         Ok(total)
     }
 
+    /// Deletes these idempotency keys of an actor, and returns how many were stored. A key that both a call and a message have had counts
+    /// twice. It takes a statement for each 128 keys.
+    ///
+    /// The next request with such a key is handled as a new one, **even if it is a repeat**. Use this after deleting a message that could
+    /// never be handled, to send the corrected one with the same key.
+    ///
+    /// # Errors
+    /// See [`PendingMessages`]. Some may have been deleted, and it is safe to try again. PostgreSQL needs schema addition 6.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(store: haulout::Store) -> Result<(), haulout::BoxError> {
+    /// let order = haulout::ChildId::new("order/42")?;
+    /// store.messages("shop", "orders").delete_keys(&order, &["evt_1", "evt_2"]).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn delete_keys(&self, actor: &ChildId, keys: &[impl AsRef<[u8]>]) -> Result<usize, StoreError> {
+        let both = |key: &[u8]| [RequestKey::of_call(key), RequestKey::of_message(key)];
+        let named = Vec::from_iter(keys.iter().flat_map(|key| both(key.as_ref())));
+        let mut total = 0;
+        for batch in named.chunks(BATCH_MAX) {
+            total += self.delete_chosen(actor, KeyChoice::Named(batch.to_vec())).await?.count;
+        }
+        Ok(total)
+    }
+
+    /// O8: deletes the keys of an actor that expire by this time and guard no retry. Returns when the last key that it had expires.
+    pub(crate) async fn delete_keys_expiring_by(&self, of: &ChildId, time: u64) -> Result<u64, StoreError> {
+        Ok(self.delete_chosen(of, KeyChoice::ExpiringBy(time)).await?.last_expiry)
+    }
+
+    async fn delete_chosen(&self, of: &ChildId, choice: KeyChoice) -> Result<DeletedKeys, StoreError> {
+        match self.run(Operation::DeleteKeys { of: ChildKey::new(of.clone()), choice }).await? {
+            Answer::DeletedKeys(deleted) => Ok(deleted),
+            _ => Err(unexpected_answer()),
+        }
+    }
+
     async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
         self.store.run(&self.scope, operation, TIMEOUT).await
     }
@@ -168,7 +210,7 @@ impl OutsideMessage {
     /// Creates a message to the actor of a kind with the key `actor`. `body` is the request with this name, as JSON.
     ///
     /// # Errors
-    /// [`MessageError`] if the id or the name is too long, or if the body is not JSON or exceeds 65,533 bytes.
+    /// [`MessageError`] if the id or the name is too long, or if the body is not JSON, exceeds 65,533 bytes or has more than 127 levels.
     pub fn json(kind: &str, actor: &str, request: &str, body: &str) -> Result<OutsideMessage, MessageError> {
         let (to, stored) = (ChildKey::new(ChildId::new(format!("{kind}/{actor}"))?), json_body(body.as_bytes())?);
         if !(1..=NAME_BYTES_MAX).contains(&request.len()) || kind.is_empty() {
@@ -176,6 +218,7 @@ impl OutsideMessage {
         }
         json::read::<serde::de::IgnoredAny>(body.as_bytes())
             .map_err(|why| MessageError::Unwritable(format!("it is not JSON: {why}").into()))?;
+        depth::check_json(body.as_bytes()).map_err(|why| MessageError::Unwritable(why.into()))?;
         let (digest, (spec, due, key, deadline, sent)) = (Digest::of_bytes(&stored), Default::default());
         let row = OutsideRow { to, spec, name: request.into(), body: stored, due, key, digest, deadline, sent };
         Ok(OutsideMessage { row, number: 0, kind: Some(kind.into()) })
@@ -214,7 +257,7 @@ impl OutsideMessage {
 
     /// Deserializes the request, or returns `None` if it is not a `T`. `serde_json::Value` reads any that JSON can represent.
     pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
-        json::read_message(&self.row.body).ok()
+        bodies::read(&self.row.body).ok()
     }
 
     /// Encodes everything but the receiver's id. Later versions of haulout can read it.
@@ -240,8 +283,10 @@ impl OutsideMessage {
 
 /// Returns the stored form of a request in JSON.
 pub(crate) fn json_body(json: &[u8]) -> Result<Bytes, MessageError> {
-    let (len, max) = (json.len(), MESSAGE_BYTES_MAX - JSON_PREFIX.len());
-    if len > max { Err(MessageError::TooLarge { len, max }) } else { Ok([JSON_PREFIX, json].concat().into()) }
+    if json.len() > JSON_BYTES_MAX {
+        return Err(MessageError::TooLarge { len: json.len(), max: JSON_BYTES_MAX });
+    }
+    Ok([JSON_PREFIX, json].concat().into())
 }
 
 /// Whether a message from a file or from the network is within the limits.
@@ -259,7 +304,28 @@ impl StoredKey {
         self.0.to.id()
     }
 
-    /// Encodes everything but that id. Later versions of haulout can read it.
+    /// Returns the key as its sender has given it: 1 to 255 bytes. It is UTF-8, unless it is [generated](Self::is_generated) or was sent
+    /// to SQLite as a blob.
+    pub fn key(&self) -> &[u8] {
+        self.0.key.as_sent()
+    }
+
+    /// Returns whether it is the key of a message from outside. Otherwise it is that of a call.
+    pub fn is_of_message(&self) -> bool {
+        self.0.key.is_of_message()
+    }
+
+    /// Returns whether haulout has generated it, for the retries of a message without a key.
+    pub fn is_generated(&self) -> bool {
+        self.0.key.is_generated()
+    }
+
+    /// Returns the last time at which a request with this key is a repeat, by the store's clock.
+    pub fn expires(&self) -> SystemTime {
+        to_system_time(self.0.expires)
+    }
+
+    /// Encodes everything but the actor's id. Later versions of haulout can read it.
     pub fn to_bytes(&self) -> Vec<u8> {
         let KeyRow { key, call, expires, .. } = &self.0;
         postcard::to_stdvec::<ExportedKey<'_>>(&(FORMAT, &key.0, call.digest.0, &call.reply, *expires))

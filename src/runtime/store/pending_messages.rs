@@ -17,7 +17,7 @@ use crate::proto::store::messages::{
     Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageRow, OVERDUE_AFTER, TIME_MAX, to_system_time,
 };
 use crate::proto::store::{Answer, Operation};
-use crate::runtime::codec::json;
+use crate::runtime::codec::bodies;
 use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
 
 /// The first byte of [`PendingMessage::to_bytes`]. Users keep exports, so every later version must read this one.
@@ -211,7 +211,7 @@ impl PendingMessage {
 
     /// Deserializes the request, or returns `None` if it is not a `T`. `serde_json::Value` reads any that JSON can represent.
     pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
-        json::read_message(&self.row.content.body).ok()
+        bodies::read(&self.row.content.body).ok()
     }
 
     /// Returns the store's time when it was listed.

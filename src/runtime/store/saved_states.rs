@@ -8,9 +8,10 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use super::{ScopeName, Store};
+use super::{PendingMessages, ScopeName, Store};
 use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
+use crate::proto::store::request_keys::NO_EXPIRY;
 use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved, state_header};
 use crate::proto::{InstanceId, RunId};
 use crate::runtime::codec::values;
@@ -115,6 +116,26 @@ impl SavedStates {
         // A mistyped name must not create rows, and a run without state need not be superseded.
         let Some(SavedState { id, .. }) = self.get(id).await? else { return Ok(false) };
         self.replace(ChildKey::new(id), None).await.map(|()| true)
+    }
+
+    /// Like [`delete`](Self::delete), and also deletes the idempotency keys of that actor, as
+    /// [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys) does. Returns whether it had a state or any key.
+    ///
+    /// # Errors
+    /// As for `delete`. After an error of the database the keys may still be there, so call this again. PostgreSQL needs schema addition 6.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(states: haulout::SavedStates) -> Result<(), haulout::BoxError> {
+    /// states.delete_with_keys(&haulout::ChildId::new("customer/42")?).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn delete_with_keys(&self, id: &ChildId) -> Result<bool, DeleteStateError> {
+        let keys = PendingMessages { store: self.store.clone(), scope: self.scope.clone() };
+        let last_expiry = keys.delete_keys_expiring_by(id, NO_EXPIRY).await?;
+        let had_state = self.delete(id.as_bytes()).await?;
+        keys.delete_keys_expiring_by(id, last_expiry).await?;
+        Ok(had_state || last_expiry != NO_EXPIRY)
     }
 
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.

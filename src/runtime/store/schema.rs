@@ -3,7 +3,7 @@
 //! [`VERSION`] stays 1. Released nodes compare it in every transaction, so a higher one would fail their saves and renewals during a
 //! rolling update, and prevent a rollback. The schema grows by numbered additions instead:
 //!
-//! - An addition creates tables and functions. It alters no table and replaces no function, so it takes no lock that stalls a node.
+//! - An addition creates tables and functions. It changes no column and replaces no function, so it takes no lock that stalls a node.
 //! - Nodes that do not know it keep writing the other tables, and what it records must stay correct when they do.
 //! - A node works without it, because a service may lack the right to create it. A node accepts additions that it does not know.
 //!
@@ -18,7 +18,7 @@ use crate::error::StoreError;
 pub(super) const VERSION: u32 = 1;
 
 /// The number of the last addition that this release knows.
-pub(super) const ADDITIONS: u32 = 5;
+pub(super) const ADDITIONS: u32 = 6;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -53,6 +53,11 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
         include_str!("postgres/sql/actors/operators.sql")
     ),
     include_str!("postgres/sql/children/updates.sql"),
+    concat!(
+        include_str!("postgres/sql/actors/moves-by-kind.sql"),
+        include_str!("postgres/sql/actors/key-deletes.sql"),
+        include_str!("postgres/sql/actors/autovacuum.sql")
+    ),
 ];
 
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.

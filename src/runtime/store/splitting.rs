@@ -20,8 +20,14 @@ pub(super) struct Splitting<'a> {
 impl<'a> Splitting<'a> {
     /// Returns `None` if no commit has rows.
     pub(super) fn new(commits: &'a [Commit]) -> Option<Self> {
-        let (parts, results) = (|| vec![Vec::from_iter(0..commits.len())], || vec![None; commits.len()]);
-        commits.iter().any(has_rows).then(|| Splitting { commits, parts: parts(), results: results(), now: 0 })
+        if !commits.iter().any(has_rows) {
+            return None;
+        }
+        // Deleting keys needs a later addition than rows do. The lack of that must not fail the rows of others.
+        let (with_deletes, others): (Vec<_>, Vec<_>) = (0..commits.len()).partition(|at| deletes_keys(&commits[*at]));
+        let mut parts = vec![with_deletes, others];
+        parts.retain(|part| !part.is_empty());
+        Some(Splitting { commits, parts, results: vec![None; commits.len()], now: 0 })
     }
 
     pub(super) fn next_part(&self) -> Option<Vec<Commit>> {
@@ -59,6 +65,10 @@ impl<'a> Splitting<'a> {
         let results = self.results.into_iter().collect::<Option<_>>().ok_or_else(unexpected_answer)?;
         Ok(Answer::Committed { now: self.now, results })
     }
+}
+
+fn deletes_keys(commit: &Commit) -> bool {
+    commit.exchange.changes.rows.as_ref().is_some_and(|rows| rows.key_deletion.is_some())
 }
 
 fn has_rows(commit: &Commit) -> bool {

@@ -6,6 +6,7 @@ use haulout::actor::{Actor, ActorContext, ActorOptions, ActorRef, Handle, Table}
 use haulout::testing::{Cluster, Host};
 use haulout::{BoxError, Request, Supervisor};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::{millis, secs};
 
@@ -15,6 +16,7 @@ pub(crate) type Row = (Key, u64);
 pub(crate) const TABLES: [Table<Key, u64>; 2] = [Table::new("first"), Table::new("second")];
 pub(crate) const TEXTS: Table<u32, String> = Table::new("texts");
 const NUMBERS: Table<u8, f64> = Table::new("numbers");
+pub(crate) const VALUES: Table<u8, Value> = Table::new("values");
 pub(crate) const RETENTION: Duration = secs(86_400);
 
 #[derive(Default, Serialize, Deserialize)]
@@ -37,6 +39,13 @@ pub(crate) enum Step {
     /// From a key on, up to but without another, and whether it is reversed.
     Range(usize, Key, Key, bool, usize),
     Prefix(usize, i8),
+    GetMany(usize, Vec<Key>),
+    /// From a key on, up to but without another.
+    RemoveRange(usize, Key, Key),
+    /// Removes the texts below a key. The reply has one row: whether more remain, and the number of removed ones.
+    RemoveTexts(u32),
+    /// Gets these texts. The reply has the keys of those that exist.
+    GetTexts(std::ops::Range<u32>),
     /// Puts texts of this length under these keys, or removes them.
     Texts(std::ops::Range<u32>, Option<usize>),
     /// Reads up to this many texts. The reply has their keys.
@@ -44,10 +53,17 @@ pub(crate) enum Step {
     /// Reads the first table as if it had texts.
     Misread,
     PutNan,
+    /// Puts a value with this many levels.
+    PutNested(usize),
+    /// Does nothing, but makes the request deeper.
+    Carry(Value),
+    /// Sends the clerk with this key a request, if that clerk exists.
+    SendIfExists(char, Do),
     Note(u64),
     Sleep(u64),
     Fail,
     Delete,
+    DeleteWithKeys,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,6 +87,11 @@ pub(crate) fn key(number: i8) -> Key {
     (number, String::new())
 }
 
+/// Returns this many lists in each other.
+pub(crate) fn nested(levels: usize) -> Value {
+    (0..levels).fold(Value::Null, |inner, _| Value::Array(vec![inner]))
+}
+
 impl Handle<Do> for Clerk {
     async fn handle(&mut self, Do(all): Do, ctx: &mut ActorContext<Self>) -> Result<<Do as Request>::Reply, BoxError> {
         let (mut reads, table, texts) = (Vec::new(), |at: usize| ctx.table(TABLES[at]), || ctx.table(TEXTS));
@@ -85,6 +106,20 @@ impl Handle<Do> for Clerk {
                     reads.push(table(at).range(from..to).rev().limit(limit).await?)
                 }
                 Step::Prefix(at, first) => reads.push(table(at).with_prefix(&first).await?),
+                Step::GetMany(at, keys) => {
+                    let values = table(at).get_many(&keys).await?;
+                    reads.push(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect());
+                }
+                Step::RemoveRange(at, from, to) => _ = table(at).delete_range(from..to).await?,
+                Step::RemoveTexts(below) => {
+                    let deleted = texts().delete_range(..below).await?;
+                    reads.push(vec![(key(deleted.has_more.into()), deleted.count as u64)]);
+                }
+                Step::GetTexts(keys) => {
+                    let values = texts().get_many(&Vec::from_iter(keys.clone())).await?;
+                    let found = keys.zip(values).filter(|(_, value)| value.is_some());
+                    reads.push(found.map(|(number, _)| (key(0), u64::from(number))).collect());
+                }
                 Step::Texts(keys, Some(len)) => keys.for_each(|key| texts().put(&key, &"x".repeat(len))),
                 Step::Texts(keys, None) => keys.for_each(|key| texts().delete(&key)),
                 Step::ReadTexts(limit) => reads.push(
@@ -98,10 +133,14 @@ impl Handle<Do> for Clerk {
                 ),
                 Step::Misread => _ = ctx.table(Table::<Key, String>::new("first")).range(..).await?,
                 Step::PutNan => ctx.table(NUMBERS).put(&0, &f64::NAN),
+                Step::PutNested(levels) => ctx.table(VALUES).put(&0, &nested(levels)),
+                Step::Carry(_) => {}
+                Step::SendIfExists(to, request) => ctx.actor::<Clerk>(to).if_exists().send(request),
                 Step::Note(number) => self.notes.push(number),
                 Step::Sleep(time) => tokio::time::sleep(millis(time)).await,
                 Step::Fail => Err("as asked")?,
                 Step::Delete => ctx.delete(),
+                Step::DeleteWithKeys => ctx.delete_with_keys(),
             }
         }
         Ok((self.notes.clone(), reads))

@@ -21,7 +21,8 @@ fn a_repeat_gets_the_first_reply_until_its_key_expires() {
         let [first, second, other] =
             ["k", "k", "other"].map(|key| tokio::spawn(clerk.call(note(1)).key(key).into_future()));
         assert_eq!([first.await??.0, second.await??.0, other.await??.0], [vec![1], vec![1], vec![1, 1]]);
-        assert!(refusal(clerk.call(note(2)).key("k").await).contains("another request"));
+        let conflict = clerk.call(note(2)).key("k").await.unwrap_err();
+        assert!(conflict.is_key_conflict() && conflict.to_string().contains("was processed"), "{conflict}");
         assert_eq!(cluster.client("s").await?.actor::<Clerk>('b').call(note(2)).key("k").await?.0, [2]);
 
         clerk.call(steps([Step::Delete])).await?;
@@ -33,6 +34,84 @@ fn a_repeat_gets_the_first_reply_until_its_key_expires() {
         cluster.skip(RETENTION * 2).await;
         cluster.advance(secs(70)).await;
         assert_eq!(cluster.store().handle().messages("haulout", "s").keys(None).await?.len(), 0);
+        Ok(())
+    });
+}
+
+/// Method: the caller and the nodes get the new field one after the other.
+#[test]
+fn a_repeat_gets_the_first_reply_after_its_request_has_gained_a_field() {
+    macro_rules! wallet {
+        ($version:ident, { $($field:tt)* }) => {
+            mod $version {
+                use haulout::actor::{Actor, ActorContext, Handle};
+                #[derive(Default, serde::Serialize, serde::Deserialize)]
+                pub(super) struct Wallet(u64);
+                #[derive(Default, serde::Serialize, serde::Deserialize)]
+                pub(super) struct Pay { $($field)* pub(super) cents: u64 }
+                haulout::impl_request!(Pay as "pay" => u64);
+                impl Actor for Wallet {
+                    const KIND: &'static str = "wallet";
+                    type Requests = (Pay,);
+                }
+                impl Handle<Pay> for Wallet {
+                    async fn handle(&mut self, pay: Pay, _: &mut ActorContext<Self>) -> Result<u64, haulout::BoxError> {
+                        self.0 += pay.cents;
+                        Ok(self.0)
+                    }
+                }
+            }
+        };
+    }
+    wallet!(old, {});
+    wallet!(new, { #[serde(default)] pub(super) memo: String, });
+    seeds(1, async |cluster| {
+        cluster.start(1, async |host: Host| Ok(host.scope("s").await?.actor::<old::Wallet>().join().await?)).await?;
+        let client = cluster.client("s").await?;
+        let pay_old = async |key: u8, cents| client.actor::<old::Wallet>('a').call(old::Pay { cents }).key(key).await;
+        let pay_new = async |key: u8, cents| {
+            client.actor::<new::Wallet>('a').call(new::Pay { cents, memo: "rent".into() }).key(key).await
+        };
+        assert_eq!([pay_old(1, 5).await?, pay_new(1, 5).await?], [5, 5]);
+        cluster.deploy(async |host: Host| Ok(host.scope("s").await?.actor::<new::Wallet>().join().await?)).await?;
+        assert_eq!([pay_old(1, 5).await?, pay_new(1, 5).await?], [5, 5]);
+        assert_eq!([pay_new(2, 5).await?, pay_old(2, 5).await?], [10, 10]);
+        assert!(pay_new(1, 6).await.unwrap_err().is_key_conflict());
+        Ok(())
+    });
+}
+
+#[test]
+fn the_same_items_in_another_order_are_another_request() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.call(steps([Step::Note(1), Step::Note(2)])).key("k").await?;
+        assert!(clerk.call(steps([Step::Note(2), Step::Note(1)])).key("k").await.unwrap_err().is_key_conflict());
+        assert!(!clerk.call(steps([Step::Fail])).key("other").await.unwrap_err().is_key_conflict());
+        Ok(())
+    });
+}
+
+/// Method: each key comes three times in one burst, and some have come before. A lookup for each call would take 30 s.
+#[test]
+fn queued_calls_share_a_lookup_and_each_key_still_counts_once() {
+    seeds(2, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        for number in 0..10 {
+            clerk.call(note(number)).key(number).await?;
+        }
+        cluster.store().slow(millis(100));
+        let began = cluster.elapsed();
+        let numbers = Vec::from_iter((0..100).chain(0..100).chain((0..100).rev()));
+        let call = |number: &u64| tokio::spawn(clerk.call(note(*number)).key(number).within(secs(60)).into_future());
+        let calls = Vec::from_iter(numbers.iter().map(call));
+        for (number, call) in numbers.iter().zip(calls) {
+            assert_eq!(call.await??.0.last(), Some(number));
+        }
+        assert!(cluster.elapsed() - began < secs(3), "{:?}", cluster.elapsed() - began);
+        let mut all = notes(&cluster, 'a');
+        all.sort_unstable();
+        assert_eq!(all, Vec::from_iter(0..100));
         Ok(())
     });
 }

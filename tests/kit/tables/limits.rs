@@ -3,8 +3,8 @@
 use haulout::CallError;
 use haulout::testing::seeds;
 
-use super::clerk::{Step, TABLES, TEXTS, key, notes, start, steps};
-use crate::secs;
+use super::clerk::{Step, TABLES, TEXTS, VALUES, key, nested, notes, start, steps};
+use crate::{millis, secs};
 
 const MIB: usize = 1 << 20;
 
@@ -18,6 +18,8 @@ fn a_handler_beyond_a_limit_commits_nothing() {
             (Step::Texts(0..10_000, Some(0)), "10,000 writes"),
             (Step::Texts(0..17, Some(MIB - 2)), "16 MiB"),
             (Step::PutNan, "NaN"),
+            (Step::PutNested(128), "127 levels"),
+            (Step::SendIfExists('b', steps([Step::Carry(nested(126))])), "127 levels"),
         ] {
             let error = clerk.call(steps([Step::Note(1), Step::Put(1, key(1), 1), step])).await.unwrap_err();
             assert!(matches!(error, CallError::Undelivered(_)) && error.to_string().contains(phrase), "{error}");
@@ -43,6 +45,66 @@ fn a_range_is_whole_or_fails() {
         assert_eq!(clerk.call(steps([Step::ReadTexts(16)])).await?.1[0].len(), 16);
         let error = clerk.call(steps([Step::ReadTexts(17)])).await.unwrap_err().to_string();
         assert!(error.contains("read it in pages"), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_deepest_row_and_message_arrive() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        // The request itself takes two levels.
+        clerk.send(steps([Step::Carry(nested(125)), Step::PutNested(127)])).await?;
+        let error = clerk.send(steps([Step::Carry(nested(126))])).await.unwrap_err();
+        assert!(error.to_string().contains("127 levels"), "{error}");
+        cluster.advance(secs(1)).await;
+        assert_eq!(cluster.store().rows("clerk/a", VALUES), [(0, nested(127))]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_range_is_deleted_in_steps_that_leave_room_for_other_writes() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        for keys in [0..10_000, 10_000..18_000] {
+            clerk.call(steps([Step::Texts(keys, Some(0))])).await?;
+        }
+        let expire = || steps([Step::Texts(20_000..20_500, Some(0)), Step::RemoveTexts(17_000)]);
+        for (has_more, count) in [(1, 8_500), (0, 8_500), (0, 0)] {
+            assert_eq!(clerk.call(expire()).await?.1, [[(key(has_more), count)]]);
+        }
+        let left = cluster.store().rows("clerk/a", TEXTS).into_iter().map(|(number, _)| number);
+        assert!(left.eq((17_000..18_000).chain(20_000..20_500)));
+
+        for keys in [0..10, 10..20] {
+            clerk.call(steps([Step::Texts(keys, Some(MIB - 200))])).await?;
+        }
+        for (has_more, count) in [(1, 17), (0, 3)] {
+            assert_eq!(clerk.call(steps([Step::RemoveTexts(20)])).await?.1, [[(key(has_more), count)]]);
+        }
+        Ok(())
+    });
+}
+
+/// Method: with a slow store, the time of a call shows the number of its statements.
+#[test]
+fn many_keys_share_a_statement_up_to_the_limit_of_a_read() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.call(steps([Step::Texts(0..2_500, Some(1))])).await?;
+        cluster.store().slow(millis(100));
+        let began = cluster.elapsed();
+        let (_, reads) = clerk.call(steps([Step::GetTexts(500..3_000)])).await?;
+        assert!(reads[0].iter().map(|(_, number)| *number).eq(500..2_500));
+        assert!(cluster.elapsed() - began < millis(500), "{:?}", cluster.elapsed() - began);
+
+        for keys in [0..10, 10..20] {
+            clerk.call(steps([Step::Texts(keys, Some(MIB - 200))])).await?;
+        }
+        assert_eq!(clerk.call(steps([Step::GetTexts(0..16)])).await?.1[0].len(), 16);
+        let error = clerk.call(steps([Step::GetTexts(0..17)])).await.unwrap_err().to_string();
+        assert!(error.contains("fewer keys"), "{error}");
         Ok(())
     });
 }

@@ -25,6 +25,11 @@ impl Model {
                 Step::Remove(at, key) => _ = tables[at].remove(&key),
                 Step::Clear(at) => tables[at].clear(),
                 Step::Get(at, key) => reads.push(rows(&tables[at], &|it| *it == key)),
+                Step::GetMany(at, keys) => {
+                    reads
+                        .push(keys.into_iter().filter_map(|key| Some((key.clone(), *tables[at].get(&key)?))).collect());
+                }
+                Step::RemoveRange(at, from, to) => tables[at].retain(|key, _| !(&from..&to).contains(&key)),
                 Step::Prefix(at, first) => reads.push(rows(&tables[at], &|it| it.0 == first)),
                 Step::Range(at, from, to, is_reversed, limit) => {
                     let mut all = rows(&tables[at], &|it| (&from..&to).contains(&it));
@@ -54,8 +59,10 @@ fn random_request(cluster: &Cluster) -> Do {
         (1..4, _) => Step::Fail,
         (4..6, at) => Step::Clear(at),
         (6..12, _) => Step::Sleep(cluster.random(0..40)),
-        (12..24, at) => Step::Remove(at, key()),
-        (24..34, at) => Step::Get(at, key()),
+        (12..21, at) => Step::Remove(at, key()),
+        (21..24, at) => Step::RemoveRange(at, key(), key()),
+        (24..30, at) => Step::Get(at, key()),
+        (30..34, at) => Step::GetMany(at, (0..below(6)).map(|_| key()).collect()),
         (34..40, at) => Step::Prefix(at, key().0),
         (40..50, at) => Step::Range(at, key(), key(), below(2) == 0, below(5)),
         (50..62, at) => {

@@ -5,6 +5,7 @@ use haulout::messages::{OutsideMessage, SendError};
 use haulout::testing::{Cluster, Host, Test, seeds};
 
 use super::clerk::{Clerk, RETENTION, Step, note, notes, service, start, steps};
+use crate::actors::monitoring::warnings;
 use crate::{millis, secs};
 
 /// Sends the clerk `a` this JSON, as SQL would.
@@ -93,6 +94,39 @@ fn a_scope_has_to_opt_in_and_a_rollback_loses_nothing() {
         cluster.deploy(service).await?;
         assert!(cluster.skip(secs(1)).await);
         assert_eq!(notes(&cluster, 'a'), [2]);
+        Ok(())
+    });
+}
+
+#[test]
+fn messages_that_no_node_moves_are_a_problem_and_keep_only_their_own_key() {
+    let without =
+        async |host: Host| Ok(host.scope("s").await?.actor::<Clerk>().key_retention(RETENTION).join().await?);
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.send(note(1)).key("repeated").await?;
+        clerk.send(note(2)).key("other").await?;
+        clerk.call(note(3)).key("repeated").await?;
+        cluster.deploy(without).await?;
+        warnings("");
+        let client = cluster.client("s").await?;
+        assert_eq!(client.status().await?.unmoved_messages(), None);
+        clerk.send(note(1)).key("repeated").await?;
+        cluster.advance(secs(30)).await;
+        let status = client.status().await?;
+        assert!(status.unmoved_messages().is_some_and(|it| it.count == 1 && it.oldest > secs(20)), "{status:?}");
+        assert!(matches!(&status.problems()[..], [problem] if problem.text.contains("waits to be moved")));
+        let stats = cluster.nodes()[0].supervisor().stats().await?;
+        assert!(stats.messages_unmoved == 1 && stats.unmoved_nanos_max > 0);
+        assert_eq!(warnings("wait to be moved").len(), 1);
+
+        cluster.skip(RETENTION * 2).await;
+        cluster.advance(secs(70)).await;
+        let keys = cluster.store().handle().messages("haulout", "s").keys(None).await?;
+        assert!(matches!(&keys[..], [key] if key.is_of_message() && key.key() == b"repeated"), "{keys:?}");
+        cluster.deploy(service).await?;
+        cluster.advance(secs(10)).await;
+        assert_eq!((notes(&cluster, 'a').len(), client.status().await?.problems()), (3, vec![]));
         Ok(())
     });
 }

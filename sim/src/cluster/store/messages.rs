@@ -1,5 +1,6 @@
 //! Records what the database does to accounts and their messages, and edits messages as an operator would.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::ChildId;
@@ -26,11 +27,17 @@ pub(super) fn saves_of(operation: &Operation) -> Vec<&Save> {
 }
 
 impl Cluster {
+    /// Returns the stored messages in ascending order.
+    pub(in crate::cluster) fn pending_messages(&mut self) -> Vec<usize> {
+        let mut pending: Vec<usize> = self.main_tables().messages.rows().values().map(index_of).collect();
+        pending.sort_unstable();
+        pending
+    }
+
     /// Returns the stored messages, and the states that a request saves.
     fn read_accounts(&mut self, operation: &Operation) -> (Vec<usize>, Vec<Books>) {
+        let pending = self.pending_messages();
         let tables = self.main_tables();
-        let mut pending: Vec<usize> = tables.messages.rows().values().map(index_of).collect();
-        pending.sort_unstable();
         let books = |save: &Save| Books::decode(tables.slots.get(&save.key)?.1.as_ref()?);
         (pending, saves_of(operation).into_iter().map(|save| books(save).unwrap_or_default()).collect())
     }
@@ -60,9 +67,11 @@ impl Cluster {
         }
         let (waiting, whole) = (self.waiting_outside(), self.accounts_with_right_rows(operation));
         let (before, answer, after) = (self.read_accounts(operation), execute(self), self.read_accounts(operation));
-        let (left, still_whole) = (self.waiting_outside().len(), self.accounts_with_right_rows(operation));
+        let (left, still_whole) = (self.waiting_outside(), self.accounts_with_right_rows(operation));
+        let moved = waiting.iter().filter(|(number, _)| !left.contains_key(number));
         let transaction = Transaction {
-            moved: waiting[..waiting.len() - left].to_vec(),
+            moved: moved.map(|(_, index)| *index).collect(),
+            unmoved: if left.len() < waiting.len() { left.into_values().collect() } else { Vec::new() },
             with_right_rows: whole.len(),
             wrong_rows: whole.into_iter().find(|id| !still_whole.contains(id)),
             at: self.now,
@@ -76,9 +85,10 @@ impl Cluster {
         answer
     }
 
-    /// Returns the messages from outside that are not moved yet, the oldest first.
-    fn waiting_outside(&mut self) -> Vec<usize> {
-        self.main_tables().actors.outside().values().map(|row| index_in(&row.body)).collect()
+    /// Returns the messages from outside that are not moved yet, by their number in the store.
+    pub(in crate::cluster) fn waiting_outside(&mut self) -> BTreeMap<u64, usize> {
+        let rows = self.main_tables().actors.outside();
+        rows.iter().map(|(number, row)| (*number, index_in(&row.body))).collect()
     }
 
     /// Returns the accounts that a request may change, and whose stored rows are those of their stored state.
@@ -228,7 +238,7 @@ impl Cluster {
             };
             let mut late: Vec<usize> = awaited.iter().filter(is_late).map(index_of).collect();
             let waiting = self.waiting_outside();
-            late.extend(waiting.iter().filter(|_| now > from + micros(healing + WAKE_MAX)));
+            late.extend(waiting.values().filter(|_| now > from + micros(healing + WAKE_MAX)));
             if awaited.is_empty() && waiting.is_empty() || !late.is_empty() {
                 self.messages.undelivered = Some(late);
                 return others.iter().for_each(|row| self.edit_messages(row.to.id(), Edit::Delete));

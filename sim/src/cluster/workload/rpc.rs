@@ -20,8 +20,8 @@ use haulout::proto::{
 };
 use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavailable, Undelivered};
 
-pub(crate) use accounts::ACCOUNT;
 pub(in crate::cluster) use accounts::Accounts;
+pub(crate) use accounts::{ACCOUNT, OutsideSend};
 pub(crate) use jobs::JobLog;
 pub(crate) use on_demand::{Demand, ON_DEMAND_MAX_LABEL, OnDemand};
 pub use subscriptions::{StreamPlan, Subscription};

@@ -269,6 +269,8 @@ const MESSAGES: &[Rule] = &[
     Rule::KeysOutlastCopies,
     Rule::LateSendsAreRefused,
     Rule::ClaimsReportOutside,
+    Rule::KindsAreMovedApart,
+    Rule::DeletesSpareRetries,
 ];
 
 #[cfg(test)]

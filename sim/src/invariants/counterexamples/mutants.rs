@@ -119,6 +119,8 @@ const MESSAGES: &[Mutant] = &[
     ("messages-count-once", Rule::LateSendsAreRefused, "outside-messages-are-sent-twice"),
     ("messages-arrive", Rule::ClaimsReportOutside, "outside-messages-are-sent-twice"),
     ("messages-count-once", Rule::KeysOutlastCopies, "outside-copy-waits-through-a-rollback"),
+    ("kinds-move-apart", Rule::KindsAreMovedApart, "outside-backlog-of-one-kind"),
+    ("messages-count-once", Rule::DeletesSpareRetries, "outside-copies-follow-a-delete-of-keys"),
 ];
 
 fn is_detected(&(invariant, rule, name): &Mutant) -> bool {

@@ -44,7 +44,9 @@ impl Draw {
         if let Some(retention) = retention {
             set_label(&mut scenario, STORE_HOST, (OUTSIDE_LABEL, retention));
             let random = self.stream("messages: senders");
-            scenario.events.extend(Users { setup: &setup, accounts, random }.sends(self.duration));
+            let sends = Users { setup: &setup, accounts, random }.sends(self.duration);
+            scenario.events.extend(key_deletes(&sends, self.stream("messages: deletes of keys")));
+            scenario.events.extend(sends);
         }
         scenario.events.sort_by_key(|timed| timed.at);
         scenario
@@ -106,6 +108,18 @@ impl Draw {
             scenario.events.push(Timed::new(at, Act::SetWallClock { node: STORE_HOST.into(), by_ms }));
         }
     }
+}
+
+/// Returns deletes of keys, each between a message from outside and its copy.
+fn key_deletes(sends: &[Timed], mut random: Random) -> Vec<Timed> {
+    let mut events = Vec::new();
+    for timed in sends {
+        let Some(Action::Send { message, again: Some(again), .. }) = timed.act.action() else { continue };
+        if random.chance(0.2) {
+            events.push(Action::DeleteKeys { of: message.to }.at(timed.at + round(again / 2)));
+        }
+    }
+    events
 }
 
 fn set_label(scenario: &mut Scenario, host: &str, (label, time): (&str, Duration)) {

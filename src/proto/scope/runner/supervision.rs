@@ -202,8 +202,8 @@ impl Runner<'_> {
             ChildEvent::Commit(state, exchange) => {
                 self.stops().request_save(cx, key, run, Action::Save(state, Some(exchange)))
             }
-            ChildEvent::Read(number, query) => match &mut self.store {
-                Some(store) => store.reads.push(cx.now(), (run, key), number, *query),
+            ChildEvent::Read(number, queries) => match &mut self.store {
+                Some(store) => store.reads.push(cx.now(), run, key, number, queries),
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
             },
             ChildEvent::HasGrace(period) => self.state.graces.insert(run, period),

@@ -146,7 +146,7 @@ impl Outside {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), child = to.id().clone(), key = String::from_utf8_lossy(key).into_owned()],
-                warn!(scope = &*scope, child = %Escaped(&child), key = %Escaped(&key), "a message from outside is dropped, because an earlier one with another request had its key; give each request a key of its own")
+                warn!(scope = &*scope, child = %Escaped(&child), key = %Escaped(&key), "a message from outside is dropped, because its key was already processed with another request; if it is a new request, give it a key of its own")
             );
         }
     }

@@ -13,29 +13,34 @@ use crate::proto::store::rows::{Found, Query, RowRead};
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, RunId, ScopeId, Time};
 
-/// The most reads in one request.
-const BATCH_MAX: usize = 256;
+/// A request takes no further read once it has this many queries.
+const QUERIES_TARGET: usize = 256;
 
 #[derive(Debug)]
 struct Pending {
     run: RunId,
     key: ChildKey,
     number: u64,
-    query: Query,
+    queries: Vec<Query>,
     asked: Time,
 }
 
 impl Pending {
-    fn answer(&self, cx: &mut Context, result: Result<Found, LoadError>) {
+    fn answer(&self, cx: &mut Context, result: Result<Vec<Found>, LoadError>) {
         cx.output(Output::Found { run: self.run, number: self.number, result });
     }
+}
 
-    fn fits(&self, found: &Option<Found>) -> bool {
-        !matches!(
-            (&self.query, found),
+/// Whether an answer has a result of the right kind for each query of a batch.
+fn fits(batch: &[Pending], results: &[Option<Found>]) -> bool {
+    let queries = || batch.iter().flat_map(|pending| &pending.queries);
+    let is_misfit = |(query, found): (&Query, &Option<Found>)| {
+        matches!(
+            (query, found),
             (Query::Call(_), Some(Found::Rows { .. })) | (Query::Rows { .. }, Some(Found::Call(_)))
         )
-    }
+    };
+    queries().count() == results.len() && !queries().zip(results).any(is_misfit)
 }
 
 /// See the module.
@@ -53,8 +58,8 @@ impl Reads {
         Reads { timeout, ..Reads::default() }
     }
 
-    pub(crate) fn push(&mut self, now: Time, (run, key): (RunId, &ChildKey), number: u64, query: Query) {
-        self.queue.push_back(Pending { run, key: key.clone(), number, query, asked: now });
+    pub(crate) fn push(&mut self, now: Time, run: RunId, key: &ChildKey, number: u64, queries: Vec<Query>) {
+        self.queue.push_back(Pending { run, key: key.clone(), number, queries, asked: now });
     }
 
     pub(crate) fn channels(&self) -> impl Iterator<Item = &Channel> {
@@ -74,14 +79,16 @@ impl Reads {
         for (channel, batch) in &mut self.lanes {
             let mut reads = Vec::new();
             while channel.is_ready(cx.now())
-                && reads.len() < BATCH_MAX
+                && reads.len() < QUERIES_TARGET
                 && let Some(pending) = self.queue.pop_front()
             {
                 let Some((token, confirmed)) = saves.fence_of(pending.run) else {
                     pending.answer(cx, Err(LoadError::Superseded));
                     continue;
                 };
-                reads.push(RowRead { key: pending.key.clone(), token, confirmed, query: pending.query.clone() });
+                for query in &pending.queries {
+                    reads.push(RowRead { key: pending.key.clone(), token, confirmed, query: query.clone() });
+                }
                 batch.push(pending);
             }
             if !reads.is_empty() {
@@ -102,9 +109,7 @@ impl Reads {
         let Some((channel, batch)) = self.lanes.iter_mut().find(|it| it.0.awaits(ticket)) else { return findings };
         let batch = std::mem::take(batch);
         let result = result.and_then(|answer| match answer {
-            Answer::Found(all) if all.len() == batch.len() && batch.iter().zip(&all).all(|(it, to)| it.fits(to)) => {
-                Ok(all)
-            }
+            Answer::Found(all) if fits(&batch, &all) => Ok(all),
             _ => Err(unexpected()),
         });
         // The store works, and only an administrator can help.
@@ -112,7 +117,10 @@ impl Reads {
             channel.abandon();
             batch.iter().for_each(|pending| pending.answer(cx, Err(error.clone().into())));
         } else if let Some((_, all)) = channel.finish(cx, result) {
-            for (pending, found) in batch.into_iter().zip(all) {
+            let mut all = all.into_iter();
+            for pending in batch {
+                let own = Vec::from_iter(all.by_ref().take(pending.queries.len()));
+                let found: Option<Vec<Found>> = own.into_iter().collect();
                 // The refusal of a run that has ended says nothing about the next one.
                 let is_superseded = found.is_none() && saves.fence_of(pending.run).is_some();
                 findings.superseded.extend(is_superseded.then(|| pending.key.clone()));

@@ -17,7 +17,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{Committed, Exchange, Polled, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
-use crate::proto::store::outside::OutsideStatus;
+use crate::proto::store::outside::{OutsideStatus, UNMOVED_TOO_LONG, Unmoved};
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, Rule, Time};
 use crate::spec::{ChildId, Spec};
@@ -90,7 +90,10 @@ pub(crate) struct Wakes {
     refusal: Option<StoreError>,
     /// The number of overdue messages, and how long ago the oldest was due.
     overdue: (u64, Duration),
+    /// The number of messages from outside that wait to be moved, and how long ago the oldest was sent.
+    unmoved: (u64, Duration),
     overdue_warnings: LogThrottle<()>,
+    unmoved_warnings: LogThrottle<()>,
     refusal_warnings: LogThrottle<()>,
     failure_warnings: LogThrottle<ChildKey>,
 }
@@ -113,7 +116,9 @@ impl Wakes {
             origin: None,
             refusal: None,
             overdue: (0, Duration::ZERO),
+            unmoved: (0, Duration::ZERO),
             overdue_warnings: LogThrottle::new(WARN_INTERVAL, 1),
+            unmoved_warnings: LogThrottle::new(WARN_INTERVAL, 1),
             refusal_warnings: LogThrottle::new(WARN_INTERVAL, 1),
             failure_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX),
         }
@@ -131,6 +136,10 @@ impl Wakes {
 
     pub(crate) fn overdue(&self) -> (u64, Duration) {
         self.overdue
+    }
+
+    pub(crate) fn unmoved(&self) -> (u64, Duration) {
+        self.unmoved
     }
 
     /// Returns how many children a usual poll may take.
@@ -253,11 +262,11 @@ impl Wakes {
         if let Err(error @ StoreError::Permission(_)) = &result {
             self.note_refusal(cx, table, error);
         }
-        let Some((sent, Polled { now, wakes, scanned, next, overdue, outside })) = self.channel.finish(cx, result)
-        else {
+        let Some((sent, polled)) = self.channel.finish(cx, result) else {
             self.poll_at = cx.now();
             return None;
         };
+        let Polled { now, wakes, scanned, next, overdue, outside, unmoved } = polled;
         self.note_clock(cx, table, sent, now);
         self.end_scan(cx, sent, scanned, now);
         for (key, Wake { spec, polls, .. }) in wakes {
@@ -265,9 +274,31 @@ impl Wakes {
                 self.wake_calls.queue(key, &group, wake_call);
             }
         }
-        next.into_iter().for_each(|at| self.poll_by(at));
-        overdue.into_iter().for_each(|overdue| self.note_overdue(cx, table, now, overdue));
+        if let Some(at) = next {
+            self.poll_by(at);
+        }
+        if let Some(overdue) = overdue {
+            self.note_overdue(cx, table, now, overdue);
+            self.note_unmoved(cx, table, now, unmoved.unwrap_or_default());
+        }
         outside
+    }
+
+    fn note_unmoved(&mut self, cx: &Context, table: &Table, now: u64, unmoved: Unmoved) {
+        let (_, wait_before) = self.unmoved;
+        let wait = Duration::from_micros(now.saturating_sub(unmoved.oldest.unwrap_or(now)));
+        self.unmoved = (unmoved.count, wait);
+        // After a full stop or a long transaction, old messages wait for a moment.
+        if wait_before.min(wait) >= UNMOVED_TOO_LONG && self.unmoved_warnings.note(cx.now(), ()).is_some() {
+            line!(
+                SCOPE,
+                [scope = table.scope_name(), messages = unmoved.count, wait_secs = wait.as_secs()],
+                warn!(
+                    scope = &*scope,
+                    messages, wait_secs, "messages from outside wait to be moved; see haulout messages list --summary"
+                )
+            );
+        }
     }
 
     fn note_overdue(&mut self, cx: &Context, table: &Table, now: u64, (messages, oldest): (u64, u64)) {

@@ -7,10 +7,11 @@ use bytes::Bytes;
 
 use super::{Transaction, set};
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::messages::OVERDUE_MAX;
+use crate::proto::store::outside::{OutsideRow, Unmoved, kind_prefix};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
 use crate::proto::store::rows::{Range, successor};
-use crate::proto::store::transactions::{OutsideTables, Result, RowTables, TableHead, TableId, Visit};
+use crate::proto::store::transactions::{KeyTables, OutsideTables, Result, RowTables, TableHead, TableId, Visit};
 use crate::spec::Spec;
 
 /// Those of one scope.
@@ -25,6 +26,8 @@ pub struct MemoryRows {
     keys: BTreeMap<(Vec<u8>, Bytes), KeyRow>,
     accepted: BTreeMap<(String, String), Option<Arc<Spec>>>,
     outside: BTreeMap<u64, OutsideRow>,
+    /// The numbers of those, by their kind.
+    outside_by_kind: BTreeMap<Bytes, BTreeSet<u64>>,
     last_outside: u64,
 }
 
@@ -99,7 +102,9 @@ impl RowTables for Transaction<'_> {
         });
         Ok(has_found)
     }
+}
 
+impl KeyTables for Transaction<'_> {
     fn request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<Option<KeyRow>> {
         Ok(self.scope.actors.keys.get(&(id_of(to), key.0.clone())).cloned())
     }
@@ -113,10 +118,23 @@ impl RowTables for Transaction<'_> {
         Ok(())
     }
 
-    fn remove_request_keys(&mut self, before: u64, count_max: usize) -> Result<usize> {
+    fn remove_request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<()> {
+        set(&mut self.scope.actors.keys, (id_of(to), key.0.clone()), None)
+    }
+
+    fn remove_expired_keys(&mut self, before: u64, count_max: usize, spares_repeated: bool) -> Result<usize> {
+        let MemoryRows { keys, outside, .. } = &mut self.scope.actors;
+        let mut repeated = BTreeSet::new();
+        for message in outside.values().filter(|_| spares_repeated) {
+            let Some(key) = &message.key else { continue };
+            let place = (id_of(&message.to), RequestKey::of_message(key).0);
+            if keys.get(&place).is_some_and(|row| message.sent <= Some(row.expires)) {
+                repeated.insert(place);
+            }
+        }
         let mut count = 0;
-        self.scope.actors.keys.retain(|_, row| {
-            let goes = row.expires < before && count < count_max;
+        keys.retain(|place, row| {
+            let goes = row.expires < before && count < count_max && !repeated.contains(place);
             count += usize::from(goes);
             !goes
         });
@@ -134,8 +152,11 @@ impl OutsideTables for Transaction<'_> {
     }
 
     fn append_outside(&mut self, row: &OutsideRow) -> Result<()> {
-        self.scope.actors.last_outside += 1;
-        set(&mut self.scope.actors.outside, self.scope.actors.last_outside, Some(row))
+        let all = &mut self.scope.actors;
+        all.last_outside += 1;
+        let kind = Bytes::copy_from_slice(kind_prefix(&row.to));
+        all.outside_by_kind.entry(kind).or_default().insert(all.last_outside);
+        set(&mut all.outside, all.last_outside, Some(row))
     }
 
     fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()> {
@@ -143,7 +164,33 @@ impl OutsideTables for Transaction<'_> {
         Ok(())
     }
 
+    fn outside_kinds(&mut self) -> Result<Vec<Bytes>> {
+        let waiting = self.scope.actors.outside_by_kind.iter().filter(|(_, numbers)| !numbers.is_empty());
+        Ok(waiting.map(|(kind, _)| kind.clone()).collect())
+    }
+
+    fn outside_rows_of(&mut self, kind: &[u8], visit: Visit<'_, (u64, OutsideRow)>) -> Result<()> {
+        let all = &self.scope.actors;
+        for number in all.outside_by_kind.get(kind).into_iter().flatten() {
+            if !visit((*number, all.outside[number].clone())) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn count_outside(&mut self) -> Result<Unmoved> {
+        let counted = self.scope.actors.outside.values().take(OVERDUE_MAX as usize);
+        Ok(Unmoved { count: counted.len() as u64, oldest: counted.filter_map(|row| row.sent).min() })
+    }
+
     fn remove_outside(&mut self, number: u64) -> Result<()> {
-        set(&mut self.scope.actors.outside, number, None)
+        let all = &mut self.scope.actors;
+        if let Some(row) = all.outside.remove(&number)
+            && let Some(numbers) = all.outside_by_kind.get_mut(kind_prefix(&row.to))
+        {
+            numbers.remove(&number);
+        }
+        Ok(())
     }
 }

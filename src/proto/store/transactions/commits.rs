@@ -301,7 +301,7 @@ impl<T: Tables> Transaction<'_, T> {
         })?;
         let overdue = counts_overdue.then(|| self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER))));
         let overdue = overdue.transpose()?.map(|(count, oldest)| (count, oldest.unwrap_or(now)));
-        Ok(Polled { now, wakes, scanned, next, overdue, outside: None })
+        Ok(Polled { now, wakes, scanned, next, overdue, outside: None, unmoved: None })
     }
 
     pub(super) fn list_messages(&mut self, to: Option<&ChildKey>, after: Option<(u64, MessageId)>) -> Result<Answer> {

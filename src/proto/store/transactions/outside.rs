@@ -1,18 +1,20 @@
 //! What sends and moves do to the messages from outside.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::{Result, Tables, Transaction, Visit, first};
 use crate::proto::Rule;
+use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::sort::sort_by;
+use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
 use crate::proto::store::outside::{
-    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_POSITION, Moved, OutsideRow, OutsideStatus, Sent,
+    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, OutsideStatus, Sent, Unmoved,
 };
-use crate::proto::store::request_keys::{KeyRow, RecordedCall, RequestKey};
+use crate::proto::store::request_keys::{KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::spec::Spec;
 
 /// The database's tables for the messages from outside to one scope, within one transaction.
@@ -26,6 +28,12 @@ pub trait OutsideTables {
     fn append_outside(&mut self, row: &OutsideRow) -> Result<()>;
     /// Visits the messages by their number, after this one.
     fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;
+    /// Returns the [kinds](crate::proto::store::outside::kind_prefix) that have messages.
+    fn outside_kinds(&mut self) -> Result<Vec<Bytes>>;
+    /// Visits the messages of one of those by their number.
+    fn outside_rows_of(&mut self, kind: &[u8], visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;
+    /// Counts the messages.
+    fn count_outside(&mut self) -> Result<Unmoved>;
     /// Removes a message.
     fn remove_outside(&mut self, number: u64) -> Result<()>;
 }
@@ -71,41 +79,52 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Answer::Sent { now, results: rows.iter().map(send).collect::<Result<_>>()? })
     }
 
-    /// Returns the messages after this number, as many as one move takes.
-    pub(super) fn next_outside(&mut self, after: u64) -> Result<Vec<(u64, OutsideRow)>> {
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        self.tables.outside_rows(after, &mut |row| {
-            bytes += row.1.body.len();
-            rows.push(row);
-            rows.len() < MOVED_MAX && bytes < MOVED_BYTES_TARGET
-        })?;
-        Ok(rows)
+    /// Returns a page of the messages after this number.
+    pub(super) fn list_outside(&mut self, after: u64) -> Result<Vec<(u64, OutsideRow)>> {
+        page(1, |visit| self.tables.outside_rows(after, visit))
     }
 
-    /// O2: it has no cursor, because a message with a low number may be committed late.
+    /// O9: returns the messages that the next move takes, by their number.
+    fn choose_outside(&mut self) -> Result<Vec<(u64, OutsideRow)>> {
+        // The oldest messages alone could all be of one kind, and every other kind would wait for its backlog.
+        if self.rules.lacks(Rule::KindsAreMovedApart) {
+            return self.list_outside(0);
+        }
+        let kinds = self.tables.outside_kinds()?;
+        let mut chosen = Vec::new();
+        for kind in &kinds {
+            chosen.extend(page(kinds.len(), |visit| self.tables.outside_rows_of(kind, visit))?);
+        }
+        sort_by(&mut chosen, |(one, _), (other, _)| one.cmp(other));
+        Ok(chosen)
+    }
+
+    /// O2: it sees every message that is committed, even if later numbers were moved before.
     pub(super) fn move_outside(&mut self, retention: u64) -> Result<Answer> {
-        let (now, mut added) = (self.tables.now(), BTreeSet::new());
+        let now = self.tables.now();
+        let mut added_keys = OrdSet::new();
         let mut moved = Moved { now, ..Moved::default() };
-        for (number, row) in self.next_outside(0)? {
+        for (number, row) in self.choose_outside()? {
             self.tables.remove_outside(number)?;
+            let sent = row.sent.unwrap_or(now);
+            let expires = row.deadline.unwrap_or(sent.saturating_add(retention)).min(TIME_MAX);
             // A sender repeats a message whose outcome is in doubt, and only the key keeps it from being delivered twice.
             if let Some(key) = row.key.as_ref().filter(|_| !self.rules.lacks(Rule::KeysStopRepeats)) {
-                let (sent, id) = (row.sent.unwrap_or(now), (row.to.clone(), RequestKey::of_message(key)));
                 let call = RecordedCall { digest: row.digest, reply: Bytes::copy_from_slice(row.name.as_bytes()) };
-                let known =
-                    self.tables.request_key(&id.0, &id.1)?.filter(|it| it.expires >= sent || added.contains(&id));
-                if let Some(KeyRow { call: known, .. }) = known {
-                    let is_other = known.reply != call.reply || known.digest.contradicts(call.digest);
-                    moved.conflicts.extend(is_other.then(|| (row.to, key.clone())));
+                let new = KeyRow { to: row.to.clone(), key: RequestKey::of_message(key), call, expires };
+                if let Some(first) = self.first_with_key(&new, sent, &added_keys)? {
+                    if first.reply != new.call.reply || first.digest.contradicts(new.call.digest) {
+                        moved.conflicts.push((row.to, key.clone()));
+                    }
                     moved.repeats += 1;
                     continue;
                 }
-                let expires = row.deadline.unwrap_or(sent.saturating_add(retention)).min(TIME_MAX);
-                self.tables.set_request_key(&KeyRow { to: id.0.clone(), key: id.1.clone(), call, expires })?;
-                added.insert(id);
+                self.tables.set_request_key(&new)?;
+                added_keys.insert((new.to, new.key));
             }
+            let id = MessageId::new(now, number, KeyLink::tag(row.digest, expires));
             let OutsideRow { to, spec, name, body, due, .. } = row;
-            let (id, due) = (MessageId::new(now, number, MOVED_POSITION), due.unwrap_or(now));
+            let due = due.unwrap_or(now);
             let content = Content { alarm: None, name, body };
             let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
             self.put(&row, spec.as_ref())?;
@@ -113,4 +132,31 @@ impl<T: Tables> Transaction<'_, T> {
         }
         Ok(Answer::Moved(moved))
     }
+
+    /// Returns the request that has had the key of a message which was sent at this time. A key that this move has added always counts.
+    fn first_with_key(
+        &mut self,
+        new: &KeyRow,
+        sent: u64,
+        added_keys: &OrdSet<(ChildKey, RequestKey)>,
+    ) -> Result<Option<RecordedCall>> {
+        let Some(known) = self.tables.request_key(&new.to, &new.key)? else { return Ok(None) };
+        let counts = known.expires >= sent || added_keys.contains(&(known.to, known.key));
+        Ok(counts.then_some(known.call))
+    }
+}
+
+/// Returns the first messages of a visit: as many as one of this many equal shares of a move takes.
+fn page(
+    shares: usize,
+    visit_rows: impl FnOnce(Visit<'_, (u64, OutsideRow)>) -> Result<()>,
+) -> Result<Vec<(u64, OutsideRow)>> {
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    visit_rows(&mut |(number, row)| {
+        bytes += row.body.len();
+        rows.push((number, row));
+        rows.len() < MOVED_MAX.div_ceil(shares) && bytes < MOVED_BYTES_TARGET.div_ceil(shares)
+    })?;
+    Ok(rows)
 }

@@ -1,4 +1,4 @@
-//! What commits, reads and sweeps do to the tables of actors and to the keys of requests.
+//! What commits, reads and sweeps do to the tables of actors.
 
 use std::sync::Arc;
 
@@ -7,12 +7,11 @@ use bytes::Bytes;
 use super::{Result, Tables, Transaction, Visit, first};
 use crate::proto::Rule;
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::messages::{Commit, TIME_MAX, micros};
-use crate::proto::store::request_keys::{EXPIRY_MARGIN, KeyRow, RequestKey};
+use crate::proto::store::messages::Commit;
 use crate::proto::store::rows::{
     Found, ListedRow, PAGE_BYTES_TARGET, Query, Range, RowPosition, RowRead, SWEPT_MAX, Swept,
 };
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer};
 
 /// Identifies a table from its creation until it is dropped. An id is not used again while it has rows.
 pub type TableId = u64;
@@ -30,7 +29,7 @@ pub struct TableHead {
     pub name: Arc<str>,
 }
 
-/// The database's tables for the rows and the request keys of one scope, within one transaction.
+/// The database's tables for the rows of one scope, within one transaction.
 #[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
 pub trait RowTables {
     /// Returns the table of an actor with this name.
@@ -47,14 +46,6 @@ pub trait RowTables {
     fn scan(&mut self, table: TableId, range: &Range, visit: Visit<'_, (Bytes, Bytes)>) -> Result<()>;
     /// Removes up to this many rows of dropped tables, and such tables that are empty. Returns whether it has found a dropped table.
     fn remove_dropped(&mut self, count_max: usize) -> Result<bool>;
-    /// Returns a key, even if it has expired.
-    fn request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<Option<KeyRow>>;
-    /// Inserts or replaces a key.
-    fn set_request_key(&mut self, row: &KeyRow) -> Result<()>;
-    /// Visits the keys by the bytes of their receiver's id and their own, after this id and key.
-    fn request_keys(&mut self, after: (&[u8], &[u8]), visit: Visit<'_, KeyRow>) -> Result<()>;
-    /// Removes up to this many keys that expire before a time. Returns their number.
-    fn remove_request_keys(&mut self, before: u64, count_max: usize) -> Result<usize>;
 }
 
 impl<T: Tables> Transaction<'_, T> {
@@ -78,10 +69,7 @@ impl<T: Tables> Transaction<'_, T> {
                 .iter()
                 .try_for_each(|(key, value)| self.tables.set_table_row((id, name), key, value.as_ref()))?;
         }
-        let expires = self.tables.now().saturating_add(changes.retention).min(TIME_MAX);
-        changes.calls.iter().try_for_each(|(key, call)| {
-            self.tables.set_request_key(&KeyRow { to: of.clone(), key: key.clone(), call: call.clone(), expires })
-        })
+        self.change_keys(of, changes)
     }
 
     /// W6: drops the tables of a child whose state is deleted.
@@ -128,12 +116,9 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Found::page(rows, count_max))
     }
 
-    /// W6, O5: one bounded step. O3: a key outlasts every message from outside that was sent before it expired.
+    /// W6, O5: one bounded step.
     pub(super) fn sweep(&mut self) -> Result<Answer> {
-        let oldest = first(|visit| self.tables.outside_rows(0, visit))?.and_then(|(_, row)| row.sent);
-        let oldest = oldest.filter(|_| !self.rules.lacks(Rule::KeysOutlastCopies));
-        let horizon = self.tables.now().min(oldest.unwrap_or(TIME_MAX));
-        let keys = self.tables.remove_request_keys(horizon.saturating_sub(micros(EXPIRY_MARGIN)), SWEPT_MAX)?;
+        let keys = self.remove_expired_keys()?;
         let has_more = self.tables.remove_dropped(SWEPT_MAX)? || keys == SWEPT_MAX;
         let mut is_needed = has_more;
         is_needed |= first(|visit| self.tables.tables_from((&[], ""), visit))?.is_some();
@@ -168,27 +153,5 @@ impl<T: Tables> Transaction<'_, T> {
             from = (head.of.id().as_bytes().to_vec(), format!("{}\u{1}", head.name));
         }
         Ok(Answer::Rows(rows))
-    }
-
-    pub(super) fn list_keys(&mut self, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
-        let after = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        self.tables.request_keys(after, &mut |row| {
-            bytes += row.call.reply.len();
-            rows.push(row);
-            rows.len() < LISTED_MAX && bytes < ANSWER_BYTES_TARGET
-        })?;
-        Ok(Answer::Keys(rows))
-    }
-
-    pub(super) fn put_keys(&mut self, rows: &[KeyRow]) -> Result<Answer> {
-        let mut count = 0;
-        for row in rows {
-            if self.tables.request_key(&row.to, &row.key)?.is_none() {
-                self.tables.set_request_key(row)?;
-                count += 1;
-            }
-        }
-        Ok(Answer::Edited(count))
     }
 }

@@ -8,8 +8,10 @@ use super::trailer;
 use crate::proto::rpc::Metadata;
 use crate::proto::store::mailbox::{Generation, Mailbox};
 use crate::proto::store::messages::{MessageId, MessageRow, to_system_time};
+use crate::proto::store::request_keys::KeyLink;
 use crate::runtime::child::store_use::StoreUse;
 use crate::runtime::child::tasks::shortened;
+use crate::runtime::codec::bodies;
 
 /// One attempt at a durable message or an alarm, from [`Received::read_durable`](crate::Received::read_durable).
 ///
@@ -73,8 +75,13 @@ impl Delivery {
         &self.row.content.name
     }
 
+    /// Returns how its key is found, if it has come from outside.
+    pub(crate) fn key_link(&self) -> Option<KeyLink> {
+        KeyLink::of(self.id(), self.name())
+    }
+
     pub(in super::super) fn metadata(&self) -> Metadata {
-        trailer::read(&self.row.content.body)
+        trailer::read(bodies::without_prefix(self.body()))
     }
 
     pub(in super::super) fn body(&self) -> &[u8] {

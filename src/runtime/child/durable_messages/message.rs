@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use bytes::Bytes;
+
 use super::trailer;
 use crate::error::MessageError;
 use crate::proto::crdt::ChildKey;
@@ -11,7 +13,7 @@ use crate::proto::rpc::{Metadata, Target};
 use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, Outgoing, from_system_time};
 use crate::proto::store::outside::OutsideRow;
 use crate::proto::store::request_keys::Digest;
-use crate::runtime::codec::shapes;
+use crate::runtime::codec::{bodies, depth, outline};
 use crate::runtime::rpc::ChildRef;
 use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::store::task_rows::Row;
@@ -43,16 +45,30 @@ impl Message {
     /// Creates a message that is due when it is committed.
     ///
     /// # Errors
-    /// [`MessageError`] if the handle is invalid, or the request can't be serialized or exceeds 64 KiB.
+    /// [`MessageError`] if the handle is invalid, or the request can't be serialized, exceeds 64 KiB or has more than 127 levels.
     pub fn to<R: Request>(child: &ChildRef, request: R) -> Result<Message, MessageError> {
+        Message::of_encoded(child, content(None, &request)?)
+    }
+
+    /// Like [`to`](Self::to), for a message from outside. It also returns the digest of the request.
+    pub(crate) fn with_digest<R: Request>(child: &ChildRef, request: R) -> Result<(Message, Digest), MessageError> {
+        let content = content(None, &request)?;
+        let digest = outline::message_digest(&request, &content.body);
+        Ok((Message::of_encoded(child, content)?, digest))
+    }
+
+    fn of_encoded(child: &ChildRef, mut content: Content) -> Result<Message, MessageError> {
         let (to, spec) = child.address()?;
-        Ok(Message { to: Some(to), spec, due: None, content: content(None, &request)? })
+        if child.is_only_if_exists() {
+            content.body = limited(bodies::only_if_exists(&content.body))?;
+        }
+        Ok(Message { to: Some(to), spec, due: None, content })
     }
 
     /// Creates an [alarm](super::Commit::alarm) for the child that commits it.
     ///
     /// # Errors
-    /// [`MessageError`] unless the name has 1 to 255 bytes, or if the request can't be serialized or exceeds 64 KiB.
+    /// [`MessageError`] unless the name has 1 to 255 bytes, or if the request is refused as by [`to`](Self::to).
     pub fn alarm<R: Request>(name: &str, due: SystemTime, request: R) -> Result<Message, MessageError> {
         Ok(Message { to: None, spec: None, due: None, content: content(Some(checked(name)?), &request)? }.at(due))
     }
@@ -64,10 +80,7 @@ impl Message {
 
     /// Adds metadata to a message that has none.
     pub(crate) fn with_metadata(&self, metadata: &Metadata) -> Result<Message, MessageError> {
-        let body = trailer::append(&self.content.body, metadata);
-        if body.len() > MESSAGE_BYTES_MAX {
-            return Err(MessageError::TooLarge { len: body.len(), max: MESSAGE_BYTES_MAX });
-        }
+        let body = limited(trailer::append(&self.content.body, metadata))?;
         Ok(Message { content: Content { body, ..self.content.clone() }, ..self.clone() })
     }
 
@@ -81,9 +94,12 @@ impl Message {
         self.content.body.len() + self.spec.as_ref().map_or(0, |spec| spec.args.len())
     }
 
-    /// Returns it as a message from outside, without a key. Its metadata does not count for its digest.
-    pub(in crate::runtime) fn into_outside(self, metadata: &Metadata) -> Result<OutsideRow, MessageError> {
-        let digest = Digest::of_typed(shapes::digest("", &self.content.body));
+    /// Returns it as a message from outside, without a key.
+    pub(in crate::runtime) fn into_outside(
+        self,
+        digest: Digest,
+        metadata: &Metadata,
+    ) -> Result<OutsideRow, MessageError> {
         let whole = if metadata.iter().next().is_some() { self.with_metadata(metadata)? } else { self };
         let Message { to, spec, due, content: Content { name, body, .. } } = whole;
         let to = ChildKey::new(to.ok_or(MessageError::OtherScope)?.id().clone());
@@ -99,10 +115,16 @@ impl Message {
 
 fn content<R: Request>(alarm: Option<Arc<str>>, request: &R) -> Result<Content, MessageError> {
     let body = request::write(request).map_err(|why| MessageError::Unwritable(why.into()))?;
+    let body = limited(body)?;
+    depth::check(&body).map_err(|why| MessageError::Unwritable(why.into()))?;
+    Ok(Content { alarm, name: checked(R::NAME)?, body })
+}
+
+fn limited(body: Bytes) -> Result<Bytes, MessageError> {
     if body.len() > MESSAGE_BYTES_MAX {
         return Err(MessageError::TooLarge { len: body.len(), max: MESSAGE_BYTES_MAX });
     }
-    Ok(Content { alarm, name: checked(R::NAME)?, body })
+    Ok(body)
 }
 
 pub(super) fn checked(name: &str) -> Result<Arc<str>, MessageError> {

@@ -8,6 +8,7 @@ use tokio_postgres::{Client, Row};
 
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
+use super::move_cursors::MoveCursors;
 use super::statement::{get, malformed};
 use crate::error::StoreError;
 use crate::logging::line;
@@ -25,6 +26,8 @@ pub(super) struct Schema {
     has_warned: AtomicBool,
     has_warned_of_messages: AtomicBool,
     has_warned_of_updates: AtomicBool,
+    has_warned_of_moves: AtomicBool,
+    pub(super) move_cursors: MoveCursors,
 }
 
 /// An addition to the schema, by its number. Each needs those before it.
@@ -35,6 +38,7 @@ pub(super) enum Addition {
     Cursors = 3,
     Rows = 4,
     Updates = 5,
+    Backlogs = 6,
 }
 
 impl Schema {
@@ -72,6 +76,21 @@ impl Schema {
                     %schema,
                     "the store's newer function for updates of durable children can't be used, so concurrent updates can lose a \
                      child; run the SQL of Store::schema_sql, GRANT the rights on all tables and functions again, and restart"
+                )
+            );
+        }
+    }
+
+    /// Logs once that messages from outside are moved without the sixth addition.
+    pub(super) fn report_older_moves(&self) {
+        if !self.has_warned_of_moves.swap(true, Ordering::Relaxed) {
+            line!(
+                NODE,
+                [schema = self.name.clone()],
+                warn!(
+                    %schema,
+                    "the store's newer functions for messages from outside can't be used, so one kind's backlog delays others and the \
+                     status does not show it; run the SQL of Store::schema_sql, GRANT the rights on all functions again, and restart"
                 )
             );
         }
@@ -141,6 +160,8 @@ pub(super) async fn find(client: &Client, name: &str) -> Result<Option<Schema>> 
         has_warned: AtomicBool::new(false),
         has_warned_of_messages: AtomicBool::new(false),
         has_warned_of_updates: AtomicBool::new(false),
+        has_warned_of_moves: AtomicBool::new(false),
+        move_cursors: MoveCursors::default(),
     }))
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio_postgres::Row;
 
 use super::install::Addition;
+use super::move_cursors::MoveCursor;
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
@@ -12,7 +13,7 @@ use crate::proto::store::messages::{
     Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Polled, SCANNED_MAX,
     Scan, Scanned, Wake, WakeGroup, micros,
 };
-use crate::proto::store::outside::OutsideStatus;
+use crate::proto::store::outside::{OutsideStatus, Unmoved};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
@@ -82,36 +83,71 @@ fn scanned(caller: &Caller<'_>, row: &Row) -> Result<Scanned> {
     Ok(Scanned::UpTo((columns::time(at), ChildId::new(get::<&[u8]>(row, 9)?).ok())))
 }
 
-fn outside_status(row: &Row) -> Result<Option<OutsideStatus>> {
-    if row.len() <= 10 {
+/// A row without these columns comes from a function that does not know messages from outside.
+fn outside_status(row: &Row, cursor: &MoveCursor) -> Result<OutsideStatus> {
+    if row.len() <= 10 || get::<Option<bool>>(row, 10)?.is_none() {
+        return Ok(OutsideStatus::Closed);
+    }
+    let is_waiting = get::<Option<bool>>(row, 11)?.is_some() || cursor.has_any_behind();
+    Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
+}
+
+/// Returns the count of the messages that wait to be moved, with the lowest of their numbers, if the row has them.
+fn unmoved(row: &Row) -> Result<Option<(Unmoved, Option<i64>)>> {
+    if row.len() <= 12 {
         return Ok(None);
     }
-    Ok(Some(match (get::<Option<bool>>(row, 10)?, get::<Option<bool>>(row, 11)?) {
-        (None, _) => OutsideStatus::Closed,
-        (_, None) => OutsideStatus::Empty,
-        _ => OutsideStatus::Waiting,
-    }))
+    let Some(count) = get::<Option<i64>>(row, 12)? else { return Ok(None) };
+    let oldest = get::<Option<i64>>(row, 13)?.map(columns::time);
+    Ok(Some((Unmoved { count: columns::counter(count, "a count")?, oldest }, get(row, 14)?)))
+}
+
+/// Polls without the sixth addition.
+async fn claim_without_cursor(
+    caller: &Caller<'_>,
+    arguments: &[&dyn Parameter],
+    reports_outside: bool,
+) -> Result<Vec<Row>> {
+    // Each poll tries, because nothing else would notice that an administrator has restored the tables or the rights.
+    if reports_outside {
+        match caller.call("claim_with_outside", arguments).await {
+            Err(StoreError::Replaced | StoreError::Permission(_)) => {}
+            result => return result,
+        }
+    }
+    call_newest(caller, ("claim_wakes_from", arguments), ("claim_wakes", 4)).await
 }
 
 pub(super) async fn poll(
     caller: &Caller<'_>,
     count_max: usize,
-    (counts_overdue, reports_outside): (bool, bool),
+    counts_overdue: bool,
+    reports_outside: bool,
     scan: &Scan,
 ) -> Result<Answer> {
     let [after, overdue_max] = [micros(OVERDUE_AFTER), if counts_overdue { OVERDUE_MAX } else { 0 }].map(ordered);
     let [count_max, bytes_target, scanned_max] = [count_max, FETCH_BYTES_TARGET, SCANNED_MAX].map(|it| it as i64);
-    let (at, id) = (ordered(scan.from.0), scan.from.1.as_ref().map_or(&[][..], ChildId::as_bytes));
+    let at = ordered(scan.from.0);
+    let id = scan.from.1.as_ref().map_or(&[][..], ChildId::as_bytes);
     let groups = Vec::from_iter(scan.groups.iter().map(group_column));
     let arguments: [&dyn Parameter; 9] =
         [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max];
-    let plain = call_newest(caller, ("claim_wakes_from", &arguments), ("claim_wakes", 4));
-    // Each poll tries, because nothing else would notice that an administrator has restored the tables or the rights.
-    let rows = match if reports_outside { Some(caller.call("claim_with_outside", &arguments).await) } else { None } {
-        None | Some(Err(StoreError::Replaced | StoreError::Permission(_))) => plain.await?,
-        Some(rows) => rows?,
+    let cursor = caller.schema.move_cursors.get(caller.scope);
+    let head = reports_outside.then_some(cursor.head);
+    let without_cursor = claim_without_cursor(caller, &arguments, reports_outside);
+    let rows = if reports_outside || counts_overdue {
+        let with_head = [&arguments[..], &[&head]].concat();
+        caller.by_addition(Addition::Backlogs, caller.call("claim_with_cursor", &with_head), without_cursor).await?
+    } else {
+        without_cursor.await?
     };
     let row = rows.first().ok_or_else(malformed)?;
+    let (unmoved, lowest) = unmoved(row)?.unzip();
+    let mut outside = outside_status(row, &cursor)?;
+    if outside != OutsideStatus::Closed && lowest.flatten().is_some_and(|number| cursor.has_passed(number)) {
+        caller.schema.move_cursors.set(caller.scope, MoveCursor::default());
+        outside = OutsideStatus::Waiting;
+    }
     let (targets, mut decoder) = (get::<Vec<&[u8]>>(row, 4)?, RowDecoder::default());
     let (times, polls) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
     let wake = |(n, spec): (usize, Option<&[u8]>)| {
@@ -124,7 +160,8 @@ pub(super) async fn poll(
         scanned: scanned(caller, row)?,
         next: get::<Option<i64>>(row, 1)?.map(columns::time),
         overdue: counts_overdue.then_some((columns::counter(get(row, 2)?, "a count")?, columns::time(get(row, 3)?))),
-        outside: reports_outside.then_some(outside_status(row)?.unwrap_or(OutsideStatus::Closed)),
+        outside: reports_outside.then_some(outside),
+        unmoved,
     }))
 }
 

@@ -1,7 +1,7 @@
 //! Passes each operation to the module that has its statements.
 
 use super::statement::Caller;
-use super::{children, commits, message_queries, outside, rows, sessions, states};
+use super::{children, commits, keys, message_queries, outside, rows, sessions, states};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 
@@ -24,7 +24,7 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
         Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
-            message_queries::poll(caller, *count_max, (*counts_overdue, *reports_outside), scan).await
+            message_queries::poll(caller, *count_max, *counts_overdue, *reports_outside, scan).await
         }
         Operation::ListMessages { to, after } => message_queries::list(caller, to.as_ref(), *after).await,
         Operation::EditMessages(edit) => message_queries::edit(caller, edit).await,
@@ -36,7 +36,8 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
             rows::list(caller, of.as_ref(), after.as_deref(), *count_max).await
         }
         Operation::ListKeys(after) => rows::list_keys(caller, after.as_ref()).await,
-        Operation::PutKeys(keys) => rows::put_keys(caller, keys).await,
+        Operation::PutKeys(all) => rows::put_keys(caller, all).await,
+        Operation::DeleteKeys { of, choice } => keys::delete(caller, of, choice).await,
         Operation::Accept(kinds) => outside::accept(caller, kinds).await,
         Operation::Send { messages, admission } => outside::send(caller, messages, admission).await,
         Operation::Move { retention } => outside::move_all(caller, *retention).await,

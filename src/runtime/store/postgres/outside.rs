@@ -1,16 +1,21 @@
-//! Messages from outside. Their SQL is in `sql/actors/outside-messages.sql`.
+//! Messages from outside. Their SQL is in `sql/actors/outside-messages.sql` and `sql/actors/moves-by-kind.sql`.
 
 use bytes::Bytes;
 use tokio_postgres::Row;
 use tokio_postgres::types::FromSql;
 
+use super::install::Addition;
 use super::message_queries::specs;
+use super::move_cursors::MoveCursor;
 use super::rows::{call, call_listing, call_one};
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::proto::store::Answer;
 use crate::proto::store::outside::{AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
+
+/// The most new messages whose kinds one move looks at. That takes a few tenths of a second, so no backlog makes a move time out.
+const SURVEYED_MAX: i64 = 500_000;
 
 pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Result<Answer> {
     let (mut kinds, mut requests, mut specs) = (vec![&[][..]], vec![&[][..]], vec![None]);
@@ -52,11 +57,35 @@ fn items<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<std::vec::In
     Ok(get::<Option<Vec<T>>>(row, column)?.unwrap_or_default().into_iter())
 }
 
+/// Moves from this process's cursor, and advances that once the move is committed.
+async fn move_by_kind(caller: &Caller<'_>, limits: &[&dyn Parameter]) -> Result<Row> {
+    let MoveCursor { head, senders, sender_floors, kinds, floors, lasts } =
+        caller.schema.move_cursors.get(caller.scope);
+    let more: [&dyn Parameter; 7] = [&SURVEYED_MAX, &head, &senders, &sender_floors, &kinds, &floors, &lasts];
+    let row = caller.call_one("move_by_kind", &[limits, &more].concat()).await?;
+    let cursor = MoveCursor {
+        head: get(&row, 7)?,
+        senders: get(&row, 8)?,
+        sender_floors: get(&row, 9)?,
+        kinds: get(&row, 10)?,
+        floors: get(&row, 11)?,
+        lasts: get(&row, 12)?,
+    };
+    caller.schema.move_cursors.set(caller.scope, cursor);
+    Ok(row)
+}
+
 pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answer> {
-    let row =
-        call_one(caller, "move_outside", &[&ordered(retention), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)])
-            .await?;
-    let (repeats, mut decoder) = (get::<Option<i64>>(&row, 0)?, RowDecoder::default());
+    let retention = ordered(retention);
+    let limits: [&dyn Parameter; 3] = [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)];
+    let oldest_first = async {
+        let row = call_one(caller, "move_outside", &limits).await?;
+        caller.schema.report_older_moves();
+        Ok(row)
+    };
+    let row = caller.by_addition(Addition::Backlogs, move_by_kind(caller, &limits), oldest_first).await?;
+    let repeats = get::<Option<i64>>(&row, 0)?;
+    let mut decoder = RowDecoder::default();
     let messages = items(&row, 1)?.zip(items::<Option<&[u8]>>(&row, 2)?).zip(items(&row, 3)?);
     let messages = messages
         .map(|((to, spec), due)| Ok((columns::key(to)?, spec.and_then(|it| decoder.spec(it)), columns::time(due))));

@@ -1,11 +1,10 @@
 //! The rows of actors and the keys of requests. Their SQL is in `sql/actors/rows.sql` and `sql/actors/operators.sql`.
 
-use std::fmt::Write;
-
 use bytes::Bytes;
 use tokio_postgres::Row;
 
 use super::install::{Addition, may_have_actor_data};
+use super::keys::{self, Deletions};
 use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed, numbered};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
@@ -96,12 +95,26 @@ pub(super) async fn commit_with(
         &[&row_tables, &keys, &json_keys, &values],
         &[&call_of, &call_keys, &digests, &replies, &retentions],
     ];
-    // Only the first row of the result has verdicts, and the function is strict.
-    let (more, mut list) =
-        (more.concat(), format!("*, \"{}\".write_rows(_now,_verdicts,$3,$4,$5,$6,$7", caller.schema.name));
-    (1..=more.len()).for_each(|n| _ = write!(list, ",${}", COMMON_ARGUMENTS + arguments.len() + n));
-    list.push(')');
-    caller.needing(NEEDED, caller.select(&list, function, (arguments, &more))).await
+    let mut more = more.concat();
+    let first = COMMON_ARGUMENTS + arguments.len() + 1;
+    let schema = &caller.schema.name;
+    // Only the first row of the result has verdicts, and these functions are strict.
+    let mut list =
+        format!("*, \"{schema}\".write_rows(_now,_verdicts,$3,$4,$5,$6,$7{})", placeholders(first, more.len()));
+    let deletions = Deletions::of(commits);
+    if deletions.of.is_empty() {
+        return caller.needing(NEEDED, caller.select(&list, function, (arguments, &more))).await;
+    }
+    let of_keys: [&dyn Parameter; 5] = [&deletions.of, &deletions.tags, &deletions.requests, &call_of, &call_keys];
+    let numbers = placeholders(first + more.len(), of_keys.len());
+    list += &format!(", \"{schema}\".delete_keys_of_commits(_verdicts,$3,$4,$5{numbers})");
+    more.extend(of_keys);
+    caller.needing(keys::NEEDED, caller.select(&list, function, (arguments, &more))).await
+}
+
+/// Returns the placeholders for this many parameters from a number on, each after a comma.
+fn placeholders(first: usize, count: usize) -> String {
+    (first..first + count).map(|number| format!(",${number}")).collect()
 }
 
 pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answer> {
@@ -147,7 +160,10 @@ fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
 }
 
 pub(super) async fn sweep(caller: &Caller<'_>, scans: bool) -> Result<Answer> {
-    let row = call_one(caller, "sweep", &[&scans, &(SWEPT_MAX as i64), &ordered(micros(EXPIRY_MARGIN))]).await?;
+    let margin = ordered(micros(EXPIRY_MARGIN));
+    let arguments: [&dyn Parameter; 3] = [&scans, &(SWEPT_MAX as i64), &margin];
+    let newer = caller.call_one("sweep_sparing_repeats", &arguments);
+    let row = caller.by_addition(Addition::Backlogs, newer, call_one(caller, "sweep", &arguments)).await?;
     Ok(Answer::Swept(Swept { has_more: get(&row, 0)?, is_needed: get(&row, 1)? }))
 }
 

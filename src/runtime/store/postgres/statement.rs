@@ -57,7 +57,7 @@ parameters! {
     BYTEA: &[u8];
     BOOL_ARRAY: Vec<bool>;
     INT8_ARRAY: Vec<i64>, Vec<Option<i64>>;
-    BYTEA_ARRAY: Vec<&[u8]>, Vec<Option<&[u8]>>, Vec<Option<Vec<u8>>>;
+    BYTEA_ARRAY: Vec<&[u8]>, Vec<Vec<u8>>, Vec<Option<&[u8]>>, Vec<Option<Vec<u8>>>;
 }
 
 /// A connection, and the arguments with which every function begins.

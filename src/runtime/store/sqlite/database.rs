@@ -23,8 +23,14 @@ use crate::runtime::store::{ScopeName, columns, invalid, schema};
 const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("sql/core.sql")];
 
 /// The addition at index `n` has the number `n + 1`. The third and fifth have only functions, which SQLite does not need.
-const ADDITIONS: [&str; schema::ADDITIONS as usize] =
-    [include_str!("sql/state-kinds.sql"), include_str!("sql/messages.sql"), "", include_str!("sql/actors.sql"), ""];
+const ADDITIONS: [&str; schema::ADDITIONS as usize] = [
+    include_str!("sql/state-kinds.sql"),
+    include_str!("sql/messages.sql"),
+    "",
+    include_str!("sql/actors.sql"),
+    "",
+    include_str!("sql/sends.sql"),
+];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.
 const SETTINGS: &str = "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_size_limit = 33554432";
@@ -233,10 +239,12 @@ pub(super) fn is_read(operation: &Operation) -> bool {
 
 /// Returns the number of the addition that an operator's operation needs, and the text of the error if that is missing.
 fn needed_addition(operation: &Operation) -> Option<(usize, &'static str)> {
-    use Operation::{EditMessages, ListKeys, ListMessages, ListOutside, ListRows, PutKeys, Send};
+    use Operation::{DeleteKeys, EditMessages, ListKeys, ListMessages, ListOutside, ListRows, PutKeys, Send};
     match operation {
         ListMessages { .. } | EditMessages(_) => Some((2, TABLES_MISSING)),
-        ListRows { .. } | ListKeys(_) | PutKeys(_) | ListOutside(_) | Send { .. } => Some((4, ROWS_MISSING)),
+        ListRows { .. } | ListKeys(_) | PutKeys(_) | DeleteKeys { .. } | ListOutside(_) | Send { .. } => {
+            Some((4, ROWS_MISSING))
+        }
         _ => None,
     }
 }

@@ -188,7 +188,7 @@ async fn dropped_or_replaced_tables_fail_every_operation(place: Place) {
     assert_all_fail(&scope, StoreError::Replaced).await;
     assert!(Store::connect(place.url()).await.is_err(), "the remaining tables were taken for a new store");
     if place.is_sqlite() {
-        place.sql("DROP VIEW @actor_rows; DROP VIEW @accepting; DROP VIEW @send").await;
+        place.sql("DROP VIEW @actor_rows; DROP VIEW @accepting; DROP VIEW @send; DROP VIEW @send_if_exists").await;
         let of_actors = ["actor_tables", "table_rows", "request_keys", "accepted_requests", "outside_messages"];
         let added = ["schema_additions", "state_kinds", "durable_messages", "wakes"].into_iter().chain(of_actors);
         for table in ["scopes", "children", "seen", "sessions", "slots", "states"].into_iter().chain(added) {

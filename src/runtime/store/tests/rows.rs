@@ -1,6 +1,9 @@
 //! The rows of actors, the keys of requests and messages from outside, in each back end and through its public SQL.
 
 #[cfg(feature = "postgres")]
+mod cursors;
+mod moves;
+#[cfg(feature = "postgres")]
 mod plans;
 #[cfg(feature = "postgres")]
 mod postgres;

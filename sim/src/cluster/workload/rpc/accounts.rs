@@ -21,6 +21,7 @@ use crate::children::word;
 use crate::cluster::{Cluster, Scheduled};
 use crate::scenario::{AccountStep, MessagePlan};
 use account::Account;
+pub(crate) use outside::OutsideSend;
 use rows::Rows;
 
 /// A child of the main scope whose arguments begin with this is an account.
@@ -34,7 +35,9 @@ pub(in crate::cluster) struct Accounts {
     /// The retention of the keys of messages from outside, and the nodes that sweep, each with whether it opts in to those.
     retention: Duration,
     outside: BTreeMap<String, bool>,
-    /// The instances that started before that, and so behave like 0.1.2.
+    /// The messages from outside with a key of their sender's, which no operator has freed.
+    with_user_key: BTreeSet<usize>,
+    /// The instances that started before they knew durable messages, and so behave like 0.1.2.
     pub(super) older: BTreeSet<InstanceId>,
     users: BTreeSet<InstanceId>,
     /// What the store's clock showed at the local time zero of each instance, by its own estimate.

@@ -8,10 +8,11 @@ use rusqlite::{Row, params};
 use super::message_rows::optional;
 use super::{ScopeTables, bytes, classify, get, unless_missing};
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::messages::OVERDUE_MAX;
+use crate::proto::store::outside::{OutsideRow, Unmoved};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
-use crate::proto::store::rows::Range;
-use crate::proto::store::transactions::{OutsideTables, Result, RowTables, TableHead, TableId, Visit};
+use crate::proto::store::rows::{Range, successor};
+use crate::proto::store::transactions::{KeyTables, OutsideTables, Result, RowTables, TableHead, TableId, Visit};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 use crate::spec::Spec;
 
@@ -24,6 +25,20 @@ fn request_key(row: &Row<'_>) -> Result<KeyRow> {
 }
 
 impl ScopeTables<'_> {
+    fn visit_outside(
+        &self,
+        sql: &str,
+        params: impl rusqlite::Params,
+        visit: Visit<'_, (u64, OutsideRow)>,
+    ) -> Result<()> {
+        let mut decoder = RowDecoder::default();
+        let each = |row: &Row<'_>| {
+            let message = decoder.outside(|at| optional(row, at), |at| get(row, at))?;
+            Ok(visit(message).then_some(()))
+        };
+        self.all(sql, params, each).map(drop)
+    }
+
     /// Returns the number of deleted rows.
     fn delete(&self, sql: &str, params: impl rusqlite::Params) -> Result<usize> {
         self.connection.prepare_cached(sql).and_then(|mut it| it.execute(params)).map_err(classify)
@@ -95,7 +110,9 @@ impl RowTables for ScopeTables<'_> {
         }
         Ok(!dropped.is_empty())
     }
+}
 
+impl KeyTables for ScopeTables<'_> {
     fn request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<Option<KeyRow>> {
         let sql = "SELECT * FROM haulout_request_keys WHERE scope = ? AND target = ? AND key = ?";
         self.one(sql, (self.scope, to.id().as_bytes(), &key.0[..]), request_key)
@@ -118,10 +135,19 @@ impl RowTables for ScopeTables<'_> {
         self.all(sql, (self.scope, id, key), |row| Ok(visit(request_key(row)?).then_some(()))).map(drop)
     }
 
-    fn remove_request_keys(&mut self, before: u64, count_max: usize) -> Result<usize> {
-        let sql = "DELETE FROM haulout_request_keys \
-                   WHERE rowid IN (SELECT rowid FROM haulout_request_keys WHERE scope = ? AND expires < ? ORDER BY expires LIMIT ?)";
-        self.delete(sql, [self.scope, ordered(before), count_max as i64])
+    fn remove_request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<()> {
+        let sql = "DELETE FROM haulout_request_keys WHERE scope = ? AND target = ? AND key = ?";
+        self.execute(sql, (self.scope, to.id().as_bytes(), &key.0[..]))
+    }
+
+    fn remove_expired_keys(&mut self, before: u64, count_max: usize, spares_repeated: bool) -> Result<usize> {
+        let sql = "DELETE FROM haulout_request_keys WHERE rowid IN ( \
+                     SELECT rowid FROM haulout_request_keys k WHERE scope = ? AND expires < ? AND NOT ( \
+                       ? AND substr(k.key, 1, 1) = x'6d' AND EXISTS ( \
+                         SELECT 1 FROM haulout_outside_messages m \
+                         WHERE m.scope = k.scope AND m.target = k.target AND m.key = substr(k.key, 2) AND m.sent <= k.expires)) \
+                     ORDER BY expires LIMIT ?)";
+        self.delete(sql, (self.scope, ordered(before), spares_repeated, count_max as i64))
     }
 }
 
@@ -159,9 +185,37 @@ impl OutsideTables for ScopeTables<'_> {
 
     fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()> {
         let sql = "SELECT * FROM haulout_outside_messages WHERE scope = ? AND number > ? ORDER BY number";
-        let mut decoder = RowDecoder::default();
-        let each = |row: &Row<'_>| Ok(visit(decoder.outside(|at| optional(row, at), |at| get(row, at))?).then_some(()));
-        self.all(sql, [self.scope, ordered(after)], each).map(drop)
+        self.visit_outside(sql, [self.scope, ordered(after)], visit)
+    }
+
+    /// Each statement finds the next kind in the index, without passing the messages of the last.
+    fn outside_kinds(&mut self) -> Result<Vec<Bytes>> {
+        let sql = "SELECT substr(target, 1, instr(target, x'2f')) AS kind FROM haulout_outside_messages \
+                   WHERE scope = ? AND kind >= ? ORDER BY kind LIMIT 1";
+        let mut kinds = Vec::new();
+        let mut from = Bytes::new();
+        while let Some(kind) =
+            self.one(sql, (self.scope, &from[..]), |row| bytes(row, 0).map(Bytes::copy_from_slice))?
+        {
+            from = successor(&kind);
+            kinds.push(kind);
+        }
+        Ok(kinds)
+    }
+
+    fn outside_rows_of(&mut self, kind: &[u8], visit: Visit<'_, (u64, OutsideRow)>) -> Result<()> {
+        let sql = "SELECT * FROM haulout_outside_messages WHERE scope = ? AND substr(target, 1, instr(target, x'2f')) = ? ORDER BY number";
+        self.visit_outside(sql, (self.scope, kind), visit)
+    }
+
+    fn count_outside(&mut self) -> Result<Unmoved> {
+        let sql = "SELECT count(*), min(sent) FROM (SELECT sent FROM haulout_outside_messages WHERE scope = ? ORDER BY number LIMIT ?)";
+        let unmoved = |row: &Row<'_>| {
+            let count = columns::counter(get(row, 0)?, "a count")?;
+            Ok(Unmoved { count, oldest: get::<Option<i64>>(row, 1)?.map(columns::time) })
+        };
+        let counted = unless_missing(self.one(sql, [self.scope, ordered(OVERDUE_MAX)], unmoved))?;
+        Ok(counted.unwrap_or_default())
     }
 
     fn remove_outside(&mut self, number: u64) -> Result<()> {

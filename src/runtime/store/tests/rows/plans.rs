@@ -7,10 +7,14 @@ use crate::runtime::store::tests::support::Place;
 /// It clears one table of `a`, puts a row into another, deletes one, and records a call.
 const WRITE: &str = "SELECT @write_rows(1, '{1}', 'shop', 'bank', '{a}', '{1}', '{1}', '{shop,bank}', '{1}', '{old}', '{1}', '{t}', '{k}', '{a}',
                        '{1,1}', '{x,y}', '{1,2}', '{1,NULL}', '{1}', '{c}', '{0}', '{r}', '{1}')";
-const CALLS: [(&str, &str); 9] = [
+const CALLS: [(&str, &str); 13] = [
     ("read_rows", "'{a,a,a}', '{1,1,1}', '{0,0,0}', '{t,t,NULL}', '{0,0,c}', '{z,z,z}', '{f,t,f}', '{2,2,0}', 99, 99"),
     ("append_outside", "true, 'order', '{a}', '{s}', '{paid}', '{b}', '{1}', '{k}', '{0}', '{NULL}', '{NULL}'"),
     ("claim_with_outside", "2, 999, 0, 2, 0, '', '{}', false, 20000"),
+    ("claim_with_cursor", "2, 999, 0, 2, 0, '', '{}', false, 20000, 0"),
+    ("move_by_kind", "1, 2, 999, 2, 0, '{}', '{}', '{}', '{}', '{}'"),
+    ("delete_keys", "'a', '{c}', NULL"),
+    ("delete_keys", "'a', '{}', 9999"),
     ("list_outside", "0, 2, 999"),
     ("move_outside", "1, 2, 999"),
     ("sweep", "true, 2, 0"),

@@ -12,7 +12,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::{Changes, Commit, Exchange, Scan};
 use crate::proto::store::outside::{AcceptedKind, Admission, OutsideRow, Sent};
-use crate::proto::store::request_keys::{Digest, KeyRow, RecordedCall, RequestKey};
+use crate::proto::store::request_keys::{Digest, KeyChoice, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::rows::{Found, Query, Range, RowChanges, RowPosition, RowRead, TableChanges};
 use crate::proto::store::{Answer, Load, Operation, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};
@@ -53,7 +53,10 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
             assert!(found == expected, "seed {seed}, step {step}: {operation:.200?}\n{found:.4000}\n{expected:.4000}");
         }
     }
-    assert_eq!(Vec::from_iter(seen), ["call", "conflict", "cut", "fenced", "late", "moved", "rows", "unknown"]);
+    assert_eq!(
+        Vec::from_iter(seen),
+        ["call", "conflict", "cut", "deleted", "fenced", "late", "moved", "rows", "unknown"]
+    );
 }
 
 /// Leaves out the numbers of messages from outside, which all scopes of a database share, and how much a sweep has found.
@@ -70,7 +73,7 @@ fn comparable(answer: Answer) -> String {
             format!("{:?}", Vec::from_iter(results.iter().map(|it| (it.saved, &it.rejection))))
         }
         // In PostgreSQL, deleting the mark of a table counts as cancelling an alarm, which ends the backoff of polls.
-        Answer::Polled(polled) => format!("{:?} {:?}", polled.outside, polled.overdue),
+        Answer::Polled(polled) => format!("{:?} {:?} {:?}", polled.outside, polled.overdue, polled.unmoved),
         Answer::Swept(_) => "swept".into(),
         other => format!("{other:?}"),
     }
@@ -86,6 +89,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
     };
     match answer {
         Answer::Found(all) => all.iter().filter_map(case).collect(),
+        Answer::DeletedKeys(deleted) if deleted.count > 0 => vec!["deleted"],
         Answer::Moved(moved) if !moved.conflicts.is_empty() => vec!["conflict"],
         Answer::Moved(moved) if moved.messages.len() > 1 => vec!["moved"],
         Answer::Sent { results, .. } if results.contains(&Sent::Late) => vec!["late"],
@@ -136,7 +140,7 @@ impl Generator {
     }
 
     fn outside_operation(&mut self) -> Operation {
-        match self.below(12) {
+        match self.below(13) {
             0 => {
                 let spec = record(dot(1, 1), &[self.below(2) as u8]).value.spec;
                 Operation::Accept([AcceptedKind { spec, requests: vec![self.name()] }].into())
@@ -148,6 +152,10 @@ impl Generator {
                 call: it.call(),
                 expires: it.time(),
             })),
+            12 => {
+                let choices = [KeyChoice::Named(vec![self.request_key()]), KeyChoice::ExpiringBy(self.time())];
+                Operation::DeleteKeys { of: self.key(), choice: self.pick(&choices) }
+            }
             3..6 => Operation::Move { retention: self.pick(&[0, 20 * SECOND, 900 * SECOND]) },
             _ => {
                 let admission = self.pick(&[Admission::Any, Admission::OptedIn, Admission::Known("account".into())]);
@@ -160,7 +168,8 @@ impl Generator {
         let (to, spec, name, RecordedCall { digest, reply: body }) =
             (self.key(), self.spec(), self.name(), self.call());
         let (due, deadline) = (self.maybe(3, Self::time), self.maybe(4, Self::time));
-        let key = (self.below(4) > 0).then(|| self.pick(&["k", "\0"]).into());
+        let keys: [&'static [u8]; 5] = [b"k", b"k", b"\0", b"\0", &[0xff; 17]];
+        let key = (self.below(4) > 0).then(|| self.pick(&keys).into());
         OutsideRow { to, spec, name, body, due, key, digest, deadline, sent: None }
     }
 
@@ -179,7 +188,8 @@ impl Generator {
     }
 
     fn call(&mut self) -> RecordedCall {
-        RecordedCall { digest: Digest(self.pick(&[0, 4, 1, u64::MAX])), reply: self.pick(&["", "\0\x07"]).into() }
+        let digests = [0, 4, 1, 3, 7, 1 << 24 | 7, 1 << 44 | 3, u64::MAX];
+        RecordedCall { digest: Digest(self.pick(&digests)), reply: self.pick(&["", "\0\x07"]).into() }
     }
 
     fn read(&mut self, scope: &MemoryScope) -> RowRead {
@@ -221,6 +231,7 @@ impl Generator {
             kind: "account".into(),
             drops_all: self.below(20) == 0,
             tables: (0..count).map(|_| (self.table(), self.table_changes())).collect(),
+            key_deletion: self.maybe(8, |it| KeyDeletion { own: it.maybe(2, |it| KeyLink::Request(it.name())) }),
             calls: self.maybe(2, |it| (it.request_key(), it.call())).into_iter().collect(),
             retention: self.pick(&[0, 20 * SECOND, 900 * SECOND]),
         };

@@ -41,7 +41,7 @@ impl Rows {
         self.last_read += 1;
         self.reads.insert(self.last_read, self.confirmed);
         let query = Query::Rows { table: TABLE.into(), range: Range::all(), count_max: PAGE_ROWS_MAX };
-        Some(ChildEvent::Read(self.last_read, Box::new(query)))
+        Some(ChildEvent::Read(self.last_read, vec![query]))
     }
 
     /// Returns the changes that lead to the rows of these books. A delete has none, because the store drops the table.
@@ -68,7 +68,8 @@ impl Cluster {
         let Some(entry) = self.entry_of(at, run) else { return };
         let Some(account) = self.accounts.runs.get_mut(&entry) else { return };
         let (Some(rows), Some(token)) = (&mut account.rows, account.token) else { return };
-        if let (Some(from), Ok(Found::Rows { rows: found, .. })) = (rows.reads.remove(&number), result) {
+        let found = result.ok().and_then(|mut all| all.pop());
+        if let (Some(from), Some(Found::Rows { rows: found, .. })) = (rows.reads.remove(&number), found) {
             let is_own = rows.versions[from..].contains(&RowMap::from_iter(found));
             let (of, is_restore_hidden) = (self.journal.runs()[entry].id.clone(), self.is_restore_hidden(token));
             self.messages.reads.push(RowRead { at: self.now, of, is_own, is_restore_hidden });

@@ -1,0 +1,119 @@
+//! What commits, sweeps and operators do to the idempotency keys of requests.
+
+use super::{Result, Tables, Transaction, Visit};
+use crate::proto::Rule;
+use crate::proto::base::ordered::OrdSet;
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::messages::{TIME_MAX, micros};
+use crate::proto::store::request_keys::{DeletedKeys, EXPIRY_MARGIN, KeyChoice, KeyLink, KeyRow, RequestKey};
+use crate::proto::store::rows::{RowChanges, SWEPT_MAX};
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
+
+/// The database's table for the keys of one scope, within one transaction.
+#[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
+pub trait KeyTables {
+    /// Returns a key, even if it has expired.
+    fn request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<Option<KeyRow>>;
+    /// Inserts or replaces a key.
+    fn set_request_key(&mut self, row: &KeyRow) -> Result<()>;
+    /// Visits the keys by the bytes of their receiver's id and their own, after this id and key.
+    fn request_keys(&mut self, after: (&[u8], &[u8]), visit: Visit<'_, KeyRow>) -> Result<()>;
+    /// Removes a key.
+    fn remove_request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<()>;
+    /// Removes up to this many keys that expire before a time. Returns their number.
+    ///
+    /// With `spares_repeated`, a key stays while a message from outside waits that has it, and was sent before it expired.
+    fn remove_expired_keys(&mut self, before: u64, count_max: usize, spares_repeated: bool) -> Result<usize>;
+}
+
+impl<T: Tables> Transaction<'_, T> {
+    /// O4, O8: carries out what a commit does to the keys of its actor.
+    pub(super) fn change_keys(&mut self, of: &ChildKey, changes: &RowChanges) -> Result<()> {
+        if let Some(deletion) = &changes.key_deletion {
+            self.delete_unneeded_keys(of, TIME_MAX, deletion.own.as_ref())?;
+        }
+        let expires = self.tables.now().saturating_add(changes.retention).min(TIME_MAX);
+        for (key, call) in &changes.calls {
+            self.tables.set_request_key(&KeyRow { to: of.clone(), key: key.clone(), call: call.clone(), expires })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn delete_keys(&mut self, of: &ChildKey, choice: &KeyChoice) -> Result<DeletedKeys> {
+        match choice {
+            KeyChoice::Named(keys) => self.delete_named_keys(of, keys),
+            KeyChoice::ExpiringBy(time) => self.delete_unneeded_keys(of, *time, None),
+        }
+    }
+
+    fn delete_named_keys(&mut self, of: &ChildKey, keys: &[RequestKey]) -> Result<DeletedKeys> {
+        let mut count = 0;
+        for key in keys {
+            count += usize::from(self.tables.request_key(of, key)?.is_some());
+            self.tables.remove_request_key(of, key)?;
+        }
+        Ok(DeletedKeys { count, last_expiry: 0 })
+    }
+
+    /// O8: deletes the keys of an actor that expire by a time. `own` is the link of a message that the transaction has acknowledged.
+    fn delete_unneeded_keys(&mut self, of: &ChildKey, by: u64, own: Option<&KeyLink>) -> Result<DeletedKeys> {
+        let mut links = OrdSet::from_iter(own.cloned());
+        self.tables.queue(of, 0, &mut |message| {
+            links.extend(KeyLink::of(message.id, &message.content.name));
+            true
+        })?;
+        // Without its key, a message that the next actor with this id will handle could be stored a second time.
+        let guards_retry = |row: &KeyRow| {
+            let is_linked = || KeyLink::leading_to(row).iter().any(|link| links.contains(link));
+            row.key.is_generated() || row.key.is_of_message() && is_linked()
+        };
+        let spares = !self.rules.lacks(Rule::DeletesSpareRetries);
+        let mut chosen = Vec::new();
+        let mut last_expiry = 0;
+        self.tables.request_keys((of.id().as_bytes(), &[]), &mut |row| {
+            if row.to != *of {
+                return false;
+            }
+            last_expiry = last_expiry.max(row.expires);
+            if row.expires <= by && !(spares && guards_retry(&row)) {
+                chosen.push(row.key);
+            }
+            true
+        })?;
+        for key in &chosen {
+            self.tables.remove_request_key(of, key)?;
+        }
+        Ok(DeletedKeys { count: chosen.len(), last_expiry })
+    }
+
+    /// O5: one bounded step. Returns how many keys it has removed.
+    pub(super) fn remove_expired_keys(&mut self) -> Result<usize> {
+        let horizon = self.tables.now().saturating_sub(micros(EXPIRY_MARGIN));
+        // A repeat that was sent in time has to be recognised, however long it waits to be moved (O3).
+        let spares_repeated = !self.rules.lacks(Rule::KeysOutlastCopies);
+        self.tables.remove_expired_keys(horizon, SWEPT_MAX, spares_repeated)
+    }
+
+    pub(super) fn list_keys(&mut self, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
+        let after = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        self.tables.request_keys(after, &mut |row| {
+            bytes += row.call.reply.len();
+            rows.push(row);
+            rows.len() < LISTED_MAX && bytes < ANSWER_BYTES_TARGET
+        })?;
+        Ok(Answer::Keys(rows))
+    }
+
+    pub(super) fn put_keys(&mut self, rows: &[KeyRow]) -> Result<Answer> {
+        let mut count = 0;
+        for row in rows {
+            if self.tables.request_key(&row.to, &row.key)?.is_none() {
+                self.tables.set_request_key(row)?;
+                count += 1;
+            }
+        }
+        Ok(Answer::Edited(count))
+    }
+}

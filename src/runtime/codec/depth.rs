@@ -1,0 +1,122 @@
+//! The limit on the nesting of what is stored and read back: bodies of messages, inputs and checkpoints of tasks, and rows.
+//!
+//! Reading a value recurses once for each level. A stored value that overflows the stack would end one process after another.
+
+use crate::proto::wire::values::{EXTENDED, Token, take_token};
+
+/// The most arrays and maps around a value. serde_json reads no more.
+pub(crate) const LEVELS_MAX: usize = 127;
+
+/// The stack for a value that 0.1.4 has stored with up to 1,023 levels. Only the pages that are used take memory.
+const DEEP_STACK_BYTES: usize = 256 << 20;
+
+fn too_deep() -> String {
+    format!("it has more than {LEVELS_MAX} levels of nested lists and maps")
+}
+
+/// Checks a value in MessagePack.
+pub(crate) fn check(value: &[u8]) -> Result<(), String> {
+    // Each level takes a byte.
+    if value.len() <= LEVELS_MAX {
+        return Ok(());
+    }
+    let mut rest = value.strip_prefix(&EXTENDED).unwrap_or(value);
+    // How many values the innermost level still has, and the same for each level around it.
+    let mut left: usize = 1;
+    let mut outer = Vec::new();
+    while let Some((token, _)) = take_token(&mut rest) {
+        let values = token.values().unwrap_or(usize::MAX);
+        left -= 1;
+        if matches!(token, Token::Array(_) | Token::Map(_)) {
+            outer.push(left);
+            left = values;
+        } else {
+            left = left.saturating_add(values);
+        }
+        if outer.len() > LEVELS_MAX {
+            return Err(too_deep());
+        }
+        while left == 0 {
+            let Some(next) = outer.pop() else { return Ok(()) };
+            left = next;
+        }
+    }
+    Ok(())
+}
+
+/// Checks a value in JSON.
+pub(crate) fn check_json(json: &[u8]) -> Result<(), String> {
+    let mut levels: usize = 0;
+    let mut is_in_string = false;
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => _ = bytes.next(),
+            b'[' | b'{' if !is_in_string => levels += 1,
+            b']' | b'}' if !is_in_string => levels = levels.saturating_sub(1),
+            _ => {}
+        }
+        if levels > LEVELS_MAX {
+            return Err(too_deep());
+        }
+    }
+    Ok(())
+}
+
+/// Calls a function that decodes a stored value. One from before the limit is decoded on a thread that has the stack for it.
+pub(crate) fn decode_stored<T: Send>(value: &[u8], decode: impl Fn() -> Result<T, String> + Sync) -> Result<T, String> {
+    if check(value).is_ok() {
+        return decode();
+    }
+    let mut result = Err(too_deep());
+    on_deep_stack(&mut || result = decode());
+    result
+}
+
+/// It does nothing if no thread can be started. A panic is passed on.
+fn on_deep_stack(work: &mut (dyn FnMut() + Send)) {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().name("haulout-decode".into()).stack_size(DEEP_STACK_BYTES);
+        if let Ok(thread) = builder.spawn_scoped(scope, work)
+            && let Err(panic) = thread.join()
+        {
+            std::panic::resume_unwind(panic);
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::runtime::codec::values;
+
+    /// Arrays and maps alternate, and each has a sibling with brackets in a string.
+    fn nested(levels: usize) -> Value {
+        let wrap = |inner: Value, level: usize| match level % 2 {
+            0 => Value::Array(vec![inner, json!("[{\\\"[")]),
+            _ => Value::Object([("a".to_owned(), json!(1)), ("b".to_owned(), inner)].into_iter().collect()),
+        };
+        (1..levels).fold(json!([]), wrap)
+    }
+
+    #[test]
+    fn both_encodings_have_the_limit_of_the_json_parser() {
+        for (levels, fits) in [(LEVELS_MAX, true), (LEVELS_MAX + 1, false)] {
+            let value = json!([nested(levels - 1), nested(levels - 1)]);
+            let json = serde_json::to_vec(&value).unwrap();
+            assert_eq!(check(&values::write(&value).unwrap()).is_ok(), fits);
+            assert_eq!(check_json(&json).is_ok(), fits);
+            assert_eq!(serde_json::from_slice::<Value>(&json).is_ok(), fits);
+        }
+    }
+
+    #[test]
+    fn a_deeper_value_that_is_already_stored_is_read() {
+        let stored = [vec![0x91; 1_000], vec![0x07]].concat();
+        let value: Value = decode_stored(&stored, || values::read(&stored)).unwrap();
+        assert_eq!(value.pointer(&"/0".repeat(1_000)), Some(&json!(7)));
+    }
+}

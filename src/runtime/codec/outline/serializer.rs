@@ -1,0 +1,419 @@
+//! The serializer that passes a value to a [`Hasher`]. Each part returns its own hash.
+//!
+//! Its generic methods only forward, because they are compiled again for each request of a user.
+
+use std::any::type_name;
+
+use serde::de::value::Error;
+use serde::ser::{self, Serialize, Serializer};
+
+use super::hasher::{Hasher, Place, hash_text, mix};
+
+// What a value is, so that values of different kinds have different hashes.
+const NIL: u64 = 1;
+const BOOL: u64 = 2;
+const INTEGER: u64 = 3;
+const FLOAT: u64 = 4;
+const LIST: u64 = 5;
+const MAP: u64 = 6;
+// The parts that have a hash of their own. So a list that has become a set, or a map that has become a struct, is not compared.
+const SET_ITEMS: u64 = 7;
+const MAP_KEYS: u64 = 8;
+const MAP_VALUES: u64 = 9;
+const LIST_ITEMS: u64 = 10;
+
+/// Whether a type is a bare `str`. No value that can be deserialized has one, so it is a name that serde passes for `tag` or `flatten`.
+fn is_name(type_name_of_value: &str) -> bool {
+    type_name_of_value == type_name::<str>()
+}
+
+/// Whether the outermost type in a name ends like this. serde passes a set as it passes a list, so only its type tells them apart.
+fn is_type(name: &str, end: &str) -> bool {
+    name.split('<').next().is_some_and(|outermost| outermost.ends_with(end))
+}
+
+fn is_set(name: &str) -> bool {
+    is_type(name, "HashSet") || is_type(name, "BTreeSet") || is_type(name, "BinaryHeap") || name.contains("set::Iter<")
+}
+
+/// Hashes one part of a value.
+pub(super) struct ValueHasher<'h, 'a> {
+    hasher: &'h mut Hasher<'a>,
+    place: Place,
+    /// How many `Some` are directly around it. They count only for a nil, so that `T` equals `Option<T>`.
+    somes: u64,
+    /// Whether it is a name, which is only kept in [`Hasher::last_name`].
+    is_name: bool,
+}
+
+impl<'h, 'a> ValueHasher<'h, 'a> {
+    pub(super) fn new(hasher: &'h mut Hasher<'a>, place: Place) -> Self {
+        ValueHasher { hasher, place, somes: 0, is_name: false }
+    }
+
+    fn leaf(self, hash: u64) -> Result<u64, Error> {
+        Ok(self.hasher.add_leaf(self.place, hash))
+    }
+
+    fn parts(self, shape: Shape) -> Parts<'h, 'a> {
+        let ValueHasher { hasher, place, .. } = self;
+        let fields = match shape {
+            Shape::List => hasher.enter(place, LIST_ITEMS),
+            Shape::Set => hasher.enter(place, SET_ITEMS),
+            Shape::Map { .. } | Shape::Struct => place,
+        };
+        Parts { hasher, place, shape, fields, variant: 0, count: 0, sum: 0, key: Key::None }
+    }
+
+    fn variant_parts(self, name: &str, shape: Shape) -> Parts<'h, 'a> {
+        let (variant, place) = self.hasher.enter_variant(self.place, name);
+        Parts { variant, ..ValueHasher::new(self.hasher, place).parts(shape) }
+    }
+
+    fn list(self, collection_type: &str) -> Parts<'h, 'a> {
+        self.parts(if is_set(collection_type) { Shape::Set } else { Shape::List })
+    }
+
+    fn map(self, collection_type: &str) -> Parts<'h, 'a> {
+        let is_ordered = self.hasher.is_exact && !is_type(collection_type, "HashMap");
+        self.parts(Shape::Map { is_ordered })
+    }
+}
+
+macro_rules! integers {
+    ($($method:ident($type:ty)),*) => {$(
+        fn $method(self, value: $type) -> Result<u64, Error> {
+            self.serialize_i128(value.into())
+        }
+    )*};
+}
+
+impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
+    type Ok = u64;
+    type Error = Error;
+    type SerializeSeq = Parts<'h, 'a>;
+    type SerializeTuple = Parts<'h, 'a>;
+    type SerializeTupleStruct = Parts<'h, 'a>;
+    type SerializeTupleVariant = Parts<'h, 'a>;
+    type SerializeMap = Parts<'h, 'a>;
+    type SerializeStruct = Parts<'h, 'a>;
+    type SerializeStructVariant = Parts<'h, 'a>;
+
+    integers!(serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64));
+    integers!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64));
+
+    fn serialize_i128(self, value: i128) -> Result<u64, Error> {
+        self.serialize_u128(value.cast_unsigned())
+    }
+
+    fn serialize_u128(self, value: u128) -> Result<u64, Error> {
+        let high = mix(INTEGER, (value >> 64) as u64);
+        self.leaf(mix(high, value as u64))
+    }
+
+    fn serialize_bool(self, value: bool) -> Result<u64, Error> {
+        self.leaf(mix(BOOL, value.into()))
+    }
+
+    fn serialize_f32(self, value: f32) -> Result<u64, Error> {
+        self.serialize_f64(value.into())
+    }
+
+    fn serialize_f64(self, mut value: f64) -> Result<u64, Error> {
+        if !self.hasher.is_exact {
+            let whole = value as i64;
+            if whole as f64 == value {
+                return self.serialize_i64(whole);
+            }
+            // After a change from `f32` to `f64`, a caller sends 0.1 where the first request had 0.10000000149.
+            let narrow = value as f32;
+            if f64::from(narrow) == value {
+                value = narrow.to_string().parse().unwrap_or(value);
+            }
+        }
+        self.leaf(mix(FLOAT, value.to_bits()))
+    }
+
+    fn serialize_char(self, value: char) -> Result<u64, Error> {
+        self.serialize_str(value.encode_utf8(&mut [0; 4]))
+    }
+
+    fn serialize_str(self, value: &str) -> Result<u64, Error> {
+        if self.is_name {
+            value.clone_into(&mut self.hasher.last_name);
+            return Ok(0);
+        }
+        self.leaf(hash_text(value))
+    }
+
+    /// Bytes equal a `Vec<u8>`, because each of the two reads the other.
+    fn serialize_bytes(self, value: &[u8]) -> Result<u64, Error> {
+        self.collect_seq(value)
+    }
+
+    fn serialize_none(self) -> Result<u64, Error> {
+        let hash = mix(NIL, self.somes);
+        self.leaf(hash)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
+        value.serialize(ValueHasher { somes: self.somes + 1, ..self })
+    }
+
+    fn serialize_unit(self) -> Result<u64, Error> {
+        self.serialize_none()
+    }
+
+    fn serialize_unit_struct(self, _: &str) -> Result<u64, Error> {
+        self.serialize_none()
+    }
+
+    fn serialize_unit_variant(self, _: &str, _: u32, variant: &str) -> Result<u64, Error> {
+        let hash = self.hasher.add_name(variant);
+        self.leaf(hash)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<u64, Error> {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        _: u32,
+        variant: &str,
+        value: &T,
+    ) -> Result<u64, Error> {
+        let (name, place) = self.hasher.enter_variant(self.place, variant);
+        let content = value.serialize(ValueHasher::new(self.hasher, place))?;
+        Ok(mix(name, content))
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<u64, Error> {
+        let mut parts = self.list(type_name::<I>());
+        for item in items {
+            parts.add_item(&item)?;
+        }
+        parts.finish()
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'h, 'a>, Error> {
+        Ok(self.parts(Shape::List))
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'h, 'a>, Error> {
+        Ok(self.parts(Shape::List))
+    }
+
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+        Ok(self.parts(Shape::List))
+    }
+
+    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+        Ok(self.variant_parts(variant, Shape::List))
+    }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, entries: I) -> Result<u64, Error> {
+        let mut parts = self.map(type_name::<I>());
+        for (key, value) in entries {
+            ser::SerializeMap::serialize_entry(&mut parts, &key, &value)?;
+        }
+        parts.finish()
+    }
+
+    /// A struct with `flatten` is a map without a length.
+    fn serialize_map(self, len: Option<usize>) -> Result<Parts<'h, 'a>, Error> {
+        Ok(if len.is_none() { self.parts(Shape::Struct) } else { self.map("") })
+    }
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+        Ok(self.parts(Shape::Struct))
+    }
+
+    fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+        Ok(self.variant_parts(variant, Shape::Struct))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    List,
+    Set,
+    Map { is_ordered: bool },
+    Struct,
+}
+
+/// The key whose value comes next.
+enum Key {
+    None,
+    Field(String),
+    Entry(u64),
+}
+
+/// Hashes the items of a list or a set, the entries of a map, or the fields of a struct.
+pub(super) struct Parts<'h, 'a> {
+    hasher: &'h mut Hasher<'a>,
+    place: Place,
+    shape: Shape,
+    /// The place that contains its items or fields. After a tag, it is that of the variant.
+    fields: Place,
+    /// The hash of the variant whose content it is, or 0.
+    variant: u64,
+    /// The number of its items or entries.
+    count: u64,
+    /// The sum of the hashes of its parts, each with its index, key or name.
+    sum: u64,
+    key: Key,
+}
+
+impl<'a> Parts<'_, 'a> {
+    fn add(&mut self, step: u64, hash: u64) {
+        self.sum = self.sum.wrapping_add(mix(step, hash));
+    }
+
+    /// Counts an item, and returns its index from 1, or 0 if the order does not matter.
+    fn next_index(&mut self) -> u64 {
+        self.count += 1;
+        let is_ordered = match self.shape {
+            Shape::List => true,
+            Shape::Set => false,
+            Shape::Map { is_ordered } => is_ordered,
+            Shape::Struct => self.hasher.is_exact,
+        };
+        if is_ordered { self.count } else { 0 }
+    }
+
+    fn begin_item(&mut self) -> (u64, Place) {
+        let index = self.next_index();
+        (index, self.fields.item(index))
+    }
+
+    fn add_item<T: Serialize + ?Sized>(&mut self, item: &T) -> Result<(), Error> {
+        let (index, place) = self.begin_item();
+        let hash = item.serialize(ValueHasher::new(self.hasher, place))?;
+        self.add(index, hash);
+        Ok(())
+    }
+
+    fn name_hasher(&mut self) -> ValueHasher<'_, 'a> {
+        ValueHasher { is_name: true, ..ValueHasher::new(self.hasher, self.place) }
+    }
+
+    fn add_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<(), Error> {
+        if is_name(type_name::<T>()) {
+            value.serialize(self.name_hasher())?;
+            self.add_tag();
+            return Ok(());
+        }
+        let (name, place) = self.hasher.enter_field(self.fields, name, false);
+        let hash = value.serialize(ValueHasher::new(self.hasher, place))?;
+        self.add(name, hash);
+        Ok(())
+    }
+
+    /// Adds the last name as the tag of an enum. The fields that follow are those of its variant.
+    fn add_tag(&mut self) {
+        let name = std::mem::take(&mut self.hasher.last_name);
+        let (variant, fields) = self.hasher.enter_variant(self.fields, &name);
+        self.fields = fields;
+        self.add(0, variant);
+    }
+
+    /// A field that is skipped equals a `None`, so `skip_serializing_if` can be added to an `Option`.
+    fn add_skipped(&mut self, name: &str) -> Result<(), Error> {
+        let (name, place) = self.hasher.enter_field(self.fields, name, true);
+        let hash = ValueHasher::new(self.hasher, place).serialize_none()?;
+        self.add(name, hash);
+        Ok(())
+    }
+
+    fn finish(self) -> Result<u64, Error> {
+        let Parts { hasher, place, shape, count, .. } = self;
+        let head = if matches!(shape, Shape::List | Shape::Set) { mix(LIST, count) } else { MAP };
+        hasher.add_leaf(place, head);
+        // Without this, an empty map would have no field that differs from those of a full one.
+        if matches!(shape, Shape::Map { .. }) || shape == Shape::Struct && count > 0 {
+            let keys = hasher.enter(place, MAP_KEYS);
+            hasher.add_leaf(keys, count);
+        }
+        Ok(mix(mix(self.variant, head), self.sum))
+    }
+}
+
+macro_rules! lists {
+    ($($trait:ident::$method:ident),*) => {$(
+        impl ser::$trait for Parts<'_, '_> {
+            type Ok = u64;
+            type Error = Error;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, item: &T) -> Result<(), Error> {
+                self.add_item(item)
+            }
+
+            fn end(self) -> Result<u64, Error> {
+                self.finish()
+            }
+        }
+    )*};
+}
+
+lists!(SerializeSeq::serialize_element, SerializeTuple::serialize_element);
+lists!(SerializeTupleStruct::serialize_field, SerializeTupleVariant::serialize_field);
+
+macro_rules! structs {
+    ($($trait:ident),*) => {$(
+        impl ser::$trait for Parts<'_, '_> {
+            type Ok = u64;
+            type Error = Error;
+
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
+                self.add_field(name, value)
+            }
+
+            fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
+                self.add_skipped(name)
+            }
+
+            fn end(self) -> Result<u64, Error> {
+                self.finish()
+            }
+        }
+    )*};
+}
+
+structs!(SerializeStruct, SerializeStructVariant);
+
+impl ser::SerializeMap for Parts<'_, '_> {
+    type Ok = u64;
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        if self.shape == Shape::Struct && is_name(type_name::<T>()) {
+            key.serialize(self.name_hasher())?;
+            self.key = Key::Field(std::mem::take(&mut self.hasher.last_name));
+            return Ok(());
+        }
+        let index = self.next_index();
+        let place = self.hasher.enter(self.place, MAP_KEYS).item(index);
+        let hash = key.serialize(ValueHasher::new(self.hasher, place))?;
+        self.key = Key::Entry(mix(index, hash));
+        Ok(())
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        match std::mem::replace(&mut self.key, Key::None) {
+            Key::Field(name) => self.add_field(&name, value),
+            Key::Entry(key) => {
+                let place = self.hasher.enter(self.place, MAP_VALUES).item(key);
+                let hash = value.serialize(ValueHasher::new(self.hasher, place))?;
+                self.add(key, hash);
+                Ok(())
+            }
+            Key::None => Err(ser::Error::custom("a map has a value without a key")),
+        }
+    }
+
+    fn end(self) -> Result<u64, Error> {
+        self.finish()
+    }
+}

@@ -1,0 +1,49 @@
+//! Deleting idempotency keys. Its SQL is in `sql/actors/key-deletes.sql`.
+
+use super::install::Addition;
+use super::statement::{Caller, get, malformed, numbered};
+use crate::proto::crdt::ChildKey;
+use crate::proto::store::Answer;
+use crate::proto::store::messages::Commit;
+use crate::proto::store::request_keys::{DeletedKeys, KeyChoice, KeyLink};
+use crate::proto::store::transactions::Result;
+use crate::runtime::store::columns::{self, ordered};
+
+/// The addition that deletes need, and the text of the refusal without it.
+pub(super) const NEEDED: (Addition, &str) =
+    (Addition::Backlogs, "to create the functions that delete idempotency keys");
+
+/// The arguments of `delete_keys_of_commits` that `write_rows` does not have.
+pub(super) struct Deletions<'a> {
+    /// The position of each commit that deletes keys, from 1.
+    pub(super) of: Vec<i64>,
+    pub(super) tags: Vec<Option<Vec<u8>>>,
+    pub(super) requests: Vec<Option<&'a [u8]>>,
+}
+
+impl<'a> Deletions<'a> {
+    pub(super) fn of(commits: &'a [Commit]) -> Self {
+        let (of, all) = numbered(commits, |commit| commit.exchange.changes.rows.as_ref()?.key_deletion.as_ref());
+        let mut deletions = Deletions { of, tags: Vec::new(), requests: Vec::new() };
+        for deletion in all {
+            let (tag, request) = match &deletion.own {
+                Some(KeyLink::Tag(tag)) => (Some(tag.to_be_bytes().to_vec()), None),
+                Some(KeyLink::Request(request)) => (None, Some(request.as_bytes())),
+                None => (None, None),
+            };
+            deletions.tags.push(tag);
+            deletions.requests.push(request);
+        }
+        deletions
+    }
+}
+
+pub(super) async fn delete(caller: &Caller<'_>, of: &ChildKey, choice: &KeyChoice) -> Result<Answer> {
+    let (keys, by): (Vec<&[u8]>, Option<i64>) = match choice {
+        KeyChoice::Named(keys) => (keys.iter().map(|key| &key.0[..]).collect(), None),
+        KeyChoice::ExpiringBy(time) => (Vec::new(), Some(ordered(*time))),
+    };
+    let row = caller.needing(NEEDED, caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys, &by])).await?;
+    let count = usize::try_from(get::<i64>(&row, 0)?).map_err(|_| malformed())?;
+    Ok(Answer::DeletedKeys(DeletedKeys { count, last_expiry: columns::time(get(&row, 1)?) }))
+}

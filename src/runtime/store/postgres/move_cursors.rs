@@ -1,0 +1,47 @@
+//! Where this process looks for the messages from outside of each scope. `sql/actors/moves-by-kind.sql` explains and advances a cursor.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use crate::runtime::store::ScopeName;
+use crate::runtime::sync::lock;
+
+/// Every message with a number up to `head` is in a backlog, or belongs to an open sender. The default knows nothing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MoveCursor {
+    pub(super) head: i64,
+    /// The transactions that were open, each with a number that all its messages are above.
+    pub(super) senders: Vec<String>,
+    pub(super) sender_floors: Vec<i64>,
+    /// The kinds that have a backlog, each with the number that it is above, and its last number.
+    pub(super) kinds: Vec<Vec<u8>>,
+    pub(super) floors: Vec<i64>,
+    pub(super) lasts: Vec<i64>,
+}
+
+impl MoveCursor {
+    /// Whether messages may wait behind the head, where a poll does not look.
+    pub(super) fn has_any_behind(&self) -> bool {
+        !self.senders.is_empty() || !self.kinds.is_empty()
+    }
+
+    /// Whether a move would never find the message with this number. A restore or a failover can bring such a one back.
+    pub(super) fn has_passed(&self, number: i64) -> bool {
+        let mut floors = self.sender_floors.iter().chain(&self.floors);
+        number <= self.head && floors.all(|floor| number <= *floor)
+    }
+}
+
+/// The cursors by cluster and scope. Any cursor that was once true stays true, so it does not matter which of two moves writes last.
+#[derive(Default)]
+pub(super) struct MoveCursors(Mutex<BTreeMap<(Box<str>, Box<str>), MoveCursor>>);
+
+impl MoveCursors {
+    pub(super) fn get(&self, name: &ScopeName) -> MoveCursor {
+        lock(&self.0).get(&(name.cluster.clone(), name.scope.clone())).cloned().unwrap_or_default()
+    }
+
+    pub(super) fn set(&self, name: &ScopeName, cursor: MoveCursor) {
+        lock(&self.0).insert((name.cluster.clone(), name.scope.clone()), cursor);
+    }
+}

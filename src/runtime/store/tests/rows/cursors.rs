@@ -1,0 +1,172 @@
+//! The cursors of moves in PostgreSQL, and what a node does without their addition to the schema.
+
+use std::sync::Arc;
+
+use crate::error::StoreError;
+use crate::proto::store::messages::{Polled, Scan, TIME_MAX};
+use crate::proto::store::outside::{MOVED_MAX, OutsideStatus};
+use crate::proto::store::request_keys::KeyChoice;
+use crate::proto::store::{Answer, Operation};
+use crate::runtime::codec::jsonb;
+use crate::runtime::store::Store;
+use crate::runtime::store::postgres::tests::{PRIMARY, admin};
+use crate::runtime::store::tests::messages::plans::{calling, reads};
+use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, service};
+use crate::runtime::store::tests::support::*;
+
+async fn poll(scope: &Scope) -> Polled {
+    let poll = Operation::Poll { count_max: 0, counts_overdue: true, reports_outside: true, scan: Scan::default() };
+    match scope.run(poll).await {
+        Ok(Answer::Polled(polled)) => polled,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Moves as a node does: while polls report messages. Returns how many it has moved.
+async fn follow_polls(scope: &Scope) -> usize {
+    let mut count = 0;
+    while poll(scope).await.outside == Some(OutsideStatus::Waiting) {
+        let moved = scope.move_outside().await.messages.len();
+        if moved == 0 {
+            break;
+        }
+        count += moved;
+    }
+    count
+}
+
+/// Goal: O2. Method: one sender commits, and one rolls back, after thousands of later messages have been moved.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_late_commit_is_found_far_behind_the_head() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    scope.accept().await;
+    let late =
+        holding(&place, &format!("SAVEPOINT inner_one; {}; RELEASE inner_one", place.backlog("late/a", 2))).await;
+    let aborted = holding(&place, &place.backlog("aborted/a", 1)).await;
+    for _ in 0..3 {
+        place.sql(&place.backlog("order/a", MOVED_MAX + 1)).await;
+        assert_eq!(follow_polls(&scope).await, MOVED_MAX + 1);
+    }
+    aborted.batch_execute("ROLLBACK").await.unwrap();
+    assert_eq!(follow_polls(&scope).await, 0);
+    late.batch_execute("COMMIT").await.unwrap();
+    assert_eq!((follow_polls(&scope).await, place.arrived(&scope, "late/a").await), (2, vec![1, 2]));
+    scope.move_outside().await;
+    assert_eq!(poll(&scope).await.outside, Some(OutsideStatus::Empty));
+}
+
+/// Goal: O2. Method: each sender numbers its messages, and commits after pauses of different lengths, while three nodes move.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs .ci/postgres"]
+async fn overlapping_senders_lose_nothing_and_keep_their_order() {
+    const SENT: usize = 150;
+    let place = Arc::new(Place::postgres(PRIMARY));
+    let nodes = [place.connect().await, place.connect().await, place.connect().await];
+    nodes[0].accept().await;
+    let mut senders = tokio::task::JoinSet::new();
+    for sender in 0..6 {
+        let place = place.clone();
+        senders.spawn(async move {
+            let client = admin().await;
+            for number in 0..SENT {
+                let insert = format!(
+                    "BEGIN; INSERT INTO @outside_messages (scope, target, name, body, digest, sent) \
+                     VALUES (1, 'kind{}/{sender}', '{number}', '', 0, 1); SELECT pg_sleep({} * 0.001); COMMIT",
+                    sender % 2,
+                    (number + sender) % 5,
+                );
+                client.batch_execute(&place.expand(&insert)).await.unwrap();
+            }
+        });
+    }
+    while !senders.is_empty() {
+        tokio::join!(nodes[0].move_outside(), nodes[1].move_outside(), nodes[2].move_outside());
+        if let Some(result) = senders.try_join_next() {
+            result.unwrap();
+        }
+    }
+    nodes[0].move_outside().await;
+    for sender in 0..6 {
+        assert_eq!(place.arrived(&nodes[0], &format!("kind{}/{sender}", sender % 2)).await, Vec::from_iter(0..SENT));
+    }
+}
+
+/// Method: a restore brings back a message that was moved, and then sets the sequence back too.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_message_that_a_restore_puts_behind_the_cursor_is_moved() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    scope.accept().await;
+    place.sql(&place.backlog("order/a", 10)).await;
+    assert_eq!(follow_polls(&scope).await, 10);
+    let restored = "INSERT INTO @outside_messages (scope, number, target, name, body, digest, sent) OVERRIDING SYSTEM VALUE \
+                    VALUES (1, 3, 'order/b', '1', '', 0, 1)";
+    place.sql(restored).await;
+    assert_eq!(follow_polls(&scope).await, 1);
+    place.sql(&format!("ALTER SEQUENCE @outside_messages_number_seq RESTART; {}", place.backlog("order/c", 2))).await;
+    assert_eq!(follow_polls(&scope).await, 2);
+}
+
+/// Method: an open snapshot keeps the rows of 20,000 moved messages in the index.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_move_and_a_poll_pass_no_dead_rows_behind_the_head() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    scope.accept().await;
+    let _dump = holding(&place, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT FROM @store").await;
+    place.sql(&format!("{}; DELETE FROM @outside_messages", place.backlog("order/a", 20_000))).await;
+    place.sql(&place.backlog("order/a", 5)).await;
+    let calls = [
+        ("claim_with_cursor", "2, 999, 0, 0, 0, '', '{}', false, 20000, 20000"),
+        ("move_by_kind", "1, 1000, 999999, 500000, 20000, '{}', '{}', '{}', '{}', '{}'"),
+        ("move_outside", "1, 1000, 999999"),
+    ];
+    let [polled, moved, from_start] = reads(&place, &admin().await, &calls.map(calling)).await[..] else { panic!() };
+    assert!(polled < 50 && moved < 400 && from_start > 20_000, "{polled}, {moved}, {from_start}");
+}
+
+/// Method: first the functions are missing, and then the rights on them. One store stays open throughout.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn without_addition_6_messages_are_moved_and_only_deletes_of_keys_fail() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1-addition-5").await;
+    let scope = Scope::connect(service(&place).await).await;
+    let delete = || scope.run(Operation::DeleteKeys { of: key("order/42"), choice: KeyChoice::ExpiringBy(TIME_MAX) });
+    let upgrade = Store::schema_sql(&place.schema()).unwrap();
+    let upgrade = format!("{upgrade}; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC");
+    scope.accept().await;
+    follow_polls(&scope).await;
+    for remedy in [&upgrade, GRANTS] {
+        place.sql(&place.sending(&[])).await;
+        assert_eq!(follow_polls(&scope).await, 1);
+        scope.sweep().await;
+        assert!(matches!(delete().await, Err(StoreError::Permission(_))));
+        administer(&place, remedy).await;
+    }
+    assert!(matches!(delete().await, Ok(Answer::DeletedKeys(_))));
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn the_rows_of_actors_are_vacuumed_early() {
+    let place = Place::postgres(PRIMARY);
+    place.connect().await;
+    let sql = "SELECT count(*) FROM pg_class WHERE oid = '@table_rows'::regclass \
+               AND 'autovacuum_vacuum_scale_factor=0.005' = ANY (reloptions)";
+    assert_eq!(place.number(sql).await, 1);
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn jsonb_is_printed_as_predicted() {
+    let client = admin().await;
+    for (json, printed) in jsonb::tests::SAMPLES {
+        let row = client.query_one("SELECT $1::text::jsonb::text", &[&json]).await.unwrap();
+        assert_eq!(row.get::<_, &str>(0), printed);
+    }
+}

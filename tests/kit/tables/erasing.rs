@@ -1,0 +1,174 @@
+//! Deleting idempotency keys, with their actor or one by one (O8).
+
+use haulout::testing::{Cluster, Test, seeds};
+use haulout::{BoxError, ChildId};
+
+use super::clerk::{Clerk, Step, note, notes, start, steps};
+use crate::{millis, secs};
+
+/// Returns the stored keys of a clerk, in order. A generated one is `*`.
+async fn stored_keys(cluster: &Cluster, clerk: char) -> Result<Vec<String>, BoxError> {
+    let mut keys = cluster.store().handle().messages("haulout", "s").keys(None).await?;
+    keys.retain(|key| key.to().to_string() == format!("clerk/{clerk}"));
+    let name = |key: &haulout::messages::StoredKey| {
+        if key.is_generated() { "*".into() } else { String::from_utf8_lossy(key.key()).into_owned() }
+    };
+    let mut names = Vec::from_iter(keys.iter().map(name));
+    names.sort();
+    Ok(names)
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Eraser {
+    Call,
+    Message,
+    Node,
+    Client,
+    Store,
+}
+
+#[test]
+fn a_delete_with_keys_leaves_only_those_that_guard_a_retry() {
+    for eraser in [Eraser::Call, Eraser::Message, Eraser::Node, Eraser::Client, Eraser::Store] {
+        seeds(1, async move |cluster| {
+            let clerk = start(&cluster, 2).await?;
+            let client = cluster.client("s").await?;
+            client.actor::<Clerk>('b').call(note(1)).key("call").await?;
+            clerk.call(note(1)).key("call").await?;
+            clerk.send(note(2)).key("handled").await?;
+            clerk.send(note(3)).await?;
+            let later = cluster.now() + secs(60);
+            clerk.send(note(4)).key("pending").at(later).await?;
+            cluster.advance(secs(1)).await;
+
+            let erase = || steps([Step::DeleteWithKeys]);
+            match eraser {
+                Eraser::Call => _ = clerk.call(erase()).key("erase").await?,
+                Eraser::Message => clerk.send(erase()).key("erase").await?,
+                Eraser::Node => cluster.nodes()[0].supervisor().delete_child_with_keys("clerk/a").await?,
+                Eraser::Client => client.delete_child_with_keys("clerk/a").await?,
+                Eraser::Store => {
+                    // The actor stops when it is idle.
+                    cluster.advance(secs(2)).await;
+                    let states = cluster.store().handle().saved_states("haulout", "s");
+                    assert!(states.delete_with_keys(&ChildId::new("clerk/a")?).await?);
+                    assert!(!states.delete_with_keys(&ChildId::new("clerk/unknown")?).await?);
+                }
+            }
+            cluster.advance(secs(1)).await;
+            let mut expected = vec!["*", "erase", "pending"];
+            expected.retain(|key| *key != "erase" || matches!(eraser, Eraser::Call | Eraser::Message));
+            assert_eq!(stored_keys(&cluster, 'a').await?, expected, "{eraser:?}");
+            assert_eq!(stored_keys(&cluster, 'b').await?, ["call"]);
+
+            // The next actor gets the same events, and late repeats of the other requests.
+            assert_eq!(clerk.call(note(1)).key("call").await?.0, [1]);
+            clerk.send(note(2)).key("handled").await?;
+            clerk.send(note(4)).key("pending").at(later).await?;
+            match eraser {
+                Eraser::Call => _ = clerk.call(erase()).key("erase").await?,
+                Eraser::Message => clerk.send(erase()).key("erase").await?,
+                Eraser::Node | Eraser::Client | Eraser::Store => {}
+            }
+            cluster.skip(secs(120)).await;
+            assert_eq!(notes(&cluster, 'a'), [1, 2, 4], "{eraser:?}");
+            Ok(())
+        });
+    }
+}
+
+/// Method: the calls wait behind one lookup, so the first answer for their key is from before the delete.
+#[test]
+fn a_call_that_is_queued_behind_the_delete_finds_its_key_gone() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.call(note(1)).key("old").await?;
+        cluster.store().slow(millis(100));
+        let requests = [
+            (steps([Step::Sleep(50)]), "first"),
+            (note(2), "new"),
+            (steps([Step::DeleteWithKeys]), "erase"),
+            (note(3), "old"),
+            (note(4), "new"),
+        ];
+        let mut calls = Vec::new();
+        for (request, key) in requests {
+            calls.push(tokio::spawn(clerk.call(request).key(key).into_future()));
+            cluster.advance(millis(5)).await;
+        }
+        for call in calls {
+            call.await??;
+        }
+        assert_eq!(notes(&cluster, 'a'), [3, 4]);
+        assert_eq!(stored_keys(&cluster, 'a').await?, ["erase", "new", "old"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_handler_that_fails_deletes_no_key() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        clerk.call(note(1)).key("k").await?;
+        clerk.call(steps([Step::DeleteWithKeys, Step::Fail])).await.unwrap_err();
+        assert_eq!(clerk.call(note(1)).key("k").await?.0, [1]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_freed_key_lets_the_corrected_message_through() {
+    seeds(1, async |cluster| {
+        let clerk = start(&cluster, 1).await?;
+        let messages = cluster.store().handle().messages("haulout", "s");
+        clerk.send(steps([Step::Fail])).key("event").await?;
+        clerk.send(note(1)).key("other").await?;
+        cluster.advance(secs(1)).await;
+        messages.delete(messages.page(None, None).await?.iter().map(|message| message.id())).await?;
+        for count in [1, 0] {
+            assert_eq!(messages.delete_keys(&ChildId::new("clerk/a")?, &["event", "unknown"]).await?, count);
+        }
+        clerk.send(note(2)).key("event").await?;
+        clerk.send(note(1)).key("other").await?;
+        cluster.advance(secs(1)).await;
+        assert_eq!(notes(&cluster, 'a'), [1, 2]);
+        Ok(())
+    });
+}
+
+/// Method: each round uses the same keys, and ends with an erasing call. Every call is repeated until its outcome is known.
+async fn erasures_under_chaos(cluster: Cluster) -> Result<(), BoxError> {
+    let clerk = start(&cluster, 3).await?;
+    let call = async |step: Step, key: String| {
+        for _ in 0..100 {
+            match clerk.call(steps([step.clone()])).key(&key).await {
+                Ok((notes, _)) => return notes,
+                Err(error) => assert!(!error.is_key_conflict(), "clerk/a: {step:?}"),
+            }
+            cluster.advance(millis(100)).await;
+        }
+        panic!("clerk/a never answers {step:?}")
+    };
+    let rounds = async {
+        for round in 0..15 {
+            call(Step::Note(round), "first".into()).await;
+            assert_eq!(call(Step::Note(round), "second".into()).await, [round, round], "clerk/a");
+            call(Step::DeleteWithKeys, format!("erase {round}")).await;
+            cluster.advance(millis(cluster.random(0..1_500))).await;
+        }
+    };
+    tokio::join!(cluster.chaos(secs(15)), rounds);
+    assert_eq!(stored_keys(&cluster, 'a').await?, ["erase 14"]);
+    Ok(())
+}
+
+#[test]
+fn erasing_is_exact_under_chaos() {
+    Test::new().run(0..3, erasures_under_chaos);
+}
+
+#[test]
+#[ignore = "slow"]
+fn erasing_is_exact_for_many_seeds() {
+    Test::new().run(3..300, erasures_under_chaos);
+}
