@@ -80,7 +80,12 @@ pub(crate) enum Command {
     /// Removes a child for good, and keeps its saved state
     Terminate { id: String },
     /// Removes a child together with its saved state
-    Delete { id: String },
+    Delete {
+        id: String,
+        /// Also deletes the idempotency keys of that actor, except for those that guard a retry
+        #[arg(long)]
+        with_keys: bool,
+    },
     /// Restarts a child without changing its spec
     Restart { id: String },
     /// Sends a child a request and prints the reply
@@ -108,6 +113,9 @@ pub(crate) enum Command {
     Tasks(Tasks),
     /// Lists the rows in the tables of actors, by actor, table and key
     Rows(Rows),
+    /// Lists or deletes the idempotency keys of actors
+    #[command(subcommand)]
+    Keys(Keys),
     /// Prints the store's schema, or exports or imports its contents
     #[command(subcommand)]
     Store(Store),
@@ -300,6 +308,37 @@ pub(crate) enum State {
     /// Deletes it with its rows, alarms and tasks. A run that has loaded it restarts when it next saves
     Delete {
         id: String,
+        /// Also deletes the idempotency keys of that actor, except for those that guard a retry
+        #[arg(long)]
+        with_keys: bool,
+        #[command(flatten)]
+        database: Database,
+    },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum Keys {
+    /// Lists them by actor
+    List {
+        /// Those of this actor
+        #[arg(long, value_name = "ID")]
+        child: Option<String>,
+        /// At most this many
+        #[arg(long, default_value = "100")]
+        limit: std::num::NonZeroUsize,
+        #[command(flatten)]
+        database: Database,
+    },
+    /// Frees keys of an actor: the next request with one is handled as new, even if it is a repeat
+    Delete {
+        /// The id of the actor, KIND/KEY
+        id: String,
+        /// The keys, of calls or of messages
+        #[arg(value_name = "KEY", required = true, allow_negative_numbers = true)]
+        keys: Vec<String>,
+        /// The keys are given in hexadecimal
+        #[arg(long)]
+        hex_keys: bool,
         #[command(flatten)]
         database: Database,
     },
@@ -398,7 +437,7 @@ pub(crate) enum Messages {
         #[command(flatten)]
         database: Database,
     },
-    /// Deletes them for good. What their senders have saved stays
+    /// Deletes them for good. What their senders have saved stays, and so do their idempotency keys
     #[command(group = clap::ArgGroup::new("which").args(["ids", "child", "request"]).required(true).multiple(true))]
     Delete {
         /// Their ids, as `list` shows them

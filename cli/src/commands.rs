@@ -29,7 +29,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Plan(plan) => members::plan(context, plan).await,
         Command::Start(start) => changes::start(context, start).await,
         Command::Terminate { id } => changes::terminate(context, context.id(&id)?).await,
-        Command::Delete { id } => changes::delete(context, context.id(&id)?).await,
+        Command::Delete { id, with_keys } => changes::delete(context, context.id(&id)?, with_keys).await,
         Command::Restart { id } => changes::restart(context, context.id(&id)?).await,
         Command::Call(call) => changes::call(context, call).await,
         Command::Drain { node, timeout } => members::drain(context, &node, timeout).await,
@@ -40,6 +40,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Messages(command) => store::messages::run(context, command).await,
         Command::Tasks(options) => store::tasks::run(context, options).await,
         Command::Rows(options) => store::rows::run(context, options).await,
+        Command::Keys(command) => store::keys::run(context, command).await,
         Command::Store(command) => store::store(context, command).await,
         Command::Console(console) => console::serve(context, console).await,
         Command::Completions { shell } => {

@@ -28,6 +28,17 @@ tests:
           - exp_labels: { job: j, scope: s, severity: warning }
             exp_annotations: { summary: "3 durable messages of s are overdue. See `haulout messages list --overdue`." }
       - { alertname: HauloutMessagesOverdue, eval_time: 21m, exp_alerts: [] }
+  # A steady flow always has young messages that wait to be moved.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_unmoved_max_seconds{job="j",scope="s",node="a"}', values: 1x9 60+60x9 }
+    alert_rule_test:
+      - { alertname: HauloutMessagesUnmoved, eval_time: 9m, exp_alerts: [] }
+      - alertname: HauloutMessagesUnmoved
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, severity: warning }
+            exp_annotations: { summary: "Messages from outside to s have waited 420 s to be moved. See `haulout status`." }
   # Trouble that passes within two minutes raises no alert, and neither does one rejoin.
   - interval: 1m
     input_series:

@@ -88,6 +88,7 @@ fn lost_member(LostMember { info, at, has_crashed, .. }: &LostMember) -> Value {
 
 pub fn status(status: &ScopeStatus) -> Value {
     let overdue = status.overdue_messages();
+    let unmoved = status.unmoved_messages();
     json!({
         "scope": status.scope,
         "answered_by": status.node,
@@ -98,6 +99,8 @@ pub fn status(status: &ScopeStatus) -> Value {
         "kinds": status.kinds.iter().map(|(kind, it)| json!({"kind": kind, "children": counts(it)})).collect::<Value>(),
         "messages_overdue": overdue.map_or(0, |it| it.count),
         "overdue_seconds_max": overdue.map(|it| it.oldest.as_secs_f64()),
+        "messages_unmoved": unmoved.map_or(0, |it| it.count),
+        "unmoved_seconds_max": unmoved.map(|it| it.oldest.as_secs_f64()),
     })
 }
 

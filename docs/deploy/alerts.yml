@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "{{ $value }} durable messages of {{ $labels.scope }} are overdue. See `haulout messages list --overdue`."
 
+      - alert: HauloutMessagesUnmoved
+        expr: max by (job, scope) (haulout_scope_unmoved_max_seconds) > 30
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages from outside to {{ $labels.scope }} have waited {{ $value }} s to be moved. See `haulout status`."
+
       - alert: HauloutStateLost
         expr: sum by (job) (increase(haulout_states_lost_total[10m])) > 0
         labels: { severity: warning }

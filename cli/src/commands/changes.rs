@@ -94,8 +94,18 @@ pub(super) async fn terminate(context: &Context, id: ChildId) -> Result {
     report(context, &id, "terminated", "is terminated")
 }
 
-pub(super) async fn delete(context: &Context, id: ChildId) -> Result {
-    context.client().await?.delete_child(&id).await?;
+pub(super) async fn delete(context: &Context, id: ChildId, with_keys: bool) -> Result {
+    let client = context.client().await?;
+    if with_keys {
+        client.delete_child_with_keys(&id).await?;
+        return report(
+            context,
+            &id,
+            "deleted",
+            "and its saved state are gone, and so are its keys that guard no retry",
+        );
+    }
+    client.delete_child(&id).await?;
     report(context, &id, "deleted", "and its saved state are gone")
 }
 

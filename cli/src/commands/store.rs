@@ -1,7 +1,8 @@
-//! The commands that use the database and no node: `state`, `messages`, `tasks`, `rows` and `store`.
+//! The commands that use the database and no node: `state`, `messages`, `tasks`, `rows`, `keys` and `store`.
 
 mod export;
 mod import;
+pub(super) mod keys;
 pub(super) mod messages;
 mod row_lines;
 pub(super) mod rows;
@@ -11,6 +12,7 @@ pub(super) mod tasks;
 use std::path::Path;
 
 use base64ct::{Base64, Encoding};
+use haulout::messages::PendingMessages;
 use haulout::proto::store::state_header;
 use haulout::{SavedStates, Store, StoreBuilder};
 use haulout_console::json::{Lenient, id_json, id_text};
@@ -86,6 +88,13 @@ async fn states(context: &Context, database: Database) -> Result<SavedStates> {
     Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
+async fn pending_messages(context: &Context, database: Database) -> Result<PendingMessages> {
+    let cluster = context.config()?.cluster;
+    let store = connect(context, database).await?;
+    let scope = only(scopes(context, &store, &cluster).await?)?;
+    Ok(store.messages(&cluster, &scope))
+}
+
 pub(super) async fn state(context: &Context, command: State) -> Result {
     let (out, none) = (&context.out, || Failure::new(Exit::NotFound, "this child has no saved state"));
     match command {
@@ -117,14 +126,20 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
                 }
             }
         }
-        State::Delete { id, database } => {
+        State::Delete { id, with_keys, database } => {
             let id = context.id(&id)?;
-            states(context, database).await?.delete(id.as_bytes()).await?.then_some(()).ok_or_else(none)?;
-            let (in_json, id) = (id_json(&id), id_text(&id));
+            let states = states(context, database).await?;
+            let existed =
+                if with_keys { states.delete_with_keys(&id).await? } else { states.delete(id.as_bytes()).await? };
+            if !existed {
+                return Err(none());
+            }
+            let keys = if with_keys { ", and with its keys that guard no retry" } else { "" };
             out.either(
-                &json!({"id": in_json, "result": "deleted"}),
+                &json!({"id": id_json(&id), "result": "deleted"}),
                 format_args!(
-                    "The saved state of {id} is deleted, with any rows, alarms and tasks. A run that has loaded it goes on, and is restarted when it next saves."
+                    "The saved state of {} is deleted, with any rows, alarms and tasks{keys}. A run that has loaded it goes on, and is restarted when it next saves.",
+                    id_text(&id)
                 ),
             )?;
         }

@@ -11,6 +11,7 @@ mod exports;
 mod guide;
 mod handlers;
 mod interruptions;
+mod keys;
 mod lines;
 mod messages;
 mod monitoring;

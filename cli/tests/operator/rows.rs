@@ -45,7 +45,7 @@ impl Handle<Write> for Diary {
     }
 }
 
-async fn await_notes(cluster: &Cluster, expected: &str) {
+pub(crate) async fn await_notes(cluster: &Cluster, expected: &str) {
     let line = r#"haulout call --json --actor diary/ann write '{"text": "", "times": 0}'"#;
     until("the notes are there", async || has(&cluster.run(line).await.text, expected)).await;
 }

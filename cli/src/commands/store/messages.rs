@@ -15,19 +15,17 @@ use serde_json::json;
 use self::outside::Outside;
 use self::summary::Summary;
 use super::import::journal::is_mark;
-use super::{connect, scopes};
+use super::pending_messages;
 use crate::arguments::{Database, MessageFilter, Messages};
-use crate::context::{Context, only};
+use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, abridged, clock, row, span};
 
 /// A list that is cut ends with a summary of this many messages at most, so that it stays quick in a large store.
 const SUMMARIZED_MAX: usize = 20_000;
 
-async fn open(context: &Context, database: Database) -> Result<PendingMessages> {
-    let (cluster, store) = (context.config()?.cluster, connect(context, database).await?);
-    Ok(store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?))
-}
+const KEYS_STAY: &str = "Idempotency keys stay, so a corrected message with the same key is dropped until you free that with \
+                         `haulout keys delete ID KEY`.";
 
 /// Reads messages by due time, with one page in memory.
 pub(super) struct Cursor {
@@ -49,7 +47,7 @@ impl Cursor {
 
     async fn open(context: &Context, filter: MessageFilter, database: Database) -> Result<Self> {
         let to = filter.child.map(|id| context.id(&id)).transpose()?;
-        let messages = open(context, database).await?;
+        let messages = pending_messages(context, database).await?;
         Ok(Cursor {
             to,
             request: filter.request,
@@ -148,7 +146,7 @@ async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bo
     }
     let (noun, left_out) = (if count == 1 { "message" } else { "messages" }, selected.saturating_sub(count));
     let mut text = match deletes {
-        true => format!("Deleted {count} {noun}. Saved states are unchanged."),
+        true => format!("Deleted {count} {noun}. Saved states are unchanged. {KEYS_STAY}"),
         false => format!("{count} {noun} will be tried again now."),
     };
     if left_out > 0 {

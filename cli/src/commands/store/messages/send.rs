@@ -3,7 +3,7 @@
 use haulout::messages::{OutsideMessage, SendError};
 use serde_json::json;
 
-use super::{lacks_tables, open};
+use super::{lacks_tables, pending_messages};
 use crate::arguments::{Body, SendMessage};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
@@ -25,7 +25,7 @@ pub(super) async fn run(
         message = message.with_key(key).map_err(Failure::usage)?;
     }
     let message = at.into_iter().fold(message, OutsideMessage::at);
-    open(context, database).await?.send(message).await.map_err(|error| match error {
+    pending_messages(context, database).await?.send(message).await.map_err(|error| match error {
         SendError::InDoubt(_) if key.is_some() => {
             Failure::new(Exit::Unanswered, format_args!("{error}. Repeat the command"))
         }
