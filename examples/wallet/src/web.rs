@@ -37,6 +37,7 @@ async fn transfer(bank: Bank, Path((name, key)): Path<(String, String)>, Json(bo
 fn reply(result: Result<u64, CallError>) -> Reply {
     result.map(Json).map_err(|error| match error.handler_error() {
         Some(why) => (StatusCode::CONFLICT, why.to_string()),
+        None if error.is_key_conflict() => (StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
         None if error.is_temporary() => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
         None => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     })
