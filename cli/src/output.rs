@@ -1,4 +1,5 @@
-//! Everything that is printed passes through here. It escapes control characters, keeps text within 80 columns, and cuts nothing off silently.
+//! Everything that is printed passes through here. It escapes control characters, keeps text within 80 columns, and cuts nothing off
+//! silently.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};

@@ -99,8 +99,8 @@ pub fn status(status: &ScopeStatus) -> Value {
         "kinds": status.kinds.iter().map(|(kind, it)| json!({"kind": kind, "children": counts(it)})).collect::<Value>(),
         "messages_overdue": overdue.map_or(0, |it| it.count),
         "overdue_seconds_max": overdue.map(|it| it.oldest.as_secs_f64()),
-        "messages_unmoved": unmoved.map_or(0, |it| it.count),
-        "unmoved_seconds_max": unmoved.map(|it| it.oldest.as_secs_f64()),
+        "messages_unmoved": unmoved.map_or(0, |unmoved| unmoved.count),
+        "unmoved_seconds_max": unmoved.map(|unmoved| unmoved.oldest.as_secs_f64()),
     })
 }
 

@@ -92,8 +92,8 @@ impl<A: Actor> ActorRef<A> {
         self.child.call(request).with_all_metadata(&self.metadata)
     }
 
-    /// Sends the actor a durable message from outside, of up to 64 KiB and 127 levels. It is in the store when this returns `Ok`, and then changes the
-    /// actor's state exactly once. It does not wait for the handler, whose reply is dropped.
+    /// Sends the actor a durable message from outside, of up to 64 KiB and 127 levels. It is in the store when this returns `Ok`, and then
+    /// changes the actor's state exactly once. It does not wait for the handler, whose reply is dropped.
     ///
     /// The scope must have [opted in](crate::ScopeBuilder::outside_messages). haulout tries until the [time](SendToActor::within) is up,
     /// which never doubles the message. Give it a [key](SendToActor::key) if you may send it again yourself. Messages that are sent one

@@ -14,7 +14,8 @@ use crate::{BoxError, ChildContext, ChildSpec, Request};
 /// The context of a handler.
 ///
 /// Its rows, messages, alarms, tasks, published items and its delete take effect when its state is committed, and not at all if it fails. It
-/// also fails if a message is invalid, exceeds 64 KiB or has more than 127 levels, or if it has more than 10,000 messages, alarms and cancellations or 16 MiB of them.
+/// also fails if a message is invalid, exceeds 64 KiB or has more than 127 levels, or if it has more than 10,000 messages, alarms and
+/// cancellations or 16 MiB of them.
 ///
 /// # Example
 /// ```

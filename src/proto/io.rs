@@ -107,8 +107,8 @@ pub enum ChildEvent {
     Save(Option<Bytes>),
     /// Like `Save`, with what the run's [`Mailbox`](super::store::mailbox::Mailbox) adds. [`Output::Committed`] follows instead.
     Commit(Option<Bytes>, Arc<Exchange>),
-    /// The run reads its tables or recorded calls, in one statement. [`Output::Found`] follows with this number, unless the run ends first. A run that has
-    /// loaded may have any number of reads, beside its save.
+    /// The run reads its tables or recorded calls, in one statement. [`Output::Found`] follows with this number, unless the run ends first.
+    /// A run that has loaded may have any number of reads, beside its save.
     Read(u64, Vec<Query>),
     /// The run has an idle timeout.
     MayIdle,

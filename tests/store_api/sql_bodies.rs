@@ -49,7 +49,7 @@ impl Handle<Take> for Inbox {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn each_request_arrives_equal_and_only_harmed_ones_get_another_form() {
-    let url = std::env::var("HAULOUT_TEST_POSTGRES").expect("it is run by .ci/postgres");
+    let url = std::env::var_os("HAULOUT_TEST_POSTGRES").expect("it is run by .ci/postgres").into_string().unwrap();
     let schema = format!("bodies_{}", std::process::id());
     let store = Store::connect(format!("{url}?schema={schema}")).await.unwrap();
     let node = Node::builder(config()).start().await.unwrap();

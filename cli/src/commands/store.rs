@@ -84,7 +84,8 @@ async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<S
 }
 
 async fn states(context: &Context, database: Database) -> Result<SavedStates> {
-    let (cluster, store) = (context.config()?.cluster, connect(context, database).await?);
+    let cluster = context.config()?.cluster;
+    let store = connect(context, database).await?;
     Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
 }
 
@@ -159,7 +160,8 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             Ok(Exit::Fine)
         }
         arguments::Store::Export { without_messages, database } => {
-            let (cluster, store) = (context.config()?.cluster, existing(context, database)?.connect_snapshot().await?);
+            let cluster = context.config()?.cluster;
+            let store = existing(context, database)?.connect_snapshot().await?;
             let scopes = scopes(context, &store, &cluster).await?;
             export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
         }

@@ -61,6 +61,8 @@ use crate::status::reasons::{StartReason, StateStatus, StopReason};
 /// ```
 ///
 /// [old-encodings]: crate#further-reading
+/// [call-keys]: crate::manual::actors
+/// [older-keys]: crate::manual::upgrading
 ///
 #[doc = include_str!("../../../docs/arguments.md")]
 #[diagnostic::on_unimplemented(

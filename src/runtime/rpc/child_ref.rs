@@ -292,9 +292,9 @@ impl<R> CallChild<R> {
     /// queued calls share, and a commit even if that changes nothing.
     ///
     /// # Errors
-    /// [`Undelivered::Refused`] if the key was [used for another request](CallError::is_key_conflict), if the reply exceeds 64 KiB, or if the child is not an actor or
-    /// runs on haulout 0.1.3 or earlier. Once an attempt has been [in doubt](CallError::InDoubt), only a reply ends that: a later refusal
-    /// is reported as in doubt too. Make the call again with the same key.
+    /// [`Undelivered::Refused`] if the key was [used for another request](CallError::is_key_conflict), if the reply exceeds 64 KiB, or if
+    /// the child is not an actor or runs on haulout 0.1.3 or earlier. Once an attempt has been [in doubt](CallError::InDoubt), only a reply
+    /// ends that: a later refusal is reported as in doubt too. Make the call again with the same key.
     ///
     /// # Example
     /// ```no_run

@@ -14,7 +14,8 @@ use crate::output::{row, span};
 
 pub(in crate::commands) async fn run(context: &Context, Tasks { child, failing, limit, database }: Tasks) -> Result {
     let (out, child) = (&context.out, child.map(|id| context.id(&id)).transpose()?);
-    let (cluster, store) = (context.config()?.cluster, connect(context, database).await?);
+    let cluster = context.config()?.cluster;
+    let store = connect(context, database).await?;
     let mut tasks =
         store.messages(&cluster, &only(scopes(context, &store, &cluster).await?)?).tasks(child.as_ref()).await?;
     tasks.retain(|task| !failing || task.error.is_some());

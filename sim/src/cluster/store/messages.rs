@@ -67,7 +67,8 @@ impl Cluster {
         }
         let (waiting, whole) = (self.waiting_outside(), self.accounts_with_right_rows(operation));
         let (before, answer, after) = (self.read_accounts(operation), execute(self), self.read_accounts(operation));
-        let (left, still_whole) = (self.waiting_outside(), self.accounts_with_right_rows(operation));
+        let left = self.waiting_outside();
+        let still_whole = self.accounts_with_right_rows(operation);
         let moved = waiting.iter().filter(|(number, _)| !left.contains_key(number));
         let transaction = Transaction {
             moved: moved.map(|(_, index)| *index).collect(),

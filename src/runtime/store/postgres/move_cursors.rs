@@ -34,14 +34,14 @@ impl MoveCursor {
 
 /// The cursors by cluster and scope. Any cursor that was once true stays true, so it does not matter which of two moves writes last.
 #[derive(Default)]
-pub(super) struct MoveCursors(Mutex<BTreeMap<(Box<str>, Box<str>), MoveCursor>>);
+pub(super) struct MoveCursors(Mutex<BTreeMap<[Box<str>; 2], MoveCursor>>);
 
 impl MoveCursors {
     pub(super) fn get(&self, name: &ScopeName) -> MoveCursor {
-        lock(&self.0).get(&(name.cluster.clone(), name.scope.clone())).cloned().unwrap_or_default()
+        lock(&self.0).get(&[name.cluster.clone(), name.scope.clone()]).cloned().unwrap_or_default()
     }
 
     pub(super) fn set(&self, name: &ScopeName, cursor: MoveCursor) {
-        lock(&self.0).insert((name.cluster.clone(), name.scope.clone()), cursor);
+        lock(&self.0).insert([name.cluster.clone(), name.scope.clone()], cursor);
     }
 }
