@@ -88,10 +88,10 @@ impl KeyedCall {
                 Ok(record) => return Ok(Some((received, NewCall { key, record }))),
                 Err(panic) => Err(panic),
             },
-            Ok(Ok(Some(first))) => {
-                let reply = guarded(|| request.reply_from(&first));
-                reply.ok().flatten().ok_or_else(|| KEY_CONFLICT.to_owned())
-            }
+            Ok(Ok(Some(first))) => match guarded(|| request.reply_from(&first)) {
+                Ok(Some(reply)) => Ok(reply),
+                _ => Err(why_not_repeated(&request)),
+            },
             Ok(Err(error)) => Err(format!("{OWN_REFUSAL}cannot look up its key: {error}")),
             Err(error) => {
                 // The caller sends it again.
@@ -101,6 +101,18 @@ impl KeyedCall {
         };
         commits.push(Write::Keep, answer_without_handler(received, reply));
         Ok(None)
+    }
+}
+
+/// Returns the refusal of a request whose key is recorded, and which is not known to be a repeat.
+fn why_not_repeated(request: &KeyedRequest) -> String {
+    match guarded(|| request.check()).flatten() {
+        Ok(()) => KEY_CONFLICT.to_owned(),
+        // It may be a repeat from a newer version of the service.
+        Err(why) => format!(
+            "{OWN_REFUSAL}a request with this key was processed, and this node can't read this one to compare them: repeat it with the \
+             same key when the nodes can ({why})"
+        ),
     }
 }
 

@@ -77,6 +77,9 @@ fn a_repeat_gets_the_first_reply_after_its_request_has_gained_a_field() {
         assert_eq!([pay_old(1, 5).await?, pay_new(1, 5).await?], [5, 5]);
         assert_eq!([pay_new(2, 5).await?, pay_old(2, 5).await?], [10, 10]);
         assert!(pay_new(1, 6).await.unwrap_err().is_key_conflict());
+        let wallet = client.actor::<new::Wallet>('a');
+        let unreadable = wallet.child().call_raw_with_key("pay", vec![0x80], "1", secs(5)).await.unwrap_err();
+        assert!(!unreadable.is_key_conflict() && unreadable.to_string().contains("with the same key"), "{unreadable}");
         Ok(())
     });
 }

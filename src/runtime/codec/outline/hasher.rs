@@ -1,16 +1,13 @@
-//! Collects the hashes of a value: one for the whole, and one for each field.
+//! Collects the hashes of a value: one for the whole, and a tree with one for each field.
 //!
 //! A field has one hash for all items of the lists and maps around it, so the number of fields depends on the type and not on the size of
 //! the value. These hashes are stored, so they never change.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::serializer::ValueHasher;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-
-/// Added to the path of a field that the sender has left out, so that its default is not compared with a value that was sent.
-const DEFAULTED: u64 = 1;
+use crate::proto::base::ordered::OrdMap;
 
 /// Combines two hashes. The order of the two matters. The last three lines are the finalizer of SplitMix64.
 pub(super) fn mix(first: u64, second: u64) -> u64 {
@@ -41,85 +38,112 @@ impl Place {
     }
 }
 
+/// What leads to a field from the one that contains it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Step {
+    /// It is the request itself, whose name has this hash.
+    Request(u32),
+    /// It is a field of a struct.
+    Name(String),
+    /// It is the content of the variant whose name has this hash. The name is not stored, because it is a part of the request's value.
+    Variant(u32),
+    ListItems,
+    SetItems,
+    MapKeys,
+    MapValues,
+}
+
 /// The values at one path.
-#[derive(Default)]
-struct Field {
-    /// The hash of the names that lead to it.
-    path: u64,
-    /// The index of the field that contains it.
-    parent: usize,
-    /// Its name, if it is a field of a struct.
-    name: Option<String>,
-    /// The sum of the hashes of its values, each with its position.
-    hash: u64,
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Field {
+    /// The index of the field that contains it, which is lower than its own.
+    pub(super) parent: usize,
+    pub(super) step: Step,
+    /// The sum of the hashes of its values, each with its position. It does not cover the fields that it contains.
+    pub(super) hash: u32,
+    /// Whether the sender has left it out, so that it has its default.
+    pub(super) is_defaulted: bool,
+    /// Whether `skip_serializing_if` has left out any of its values.
+    pub(super) has_skips: bool,
+    /// Whether each of its values is skipped, or is an empty string, list or map.
+    pub(super) is_empty: bool,
+    /// The hash of the steps that lead to it.
+    #[serde(skip)]
+    pub(super) path: u64,
+    #[serde(skip)]
+    pub(super) variant: Option<Variant>,
+}
+
+#[derive(Clone)]
+pub(super) struct Variant {
+    pub(super) name: String,
+    /// Whether its name is the value of a tag, beside its fields.
+    pub(super) is_tagged: bool,
+}
+
+impl Field {
+    fn new(parent: usize, step: Step, path: u64) -> Field {
+        Field { parent, step, hash: 0, is_defaulted: false, has_skips: false, is_empty: true, path, variant: None }
+    }
+
+    pub(super) fn name(&self) -> Option<&str> {
+        if let Step::Name(name) = &self.step { Some(name) } else { None }
+    }
+}
+
+/// Returns the indexes of the fields that each field contains.
+pub(super) fn children_of(fields: &[Field]) -> Vec<Vec<usize>> {
+    let mut children = vec![Vec::new(); fields.len()];
+    for (index, field) in fields.iter().enumerate() {
+        if field.parent < index {
+            children[field.parent].push(index);
+        }
+    }
+    children
 }
 
 /// The hashes of a value.
 pub(super) struct Hashed {
+    /// Unlike the hashes of the fields, this shows which values belong to the same item of a set.
     pub(super) whole: u64,
-    /// The names of its fields and variants.
-    pub(super) names: OrdSet<String>,
     /// The first is the value itself.
-    fields: Vec<Field>,
+    pub(super) fields: Vec<Field>,
 }
 
 impl Hashed {
-    /// Returns the hash of each field by its path, both shortened for the store.
-    pub(super) fn fields(&self) -> OrdMap<u32, u32> {
-        self.fields.iter().map(|field| (field.path as u32, field.hash as u32)).collect()
-    }
-
-    /// Returns the hash of all paths.
-    pub(super) fn layout(&self) -> u64 {
-        self.fields.iter().fold(0, |sum, field| sum.wrapping_add(field.path))
+    pub(super) fn field_at(&self, path: u64) -> Option<&Field> {
+        self.fields.iter().find(|field| field.path == path)
     }
 
     /// Returns the hash of the names of the outermost struct's fields.
     pub(super) fn outer_names(&self) -> u64 {
-        let outer = self.fields.iter().filter(|field| field.parent == 0 && field.name.is_some());
-        outer.fold(0, |sum, field| sum.wrapping_add(field.path))
-    }
-
-    /// Returns the names of the fields that `known` lacks, in the structs that it has.
-    pub(super) fn names_added_to(&self, known: &OrdMap<u32, u32>) -> impl Iterator<Item = &str> {
-        let is_known = |field: &Field| known.contains_key(&(field.path as u32));
-        let added = self.fields.iter().filter(move |field| !is_known(field) && is_known(&self.fields[field.parent]));
-        added.filter_map(|field| field.name.as_deref())
+        let outer = self.fields.iter().filter(|field| field.parent == 0).filter_map(Field::name);
+        outer.fold(0, |sum, name| sum.wrapping_add(hash_text(name)))
     }
 }
 
 /// Hashes one value. By default, values count as equal across the changes of a type that serde can read, such as `u32` to `f64`.
-pub(crate) struct Hasher<'a> {
+pub(crate) struct Hasher {
     /// Whether the kind of a number counts, and the order of every map that is not a `HashMap`.
     pub(super) is_exact: bool,
     /// The last name that was serialized as a string.
     pub(super) last_name: String,
-    /// The hashes of the strings in the bytes that the value was read from.
-    sent: Option<&'a OrdSet<u64>>,
-    aliases: &'a [(String, String)],
     /// The index of each field, by its path.
     indexes: OrdMap<u64, usize>,
     hashed: Hashed,
 }
 
-impl Default for Hasher<'_> {
-    fn default() -> Self {
-        let hashed = Hashed { whole: 0, names: OrdSet::new(), fields: vec![Field::default()] };
-        Hasher { is_exact: false, last_name: String::new(), sent: None, aliases: &[], indexes: OrdMap::new(), hashed }
+impl Hasher {
+    /// Returns the hasher for the request with this name.
+    pub(super) fn new(request: &str) -> Self {
+        let whole = hash_text(request);
+        let fields = vec![Field::new(0, Step::Request(whole as u32), 0)];
+        Hasher { is_exact: false, last_name: String::new(), indexes: OrdMap::new(), hashed: Hashed { whole, fields } }
     }
-}
 
-impl<'a> Hasher<'a> {
     #[cfg(feature = "json")]
     pub(super) fn exact() -> Self {
-        Hasher { is_exact: true, ..Hasher::default() }
-    }
-
-    /// Returns the hasher for the request with this name.
-    pub(super) fn of_request(name: &str, sent: &'a OrdSet<u64>, aliases: &'a [(String, String)]) -> Self {
-        let mut hasher = Hasher { sent: Some(sent), aliases, ..Hasher::default() };
-        hasher.hashed.whole = hasher.add_leaf(Place::default(), hash_text(name));
-        hasher
+        Hasher { is_exact: true, ..Hasher::new("") }
     }
 
     pub(super) fn add<T: Serialize>(&mut self, value: &T) -> Result<(), String> {
@@ -132,56 +156,57 @@ impl<'a> Hasher<'a> {
         self.hashed
     }
 
-    /// Adds a hash to the field of a place, and returns it.
-    pub(super) fn add_leaf(&mut self, place: Place, hash: u64) -> u64 {
+    /// Adds the hash of a value to the field of a place.
+    pub(super) fn add_leaf(&mut self, place: Place, hash: u64, is_empty: bool) {
         let field = &mut self.hashed.fields[place.field];
-        field.hash = field.hash.wrapping_add(mix(place.position, hash));
-        hash
+        field.hash = field.hash.wrapping_add(mix(place.position, hash) as u32);
+        field.is_empty &= is_empty;
     }
 
-    /// Returns the place of a part that has a hash of its own. `step` tells it from the other parts of the same value.
-    pub(super) fn enter(&mut self, place: Place, step: u64) -> Place {
+    /// Adds a value that the type leaves out, and which has this hash.
+    pub(super) fn add_skipped(&mut self, place: Place, hash: u64) {
+        self.add_leaf(place, hash, true);
+        self.hashed.fields[place.field].has_skips = true;
+    }
+
+    /// Returns the place of the items, the keys or the values of a collection.
+    pub(super) fn enter(&mut self, place: Place, step: Step) -> Place {
+        let number = match step {
+            Step::ListItems => 1,
+            Step::SetItems => 2,
+            Step::MapKeys => 3,
+            _ => 4,
+        };
+        self.enter_with(place, number, || step)
+    }
+
+    /// Returns the hash of a struct's field name, and the place of that field.
+    pub(super) fn enter_field(&mut self, place: Place, name: &str) -> (u64, Place) {
+        let hash = hash_text(name);
+        (hash, self.enter_with(place, hash, || Step::Name(name.to_owned())))
+    }
+
+    /// Adds a variant. Returns the hash of its name, and the place of its content.
+    ///
+    /// The name counts for the enum like a string, so that a string equals a variant without content. The variant's own field shows its
+    /// positions without the name, so that it can be renamed.
+    pub(super) fn enter_variant(&mut self, place: Place, name: &str, is_tagged: bool) -> (u64, Place) {
+        let hash = hash_text(name);
+        self.add_leaf(place, hash, false);
+        let content = self.enter_with(place, !hash, || Step::Variant(hash as u32));
+        self.add_leaf(content, 0, false);
+        self.hashed.fields[content.field].variant.get_or_insert_with(|| Variant { name: name.to_owned(), is_tagged });
+        (hash, content)
+    }
+
+    /// `number` tells a step from the others of the same field.
+    fn enter_with(&mut self, place: Place, number: u64, step: impl FnOnce() -> Step) -> Place {
         let fields = &mut self.hashed.fields;
-        let path = mix(fields[place.field].path, step);
-        let index = self.indexes.entry(path).or_insert(fields.len());
-        if *index == fields.len() {
-            fields.push(Field { path, parent: place.field, ..Field::default() });
+        let path = mix(fields[place.field].path, number);
+        let index = *self.indexes.entry(path).or_insert(fields.len());
+        if index == fields.len() {
+            fields.push(Field::new(place.field, step(), path));
         }
-        Place { field: *index, ..place }
-    }
-
-    /// Returns the hash of a struct's field name, and the place of that field. `is_skipped` says that the type leaves it out.
-    pub(super) fn enter_field(&mut self, place: Place, name: &str, is_skipped: bool) -> (u64, Place) {
-        let hash = self.add_name(name);
-        let is_sent = self.sent.is_none_or(|sent| sent.contains(&hash) || sent.contains(&hash_text(name)));
-        let step = if is_sent || is_skipped { hash } else { mix(hash, DEFAULTED) };
-        let inner = self.enter(place, step);
-        let name = self.alias_of(name);
-        self.hashed.fields[inner.field].name.get_or_insert_with(|| name.to_owned());
-        (hash, inner)
-    }
-
-    /// Adds the name of a variant. Returns its hash, and the place of its content.
-    pub(super) fn enter_variant(&mut self, place: Place, name: &str) -> (u64, Place) {
-        let hash = self.add_name(name);
-        self.add_leaf(place, hash);
-        (hash, self.enter(place, hash))
-    }
-
-    /// Notes the name of a field or a variant, and returns its hash.
-    pub(super) fn add_name(&mut self, name: &str) -> u64 {
-        let name = self.alias_of(name);
-        if !self.hashed.names.contains(name) {
-            self.hashed.names.insert(name.to_owned());
-        }
-        hash_text(name)
-    }
-
-    fn alias_of<'n>(&self, name: &'n str) -> &'n str
-    where
-        'a: 'n,
-    {
-        let alias = self.aliases.iter().find(|(new, _)| new == name);
-        alias.map_or(name, |(_, old)| old)
+        Place { field: index, ..place }
     }
 }

@@ -7,7 +7,7 @@ use std::any::type_name;
 use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 
-use super::hasher::{Hasher, Place, hash_text, mix};
+use super::hasher::{Hasher, Place, Step, hash_text, mix};
 
 // What a value is, so that values of different kinds have different hashes.
 const NIL: u64 = 1;
@@ -16,13 +16,8 @@ const INTEGER: u64 = 3;
 const FLOAT: u64 = 4;
 const LIST: u64 = 5;
 const MAP: u64 = 6;
-// The parts that have a hash of their own. So a list that has become a set, or a map that has become a struct, is not compared.
-const SET_ITEMS: u64 = 7;
-const MAP_KEYS: u64 = 8;
-const MAP_VALUES: u64 = 9;
-const LIST_ITEMS: u64 = 10;
 
-/// Whether a type is a bare `str`. No value that can be deserialized has one, so it is a name that serde passes for `tag` or `flatten`.
+/// Whether a type is a bare `str`. No derived field has one, so it is a name that serde passes for `tag` or `flatten`.
 fn is_name(type_name_of_value: &str) -> bool {
     type_name_of_value == type_name::<str>()
 }
@@ -37,8 +32,8 @@ fn is_set(name: &str) -> bool {
 }
 
 /// Hashes one part of a value.
-pub(super) struct ValueHasher<'h, 'a> {
-    hasher: &'h mut Hasher<'a>,
+pub(super) struct ValueHasher<'h> {
+    hasher: &'h mut Hasher,
     place: Place,
     /// How many `Some` are directly around it. They count only for a nil, so that `T` equals `Option<T>`.
     somes: u64,
@@ -46,35 +41,36 @@ pub(super) struct ValueHasher<'h, 'a> {
     is_name: bool,
 }
 
-impl<'h, 'a> ValueHasher<'h, 'a> {
-    pub(super) fn new(hasher: &'h mut Hasher<'a>, place: Place) -> Self {
+impl<'h> ValueHasher<'h> {
+    pub(super) fn new(hasher: &'h mut Hasher, place: Place) -> Self {
         ValueHasher { hasher, place, somes: 0, is_name: false }
     }
 
     fn leaf(self, hash: u64) -> Result<u64, Error> {
-        Ok(self.hasher.add_leaf(self.place, hash))
+        self.hasher.add_leaf(self.place, hash, false);
+        Ok(hash)
     }
 
-    fn parts(self, shape: Shape) -> Parts<'h, 'a> {
-        let ValueHasher { hasher, place, .. } = self;
+    fn parts(self, shape: Shape) -> Parts<'h> {
+        let ValueHasher { hasher, place, somes, .. } = self;
         let fields = match shape {
-            Shape::List => hasher.enter(place, LIST_ITEMS),
-            Shape::Set => hasher.enter(place, SET_ITEMS),
+            Shape::List => hasher.enter(place, Step::ListItems),
+            Shape::Set => hasher.enter(place, Step::SetItems),
             Shape::Map { .. } | Shape::Struct => place,
         };
-        Parts { hasher, place, shape, fields, variant: 0, count: 0, sum: 0, key: Key::None }
+        Parts { hasher, place, shape, is_in_some: somes > 0, fields, variant: 0, count: 0, sum: 0, key: Key::None }
     }
 
-    fn variant_parts(self, name: &str, shape: Shape) -> Parts<'h, 'a> {
-        let (variant, place) = self.hasher.enter_variant(self.place, name);
+    fn variant_parts(self, name: &str, shape: Shape) -> Parts<'h> {
+        let (variant, place) = self.hasher.enter_variant(self.place, name, false);
         Parts { variant, ..ValueHasher::new(self.hasher, place).parts(shape) }
     }
 
-    fn list(self, collection_type: &str) -> Parts<'h, 'a> {
+    fn list(self, collection_type: &str) -> Parts<'h> {
         self.parts(if is_set(collection_type) { Shape::Set } else { Shape::List })
     }
 
-    fn map(self, collection_type: &str) -> Parts<'h, 'a> {
+    fn map(self, collection_type: &str) -> Parts<'h> {
         let is_ordered = self.hasher.is_exact && !is_type(collection_type, "HashMap");
         self.parts(Shape::Map { is_ordered })
     }
@@ -88,16 +84,16 @@ macro_rules! integers {
     )*};
 }
 
-impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
+impl<'h> Serializer for ValueHasher<'h> {
     type Ok = u64;
     type Error = Error;
-    type SerializeSeq = Parts<'h, 'a>;
-    type SerializeTuple = Parts<'h, 'a>;
-    type SerializeTupleStruct = Parts<'h, 'a>;
-    type SerializeTupleVariant = Parts<'h, 'a>;
-    type SerializeMap = Parts<'h, 'a>;
-    type SerializeStruct = Parts<'h, 'a>;
-    type SerializeStructVariant = Parts<'h, 'a>;
+    type SerializeSeq = Parts<'h>;
+    type SerializeTuple = Parts<'h>;
+    type SerializeTupleStruct = Parts<'h>;
+    type SerializeTupleVariant = Parts<'h>;
+    type SerializeMap = Parts<'h>;
+    type SerializeStruct = Parts<'h>;
+    type SerializeStructVariant = Parts<'h>;
 
     integers!(serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64));
     integers!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64));
@@ -143,7 +139,9 @@ impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
             value.clone_into(&mut self.hasher.last_name);
             return Ok(0);
         }
-        self.leaf(hash_text(value))
+        let hash = hash_text(value);
+        self.hasher.add_leaf(self.place, hash, value.is_empty() && self.somes == 0);
+        Ok(hash)
     }
 
     /// Bytes equal a `Vec<u8>`, because each of the two reads the other.
@@ -169,8 +167,8 @@ impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
     }
 
     fn serialize_unit_variant(self, _: &str, _: u32, variant: &str) -> Result<u64, Error> {
-        let hash = self.hasher.add_name(variant);
-        self.leaf(hash)
+        let (name, _) = self.hasher.enter_variant(self.place, variant, false);
+        Ok(name)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<u64, Error> {
@@ -184,7 +182,7 @@ impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
         variant: &str,
         value: &T,
     ) -> Result<u64, Error> {
-        let (name, place) = self.hasher.enter_variant(self.place, variant);
+        let (name, place) = self.hasher.enter_variant(self.place, variant, false);
         let content = value.serialize(ValueHasher::new(self.hasher, place))?;
         Ok(mix(name, content))
     }
@@ -197,19 +195,19 @@ impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
         parts.finish()
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'h>, Error> {
         Ok(self.parts(Shape::List))
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'h>, Error> {
         Ok(self.parts(Shape::List))
     }
 
-    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Parts<'h>, Error> {
         Ok(self.parts(Shape::List))
     }
 
-    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h>, Error> {
         Ok(self.variant_parts(variant, Shape::List))
     }
 
@@ -222,15 +220,15 @@ impl<'h, 'a> Serializer for ValueHasher<'h, 'a> {
     }
 
     /// A struct with `flatten` is a map without a length.
-    fn serialize_map(self, len: Option<usize>) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_map(self, len: Option<usize>) -> Result<Parts<'h>, Error> {
         Ok(if len.is_none() { self.parts(Shape::Struct) } else { self.map("") })
     }
 
-    fn serialize_struct(self, _: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Parts<'h>, Error> {
         Ok(self.parts(Shape::Struct))
     }
 
-    fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h, 'a>, Error> {
+    fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h>, Error> {
         Ok(self.variant_parts(variant, Shape::Struct))
     }
 }
@@ -251,10 +249,11 @@ enum Key {
 }
 
 /// Hashes the items of a list or a set, the entries of a map, or the fields of a struct.
-pub(super) struct Parts<'h, 'a> {
-    hasher: &'h mut Hasher<'a>,
+pub(super) struct Parts<'h> {
+    hasher: &'h mut Hasher,
     place: Place,
     shape: Shape,
+    is_in_some: bool,
     /// The place that contains its items or fields. After a tag, it is that of the variant.
     fields: Place,
     /// The hash of the variant whose content it is, or 0.
@@ -266,7 +265,7 @@ pub(super) struct Parts<'h, 'a> {
     key: Key,
 }
 
-impl<'a> Parts<'_, 'a> {
+impl Parts<'_> {
     fn add(&mut self, step: u64, hash: u64) {
         self.sum = self.sum.wrapping_add(mix(step, hash));
     }
@@ -295,7 +294,7 @@ impl<'a> Parts<'_, 'a> {
         Ok(())
     }
 
-    fn name_hasher(&mut self) -> ValueHasher<'_, 'a> {
+    fn name_hasher(&mut self) -> ValueHasher<'_> {
         ValueHasher { is_name: true, ..ValueHasher::new(self.hasher, self.place) }
     }
 
@@ -305,7 +304,7 @@ impl<'a> Parts<'_, 'a> {
             self.add_tag();
             return Ok(());
         }
-        let (name, place) = self.hasher.enter_field(self.fields, name, false);
+        let (name, place) = self.hasher.enter_field(self.fields, name);
         let hash = value.serialize(ValueHasher::new(self.hasher, place))?;
         self.add(name, hash);
         Ok(())
@@ -314,27 +313,27 @@ impl<'a> Parts<'_, 'a> {
     /// Adds the last name as the tag of an enum. The fields that follow are those of its variant.
     fn add_tag(&mut self) {
         let name = std::mem::take(&mut self.hasher.last_name);
-        let (variant, fields) = self.hasher.enter_variant(self.fields, &name);
+        let (variant, fields) = self.hasher.enter_variant(self.fields, &name, true);
         self.fields = fields;
         self.add(0, variant);
     }
 
     /// A field that is skipped equals a `None`, so `skip_serializing_if` can be added to an `Option`.
-    fn add_skipped(&mut self, name: &str) -> Result<(), Error> {
-        let (name, place) = self.hasher.enter_field(self.fields, name, true);
-        let hash = ValueHasher::new(self.hasher, place).serialize_none()?;
+    fn add_skipped(&mut self, name: &str) {
+        let (name, place) = self.hasher.enter_field(self.fields, name);
+        let hash = mix(NIL, 0);
+        self.hasher.add_skipped(place, hash);
         self.add(name, hash);
-        Ok(())
     }
 
     fn finish(self) -> Result<u64, Error> {
         let Parts { hasher, place, shape, count, .. } = self;
         let head = if matches!(shape, Shape::List | Shape::Set) { mix(LIST, count) } else { MAP };
-        hasher.add_leaf(place, head);
+        hasher.add_leaf(place, head, count == 0 && shape != Shape::Struct && !self.is_in_some);
         // Without this, an empty map would have no field that differs from those of a full one.
         if matches!(shape, Shape::Map { .. }) || shape == Shape::Struct && count > 0 {
-            let keys = hasher.enter(place, MAP_KEYS);
-            hasher.add_leaf(keys, count);
+            let keys = hasher.enter(place, Step::MapKeys);
+            hasher.add_leaf(keys, count, false);
         }
         Ok(mix(mix(self.variant, head), self.sum))
     }
@@ -342,7 +341,7 @@ impl<'a> Parts<'_, 'a> {
 
 macro_rules! lists {
     ($($trait:ident::$method:ident),*) => {$(
-        impl ser::$trait for Parts<'_, '_> {
+        impl ser::$trait for Parts<'_> {
             type Ok = u64;
             type Error = Error;
 
@@ -362,7 +361,7 @@ lists!(SerializeTupleStruct::serialize_field, SerializeTupleVariant::serialize_f
 
 macro_rules! structs {
     ($($trait:ident),*) => {$(
-        impl ser::$trait for Parts<'_, '_> {
+        impl ser::$trait for Parts<'_> {
             type Ok = u64;
             type Error = Error;
 
@@ -371,7 +370,8 @@ macro_rules! structs {
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
-                self.add_skipped(name)
+                self.add_skipped(name);
+                Ok(())
             }
 
             fn end(self) -> Result<u64, Error> {
@@ -383,7 +383,7 @@ macro_rules! structs {
 
 structs!(SerializeStruct, SerializeStructVariant);
 
-impl ser::SerializeMap for Parts<'_, '_> {
+impl ser::SerializeMap for Parts<'_> {
     type Ok = u64;
     type Error = Error;
 
@@ -394,7 +394,7 @@ impl ser::SerializeMap for Parts<'_, '_> {
             return Ok(());
         }
         let index = self.next_index();
-        let place = self.hasher.enter(self.place, MAP_KEYS).item(index);
+        let place = self.hasher.enter(self.place, Step::MapKeys).item(index);
         let hash = key.serialize(ValueHasher::new(self.hasher, place))?;
         self.key = Key::Entry(mix(index, hash));
         Ok(())
@@ -404,7 +404,7 @@ impl ser::SerializeMap for Parts<'_, '_> {
         match std::mem::replace(&mut self.key, Key::None) {
             Key::Field(name) => self.add_field(&name, value),
             Key::Entry(key) => {
-                let place = self.hasher.enter(self.place, MAP_VALUES).item(key);
+                let place = self.hasher.enter(self.place, Step::MapValues).item(key);
                 let hash = value.serialize(ValueHasher::new(self.hasher, place))?;
                 self.add(key, hash);
                 Ok(())

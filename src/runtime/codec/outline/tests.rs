@@ -37,7 +37,7 @@ where
     let other: New = serde_json::from_value(other).unwrap();
     let mut arrivals = vec![arriving::<Old>(&old), arriving::<New>(&old), arriving::<New>(&new)];
     let on_old_node = arriving::<Old>(&new);
-    let is_reversible = on_old_node.value_of(&on_old_node.body).is_some();
+    let is_reversible = Reader::new(&on_old_node).is_some();
     if is_reversible {
         arrivals.push(on_old_node);
     }
@@ -113,6 +113,118 @@ fn a_repeat_survives_renamed_fields_and_variants() {
 }
 
 #[test]
+fn renamed_fields_are_found_by_their_place() {
+    types! {
+        struct Item { id: u8 }
+        struct Old { id: u8, item: Item, unit: String, limit: Option<u8> }
+        struct New { #[serde(alias = "id")] account: u8, item: Item, unit: String, #[serde(alias = "limit")] max: Option<u8> }
+    }
+    let old = |id, limit: Option<u8>| json!({"id": id, "item": {"id": 7}, "unit": "id", "limit": limit});
+    let new = |id, limit: Option<u8>| json!({"account": id, "item": {"id": 7}, "unit": "id", "max": limit});
+    assert_survives::<Old, New>(old(1, Some(5)), new(1, Some(5)), new(2, Some(5)));
+    assert_survives::<Old, New>(old(1, Some(5)), new(1, Some(5)), new(1, None));
+    assert_survives::<Old, New>(old(1, None), new(1, None), new(1, Some(5)));
+    let from_old_caller = arriving::<New>(&old(1, None));
+    assert!(!replays(&from_old_caller, &arriving::<New>(&new(2, None))));
+    assert!(!replays(&from_old_caller, &arriving::<New>(&new(1, Some(5)))));
+}
+
+#[test]
+fn a_repeat_survives_many_renames_and_their_rollback() {
+    macro_rules! both {
+        ($($old:ident $text:literal $new:ident),*) => {
+            types! {
+                struct Old { $($old: u8,)* inner: Vec<OldInner> }
+                #[serde(deny_unknown_fields)]
+                struct New { $(#[serde(alias = $text)] $new: u8,)* #[serde(alias = "inner")] lines: Vec<NewInner> }
+                struct OldInner { count: u8 }
+                struct NewInner { #[serde(alias = "count")] number: u8 }
+            }
+            let old = Old { $($old: $text.as_bytes()[0],)* inner: vec![OldInner { count: 1 }] };
+            let new = |number| New { $($new: $text.as_bytes()[0],)* lines: vec![NewInner { number }] };
+            let [first, second, other] = [json!(old), json!(new(1)), json!(new(2))];
+            assert_survives::<Old, New>(first, second, other);
+            assert!(replays(&arriving::<New>(&new(1)), &arriving::<Old>(&old)));
+            assert!(!replays(&arriving::<New>(&new(2)), &arriving::<Old>(&old)));
+        };
+    }
+    both!(a "a" a2, b "b" b2, c "c" c2, d "d" d2, e "e" e2, f "f" f2, g "g" g2, h "h" h2, i "i" i2, j "j" j2);
+}
+
+#[test]
+fn a_repeat_survives_changes_beside_flatten_tags_and_skips() {
+    types! {
+        struct OldLine { count: u8 }
+        struct NewLine { count: u8, #[serde(default)] note: String }
+        struct Order<L> { note: String, line: L }
+        struct OldFlat { #[serde(default)] gone: u8, #[serde(flatten)] line: OldLine }
+        struct NewFlat { #[serde(flatten)] line: NewLine }
+        #[serde(tag = "type")]
+        enum Tagged<L> { One(L) }
+        #[serde(untagged)]
+        enum Untagged<L> { One(L), Other(u8) }
+        struct Full { #[serde(default)] tags: Vec<u8> }
+        struct Sparse { #[serde(default, skip_serializing_if = "Vec::is_empty")] tags: Vec<u8> }
+    }
+    let line = |count| json!({"type": "One", "count": count, "note": "new", "gone": 3});
+    let order = |count| json!({"note": "old", "line": line(count)});
+    assert_survives::<Order<OldLine>, Order<NewLine>>(order(1), order(1), order(2));
+    assert_survives::<OldFlat, NewFlat>(line(1), line(1), line(2));
+    assert_survives::<Tagged<OldLine>, Tagged<NewLine>>(line(1), line(1), line(2));
+    let untagged = arriving::<Untagged<OldLine>>(&line(1));
+    assert!(replays(&untagged, &arriving::<Untagged<NewLine>>(&line(1))));
+    assert!(!replays(&untagged, &arriving::<Untagged<NewLine>>(&line(2))));
+    assert_survives::<Full, Sparse>(json!({}), json!({}), json!({"tags": [1]}));
+}
+
+/// Goal: the fields of these types depend on their values, which must not look like a change of the type.
+#[test]
+fn other_fields_of_the_same_type_are_another_request() {
+    types! {
+        #[serde(untagged)]
+        enum Refund { Partial { order: u8, cents: u8 }, Full { order: u8 } }
+        #[serde(untagged)]
+        enum Party { Bank { iban: u8 }, Card { card: u8 } }
+        struct Transfer { from: Party, to: Party }
+        struct Options { #[serde(skip_serializing_if = "Option::is_none")] dry: Option<bool> }
+        struct Flat { #[serde(skip_serializing_if = "Option::is_none")] cents: Option<u8>, #[serde(flatten)] options: Options }
+    }
+    fn assert_differ<R: Serialize + DeserializeOwned>(one: Value, other: Value) {
+        let [one, other] = [one, other].map(|value| arriving::<R>(&value));
+        assert!(!replays(&one, &other) && !replays(&other, &one), "{:?}", one.body);
+    }
+    assert_differ::<Refund>(json!({"order": 1}), json!({"order": 1, "cents": 0}));
+    let [bank, card] = ["iban", "card"].map(|name| json!({name: 1}));
+    assert_differ::<Transfer>(json!({"from": bank, "to": card}), json!({"from": card, "to": bank}));
+    assert_differ::<Vec<Party>>(json!([bank, card]), json!([card, bank]));
+    assert_differ::<Flat>(json!({"cents": 5}), json!({}));
+    assert_differ::<Flat>(json!({"dry": true}), json!({}));
+    assert_differ::<Options>(json!({"dry": false}), json!({}));
+}
+
+#[test]
+fn a_string_that_is_serialized_by_hand_is_compared_and_not_stored() {
+    #[derive(Deserialize)]
+    struct Invite {
+        email: String,
+    }
+
+    impl Serialize for Invite {
+        fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            use serde::ser::SerializeStruct;
+            let mut fields = to.serialize_struct("Invite", 1)?;
+            fields.serialize_field("email", self.email.as_str())?;
+            fields.end()
+        }
+    }
+
+    let invite = |email: &str| Invite { email: email.into() };
+    assert!(!is_repeat(invite("ann@example.com"), invite("bob@example.com")));
+    let stored = arriving::<Invite>(&invite("ann@example.com")).record().with_reply(REPLY).reply;
+    assert!(!String::from_utf8_lossy(&stored).contains("ann@"));
+}
+
+#[test]
 fn a_repeat_survives_a_wider_type() {
     assert_survives::<u16, u64>(json!(5), json!(5), json!(6));
     assert_survives::<u16, Option<u16>>(json!(5), json!(5), json!(null));
@@ -121,6 +233,10 @@ fn a_repeat_survives_a_wider_type() {
     assert_survives::<char, String>(json!("a"), json!("a"), json!("b"));
     assert_survives::<Vec<u8>, Bytes>(json!([1, 2]), json!([1, 2]), json!([2, 1]));
     assert_survives::<(u8, u8), Vec<u8>>(json!([1, 2]), json!([1, 2]), json!([2, 1]));
+    types! {
+        enum Speed { Fast, Slow }
+    }
+    assert_survives::<String, Speed>(json!("Fast"), json!("Fast"), json!("Slow"));
     assert!(is_repeat(vec![2, 1], BTreeSet::from([1, 2])));
     assert!(is_repeat(HashMap::from([(1, 2), (3, 4)]), BTreeMap::from([(1, 2), (3, 4)])));
 }
@@ -153,6 +269,10 @@ fn equal_maps_and_sets_replay_in_any_order() {
     assert!(is_repeat((set(), map()), (set(), map())));
     assert!(is_repeat(Bag(set()), Bag(set())));
     assert!(!is_repeat(Bag(set()), Bag(HashSet::from_iter(1..31))));
+    types! {
+        struct Transfer { path: (u8, u8), bag: Bag }
+    }
+    assert!(!is_repeat(Transfer { path: (1, 2), bag: Bag(set()) }, Transfer { path: (2, 1), bag: Bag(set()) }));
 }
 
 #[test]
@@ -220,10 +340,10 @@ fn an_outline_is_small_has_no_values_and_never_changes() {
     let lines = (0..10_000).map(|line| (line as u8, if line % 2 == 0 { Kind::Card(0.5) } else { Kind::Cash }));
     let extra = [("ann@example.com".to_owned(), None)].into();
     let pay = Pay { secret: "hunter2".into(), lines: lines.collect(), tags: [1, 2].into(), extra };
-    let stored = arriving::<Pay>(&pay).record().outline;
+    let stored = arriving::<Pay>(&pay).record().with_reply(REPLY).reply;
     let text = String::from_utf8_lossy(&stored);
-    assert!(stored.len() < 200 && !text.contains("hunter2") && !text.contains("ann@"), "{text}");
-    assert_eq!(twox_hash::XxHash3_64::oneshot(&stored), 17_748_403_146_246_767_095);
+    assert!(stored.len() < 250 && ["hunter2", "ann@", "Cash"].iter().all(|value| !text.contains(value)), "{text}");
+    assert_eq!(twox_hash::XxHash3_64::oneshot(&stored), 9_519_411_652_422_540_934);
 }
 
 #[test]
