@@ -82,7 +82,7 @@ pub(crate) enum Command {
     /// Removes a child together with its saved state
     Delete {
         id: String,
-        /// Also deletes the idempotency keys of that actor, except for those that guard a retry
+        /// Also deletes the idempotency keys of that actor, except for those of pending messages
         #[arg(long)]
         with_keys: bool,
     },
@@ -308,7 +308,7 @@ pub(crate) enum State {
     /// Deletes it with its rows, alarms and tasks. A run that has loaded it restarts when it next saves
     Delete {
         id: String,
-        /// Also deletes the idempotency keys of that actor, except for those that guard a retry
+        /// Also deletes the idempotency keys of that actor, except for those of pending messages
         #[arg(long)]
         with_keys: bool,
         #[command(flatten)]

@@ -163,6 +163,8 @@ pub enum Command {
         scope: ScopeId,
         /// The child.
         id: ChildId,
+        /// O8: whether its idempotency keys go with the state.
+        with_keys: bool,
     },
     /// Make the children of a set match this list exactly.
     Apply {

@@ -26,7 +26,7 @@ use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
 use messages::{Commit, Committed, Edit, Listed, MessageId, Polled, Scan};
 use outside::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
-use request_keys::{DeletedKeys, KeyChoice, KeyRow, RequestKey};
+use request_keys::{KeyRow, RequestKey};
 use rows::{Found, ListedRow, RowPosition, RowRead, Swept};
 
 /// The largest saved state, in bytes.
@@ -138,6 +138,8 @@ pub enum Operation {
         floor: u64,
         /// The children, each with its token as far as it is known, or else 0.
         slots: Vec<(ChildKey, u64)>,
+        /// O8: whether their keys go too, except for those that guard a retry.
+        with_keys: bool,
     },
     /// Reads the saved state of one child, for an operator. It supersedes no run.
     Get(ChildKey),
@@ -199,7 +201,7 @@ pub enum Operation {
         /// The actor.
         of: ChildKey,
         /// Which keys.
-        choice: KeyChoice,
+        keys: Vec<RequestKey>,
     },
     /// O1: opts in to messages from outside, for these kinds.
     Accept(Arc<[AcceptedKind]>),
@@ -297,7 +299,7 @@ pub enum Answer {
         /// An empty list is the last page.
         messages: Vec<Listed>,
     },
-    /// To `EditMessages` and `PutKeys`.
+    /// To `EditMessages`, `PutKeys` and `DeleteKeys`.
     Edited(usize),
     /// To `ListIds`. An empty list is the last page, as in the answers to the other listings.
     Ids(Vec<ChildKey>),
@@ -309,8 +311,6 @@ pub enum Answer {
     Rows(Vec<ListedRow>),
     /// To `ListKeys`.
     Keys(Vec<KeyRow>),
-    /// To `DeleteKeys`.
-    DeletedKeys(DeletedKeys),
     /// To `Send`.
     Sent {
         /// The store's time.

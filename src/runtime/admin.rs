@@ -10,7 +10,6 @@ mod description;
 mod handle;
 mod handlers;
 mod history;
-pub(super) mod key_deletes;
 mod outside;
 mod requests;
 mod stored;

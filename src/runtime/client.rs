@@ -7,10 +7,11 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::admin::{Admin, key_deletes};
+use super::admin::Admin;
 use super::api::supervisor::Started;
 use super::rpc::{
-    Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, Gateway, List, Request, unexpected,
+    Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, DeleteWithKeys, Gateway, List,
+    Request, unexpected,
 };
 use crate::config::Config;
 use crate::config::key::Key;
@@ -229,7 +230,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] if nothing was changed, for example because the connected node runs haulout 0.1.4 or earlier. After any
-    /// other [`ClientError`] the state or the keys may still be there, so call this again. Errors are returned within 60 s.
+    /// other [`ClientError`] the state and the keys may still be there, so call this again. Errors are returned within 20 s.
     ///
     /// # Example
     /// ```no_run
@@ -242,8 +243,10 @@ impl Client {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from)?;
-        key_deletes::on_client(&self.gateway, self.access().scope, &id, self.delete_child::<&ChildId>(&id)).await
+        let id = id.try_into().map_err(SpecError::from);
+        tokio::task::coop::consume_budget().await;
+        let delete = Delete { id: id?, by: self.operator.clone() };
+        self.gateway.ask(DeleteWithKeys(delete), 4 * CALL_TIMEOUT).await.map(drop)
     }
 
     /// Lists all children of the scope as known to the connected node, sorted by id. Costs one round trip per 512 children.

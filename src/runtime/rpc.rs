@@ -30,7 +30,7 @@ pub(super) mod wrappers;
 pub use call_each::{CallEach, Replies};
 pub(super) use child_ref::{Access, CALL_TIMEOUT};
 pub use child_ref::{CallChild, ChildRef, SendToChild};
-pub(super) use client_requests::{Change, ChangeBy, Changed, Delete, List};
+pub(super) use client_requests::{Change, ChangeBy, Changed, Delete, DeleteWithKeys, List};
 pub(super) use connection_task::Upgrade;
 pub(super) use dispatcher::{Dispatcher, PendingReply};
 pub(super) use gateway::{Gateway, Outage};

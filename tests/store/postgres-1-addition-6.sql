@@ -548,7 +548,7 @@ BEGIN
   INSERT INTO "dumped_schema".scopes (cluster, name) VALUES (_cluster, _name) ON CONFLICT DO NOTHING;
   RETURN (SELECT id FROM "dumped_schema".scopes WHERE cluster = _cluster AND name = _name);
 END $$;
-CREATE FUNCTION dumped_schema.delete_keys(_store bigint, _version integer, _cluster bytea, _name bytea, _target bytea, _keys bytea[], _by bigint, OUT _count bigint, OUT _last_expiry bigint) RETURNS record
+CREATE FUNCTION dumped_schema.delete_keys(_store bigint, _version integer, _cluster bytea, _name bytea, _target bytea, _keys bytea[], OUT _count bigint) RETURNS bigint
     LANGUAGE plpgsql
     SET plan_cache_mode TO 'force_generic_plan'
     SET enable_seqscan TO 'off'
@@ -559,18 +559,9 @@ CREATE FUNCTION dumped_schema.delete_keys(_store bigint, _version integer, _clus
 DECLARE
   _scope integer := "dumped_schema".enter(_store, _version, _cluster, _name);
 BEGIN
-  _count := 0;
-  _last_expiry := 0;
-  IF NOT "dumped_schema".has_actor_data(_scope) THEN
-    RETURN;
-  ELSIF _by IS NULL THEN
-    DELETE FROM "dumped_schema".request_keys WHERE ctid = ANY (ARRAY(
-      SELECT (SELECT ctid FROM "dumped_schema".request_keys WHERE scope = _scope AND target = _target AND key = u.key) FROM unnest(_keys) u (key)));
-    GET DIAGNOSTICS _count = ROW_COUNT;
-  ELSE
-    SELECT coalesce(max(expires + 0), 0) INTO _last_expiry FROM "dumped_schema".request_keys WHERE scope = _scope AND target = _target;
-    _count := "dumped_schema".delete_unneeded_keys(_scope, _target, _by, NULL, NULL, '{}');
-  END IF;
+  DELETE FROM "dumped_schema".request_keys WHERE ctid = ANY (ARRAY(
+    SELECT (SELECT ctid FROM "dumped_schema".request_keys WHERE scope = _scope AND target = _target AND key = u.key) FROM unnest(_keys) u (key)));
+  GET DIAGNOSTICS _count = ROW_COUNT;
 END $$;
 CREATE FUNCTION dumped_schema.delete_keys_of_commits(_verdicts bigint[], _cluster bytea, _name bytea, _ids bytea[], _of bigint[], _tags bytea[], _requests bytea[], _call_of bigint[], _call_keys bytea[]) RETURNS boolean
     LANGUAGE plpgsql STRICT
@@ -584,7 +575,7 @@ DECLARE
   _scope integer := (SELECT id FROM "dumped_schema".scopes WHERE cluster = _cluster AND name = _name);
 BEGIN
   PERFORM "dumped_schema".delete_unneeded_keys(
-    _scope, _ids[u.of], 253402300799000000, u.tag, u.request, ARRAY(SELECT c.key FROM unnest(_call_of, _call_keys) c (of, key) WHERE c.of = u.of))
+    _scope, _ids[u.of], u.tag, u.request, ARRAY(SELECT c.key FROM unnest(_call_of, _call_keys) c (of, key) WHERE c.of = u.of))
   FROM unnest(_of, _tags, _requests) u (of, tag, request) WHERE _verdicts[u.of] = 1;
   RETURN true;
 END $$;
@@ -609,23 +600,19 @@ DECLARE
 BEGIN
   RETURN "dumped_schema".remove_messages(_scope, ARRAY(SELECT int4send(_scope) || u FROM unnest(_ids) u));
 END $$;
-CREATE FUNCTION dumped_schema.delete_unneeded_keys(_scope integer, _target bytea, _by bigint, _tag bytea, _request bytea, _kept bytea[]) RETURNS bigint
+CREATE FUNCTION dumped_schema.delete_unneeded_keys(_scope integer, _target bytea, _tag bytea, _request bytea, _kept bytea[]) RETURNS void
     LANGUAGE plpgsql
     AS $$
-DECLARE
-  _count bigint;
 BEGIN
   -- One statement, so that it sees both the key and the message of a move, or neither.
   WITH pending AS MATERIALIZED (
     SELECT substr(id, 21) AS tag, name FROM "dumped_schema".durable_messages WHERE scope = _scope AND target = _target AND next_at >= 0
   )
   DELETE FROM "dumped_schema".request_keys k
-  WHERE scope = _scope AND target = _target AND expires - _by <= 0 AND key <> ALL (_kept) AND NOT (substr(key, 1, 1) = 'm' AND (
+  WHERE scope = _scope AND target = _target AND key <> ALL (_kept) AND NOT (substr(key, 1, 1) = 'm' AND (
     octet_length(key) = 18 AND substr(key, 2, 1) = decode('ff', 'hex')
     OR "dumped_schema".key_tag(digest, expires) IN (SELECT tag FROM pending UNION ALL SELECT coalesce(_tag, ''))
     OR reply IN (SELECT name FROM pending WHERE tag = int4send(-1) UNION ALL SELECT _request WHERE _request IS NOT NULL)));
-  GET DIAGNOSTICS _count = ROW_COUNT;
-  RETURN _count;
 END $$;
 CREATE FUNCTION dumped_schema.digests_contradict(_one bigint, _other bigint) RETURNS boolean
     LANGUAGE sql IMMUTABLE
@@ -794,6 +781,42 @@ BEGIN
   _verdicts := "dumped_schema".erase_states_with_alarms(
     _store, _version, _cluster, _name, _floor, ARRAY(SELECT _ids[n] FROM unnest(_free) n), ARRAY(SELECT _tokens[n] FROM unnest(_free) n));
   _verdicts := ARRAY(SELECT coalesce(_verdicts[array_position(_free, n)], -1) FROM generate_series(1::bigint, cardinality(_ids)) n);
+END $$;
+CREATE FUNCTION dumped_schema.erase_with_keys(_store bigint, _version integer, _cluster bytea, _name bytea, _floor bigint, _ids bytea[], _tokens bigint[], OUT _verdicts bigint[]) RETURNS bigint[]
+    LANGUAGE plpgsql
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET lock_timeout TO '5s'
+    AS $$
+DECLARE
+  _scope integer := "dumped_schema".enter(_store, _version, _cluster, _name);
+  _ready bigint[];
+  _erased bigint[];
+BEGIN
+  _verdicts := ARRAY(
+    SELECT CASE
+      WHEN s.token <> u.token THEN s.token
+      WHEN NOT pg_try_advisory_xact_lock(hashtextextended('haulout erase dumped_schema ' || encode(u.id, 'hex'), coalesce(_scope, 0))) THEN -1
+      WHEN s.token IS NULL THEN 0
+      ELSE coalesce((SELECT 0 FROM "dumped_schema".slots WHERE scope = _scope AND id = u.id AND token = u.token FOR UPDATE SKIP LOCKED), -1)
+    END FROM unnest(_ids, _tokens) WITH ORDINALITY u (id, token, n)
+    LEFT JOIN LATERAL (SELECT token FROM "dumped_schema".slots WHERE scope = _scope AND id = u.id LIMIT 1) s ON true ORDER BY u.n);
+  _ready := array_positions(_verdicts, 0::bigint);
+  BEGIN
+    IF "dumped_schema".has_actor_data(_scope) THEN
+      PERFORM "dumped_schema".delete_unneeded_keys(_scope, _ids[n], NULL, NULL, '{}') FROM unnest(_ready) n;
+    END IF;
+    _erased := "dumped_schema".erase_unless_busy(
+      _store, _version, _cluster, _name, _floor, ARRAY(SELECT _ids[n] FROM unnest(_ready) n), ARRAY(SELECT _tokens[n] FROM unnest(_ready) n));
+    IF 0 <> ANY (_erased) THEN
+      RAISE SQLSTATE 'HL100';
+    END IF;
+  EXCEPTION WHEN SQLSTATE 'HL100' THEN
+    -- One of them was busy after all, or has got a slot. So all keep their keys and their states for now.
+    _verdicts := array_replace(_verdicts, 0::bigint, -1::bigint);
+  END;
 END $$;
 CREATE TABLE dumped_schema.durable_messages (
     scope integer NOT NULL,
@@ -1960,11 +1983,12 @@ BEGIN
   RAISE 'haulout: nothing was sent, because %', _problem USING ERRCODE = 'invalid_parameter_value';
 END $$;
 CREATE FUNCTION dumped_schema.send_if_exists(scope text, kind text, actor text, request text, body jsonb DEFAULT '{}'::jsonb, key text DEFAULT NULL::text, due timestamp with time zone DEFAULT NULL::timestamp with time zone, cluster text DEFAULT NULL::text) RETURNS void
-    LANGUAGE sql
+    LANGUAGE plpgsql
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$
-  SELECT "dumped_schema".send(scope, kind, actor, request, (repeat('[', 128) || '"e", ' || body::text || repeat(']', 128))::jsonb, key, due, cluster)
-$$;
+BEGIN
+  PERFORM "dumped_schema".send(scope, kind, actor, request, (repeat('[', 128) || '"e", ' || body::text || repeat(']', 128))::jsonb, key, due, cluster);
+END $$;
 CREATE FUNCTION dumped_schema.snapshot(_store bigint, _version integer, _cluster bytea, _name bytea, _unless bigint) RETURNS TABLE(id bytea, writer bigint, serial bigint, birth bigint, over_writer bigint, over_serial bigint, run bigint, runner bigint, hash bigint, spec bytea, top bigint, checksum bigint, seen bigint[])
     LANGUAGE plpgsql STABLE
     SET plan_cache_mode TO 'force_generic_plan'
@@ -2360,29 +2384,29 @@ INSERT INTO dumped_schema.accepted_requests VALUES ('\x6f7264657273', '\x6f72646
 INSERT INTO dumped_schema.actor_tables OVERRIDING SYSTEM VALUE VALUES (1, 2, '\x6f726465722f31', 'lines', 'shop', 'orders', 'order', '1');
 INSERT INTO dumped_schema.children VALUES (1, '\x6163636f756e74', 1, 1, 1, NULL, NULL, 2, NULL, -5039092092926805925, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.children VALUES (1, '\x6a6f62', -1, 1, 1, 1, 2, 2, 1, -468108793541542096, '\x076163636f756e740200ff0100070003050001047a6f6e650161');
-INSERT INTO dumped_schema.counter VALUES (true, 220707424603859);
-INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8bb73a46002000000000000000100000000', '\x73656e646572', '\x696e746572657374', '\x637265646974', '\x0007', 4000000000000000, 4000000000000000, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8bb73a46002000000000000000100000001', '\x6163636f756e74', NULL, '\x637265646974', '\x0007', 1, 1, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (2, '\x000000020000c8bb73a48ed30000000000000001fffffffe', '\x6f726465722f31', '\xfe', '\x6861756c6f75743a7461626c6573', '\x', -2, -2, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (2, '\x00000002000663c4359eeeb900000000000000018429d009', '\x6f726465722f31', NULL, '\x70616964', '\xc1006a5b325d', 1798544224612025, 1798544224612025, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.outside_messages OVERRIDING SYSTEM VALUE VALUES (2, 2, '\x6f726465722f31', '\x056f72646572000100070003050001047a6f6e650161', '\x70616964', '\xc1006a5b325d', NULL, '\x6b', -5229683656969331686, NULL, 1798544224618490);
-INSERT INTO dumped_schema.request_keys VALUES (2, '\x6f726465722f31', '\x6d6b', -5229683656969331686, '\x70616964', 1799149024610063);
+INSERT INTO dumped_schema.counter VALUES (true, 220709556021811);
+INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8bbf2af3a44000000000000000100000000', '\x73656e646572', '\x696e746572657374', '\x637265646974', '\x0007', 4000000000000000, 4000000000000000, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8bbf2af3a44000000000000000100000001', '\x6163636f756e74', NULL, '\x637265646974', '\x0007', 1, 1, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (2, '\x000000020000c8bbf2af6a330000000000000001fffffffe', '\x6f726465722f31', '\xfe', '\x6861756c6f75743a7461626c6573', '\x', -2, -2, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (2, '\x00000002000663c4b4a9cb420000000000000001872635e5', '\x6f726465722f31', NULL, '\x70616964', '\xc1006a5b325d', 1798546356030274, 1798546356030274, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.outside_messages OVERRIDING SYSTEM VALUE VALUES (2, 2, '\x6f726465722f31', '\x056f72646572000100070003050001047a6f6e650161', '\x70616964', '\xc1006a5b325d', NULL, '\x6b', -5229683656969331686, NULL, 1798546356037079);
+INSERT INTO dumped_schema.request_keys VALUES (2, '\x6f726465722f31', '\x6d6b', -5229683656969331686, '\x70616964', 1799151156028131);
 INSERT INTO dumped_schema.schema_additions VALUES (true, 6);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (1, '\x73686f70', '\x62616e6b', 5, -5507200886468348021);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (2, '\x73686f70', '\x6f7264657273', 0, 0);
 INSERT INTO dumped_schema.seen VALUES (1, 1, 1, 2);
 INSERT INTO dumped_schema.seen VALUES (1, -1, 1, 1);
-INSERT INTO dumped_schema.sessions VALUES (1, 220707424581300, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
-INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 220707424583460, 3, NULL, 1, 4, '\x07');
-INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 220707424589559, 0, 220707424581300, NULL, NULL, NULL);
-INSERT INTO dumped_schema.slots VALUES (1, '\x73656e646572', 220707424591874, 1, NULL, 1, 1, '\x7374617465');
-INSERT INTO dumped_schema.slots VALUES (2, '\x6f726465722f31', 220707424603859, 1, NULL, 1, 1, '\x7374617465');
-INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 220707424583460, '\x6163636f756e74');
-INSERT INTO dumped_schema.store VALUES (true, 24048188906176717, 1);
+INSERT INTO dumped_schema.sessions VALUES (1, 220709555997060, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
+INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 220709555999792, 3, NULL, 1, 4, '\x07');
+INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 220709556006862, 0, 220709555997060, NULL, NULL, NULL);
+INSERT INTO dumped_schema.slots VALUES (1, '\x73656e646572', 220709556009540, 1, NULL, 1, 1, '\x7374617465');
+INSERT INTO dumped_schema.slots VALUES (2, '\x6f726465722f31', 220709556021811, 1, NULL, 1, 1, '\x7374617465');
+INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 220709555999792, '\x6163636f756e74');
+INSERT INTO dumped_schema.store VALUES (true, -6256959484343626627, 1);
 INSERT INTO dumped_schema.table_rows VALUES (1, '\x2101', 'lines', '1', '[1]');
 INSERT INTO dumped_schema.wakes VALUES (1, '\x6163636f756e74', 1, 0, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.wakes VALUES (1, '\x73656e646572', 4000000000000000, 0, NULL);
-INSERT INTO dumped_schema.wakes VALUES (2, '\x6f726465722f31', 1798544224612025, 0, '\x056f72646572000100070003050001047a6f6e650161');
+INSERT INTO dumped_schema.wakes VALUES (2, '\x6f726465722f31', 1798546356030274, 0, '\x056f72646572000100070003050001047a6f6e650161');
 SELECT pg_catalog.setval('dumped_schema.actor_tables_id_seq', 1, true);
 SELECT pg_catalog.setval('dumped_schema.outside_messages_number_seq', 2, true);
 SELECT pg_catalog.setval('dumped_schema.scopes_id_seq', 2, true);

@@ -102,7 +102,7 @@ pub(super) async fn delete(context: &Context, id: ChildId, with_keys: bool) -> R
             context,
             &id,
             "deleted",
-            "and its saved state are gone, and so are its keys that guard no retry",
+            "has no saved state now, and its keys are deleted. Pending messages to it stay, with their keys",
         );
     }
     client.delete_child(&id).await?;

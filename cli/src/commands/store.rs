@@ -135,7 +135,7 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             if !existed {
                 return Err(none());
             }
-            let keys = if with_keys { ", and with its keys that guard no retry" } else { "" };
+            let keys = if with_keys { ", and with its keys except for those of pending messages" } else { "" };
             out.either(
                 &json!({"id": id_json(&id), "result": "deleted"}),
                 format_args!(

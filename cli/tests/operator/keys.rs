@@ -43,7 +43,7 @@ async fn only_a_delete_with_keys_takes_them_along() {
             .await
             .expect(0, &[]);
     }
-    follow(&cluster, "haulout delete diary/ann --with-keys").await.expect(0, &["so are its keys"]);
+    follow(&cluster, "haulout delete diary/ann --with-keys").await.expect(0, &["its keys are deleted"]);
     cluster.run("haulout delete diary/bob").await.expect(0, &[]);
     assert_eq!(cluster.json("haulout keys list").await["keys"].as_array().unwrap().len(), 2);
     cluster.end("node-a", Signal::TERM).await;

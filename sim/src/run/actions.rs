@@ -40,8 +40,10 @@ impl Actions {
                 let plan = StreamPlan { items, large_bytes, is_finished: finish, pause, lifetime: lasting };
                 cluster.subscribe(cluster.named(on)?, spec.spec(id).ok()?, CALL_TIMEOUT, plan);
             }
-            Action::Delete { id, on } => {
-                _ = cluster.send(cluster.named(on)?, Command::Delete { scope, id: ChildId::new(id).ok()? });
+            Action::Delete { id, on, with_keys } => {
+                let id = ChildId::new(id).ok()?;
+                let with_keys = *with_keys && cluster.give_up_keys(&id);
+                _ = cluster.send(cluster.named(on)?, Command::Delete { scope, id, with_keys });
             }
             Action::Instruct { id, on, steps } => {
                 let node = cluster.named(on)?;
@@ -53,7 +55,6 @@ impl Actions {
                 return *again;
             }
             Action::Send { .. } => cluster.repeat_from_outside(&self.sends.remove(&number)?),
-            Action::DeleteKeys { of } => cluster.delete_keys(&ChildId::new(of).ok()?),
             Action::RetryMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Retry),
             Action::DeleteMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Delete),
             Action::Restart { id } => {

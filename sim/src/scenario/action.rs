@@ -50,8 +50,6 @@ pub(crate) enum Action {
     RetryMessages { to: String },
     /// An operator deletes all messages to a child.
     DeleteMessages { to: String },
-    /// An operator deletes the idempotency keys of an account, as a delete with keys does.
-    DeleteKeys { of: String },
     /// A user subscribes to an on-demand child, and drops the stream after `lasting`. See [`StreamPlan`](crate::StreamPlan).
     Subscribe {
         id: String,
@@ -69,7 +67,12 @@ pub(crate) enum Action {
         spec: SpecPlan,
     },
     /// A user deletes an on-demand child with its saved state.
-    Delete { id: String, on: String },
+    Delete {
+        id: String,
+        on: String,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        with_keys: bool,
+    },
     /// An operator restarts a child on the node that runs it.
     Restart { id: String },
     /// An operator drains a node.
@@ -94,7 +97,7 @@ pub(crate) enum Action {
 
 impl Action {
     /// The values of `do`.
-    pub(super) const NAMES: [&str; 12] = [
+    pub(super) const NAMES: [&str; 11] = [
         "call",
         "subscribe",
         "delete",
@@ -106,7 +109,6 @@ impl Action {
         "send",
         "retry-messages",
         "delete-messages",
-        "delete-keys",
     ];
 
     pub(crate) fn at(self, at: Duration) -> Timed {
@@ -118,11 +120,11 @@ impl Action {
         match self {
             Action::Call { id, on, spec, .. } => (Some(id), on.iter().collect(), Some(spec)),
             Action::Subscribe { id, on, spec, .. } => (Some(id), vec![on], Some(spec)),
-            Action::Delete { id, on } | Action::Instruct { id, on, .. } => (Some(id), vec![on], None),
+            Action::Delete { id, on, .. } | Action::Instruct { id, on, .. } => (Some(id), vec![on], None),
             Action::Send { .. } | Action::RetryMessages { .. } | Action::DeleteMessages { .. } => {
                 (None, Vec::new(), None)
             }
-            Action::Restart { id } | Action::DeleteKeys { of: id } => (Some(id), Vec::new(), None),
+            Action::Restart { id } => (Some(id), Vec::new(), None),
             Action::Drain { node: on, .. } | Action::Inspect { on } => (None, vec![on], None),
             Action::Plan { on, with, like, without } => {
                 (None, [with, like, without].into_iter().flatten().chain([on]).collect(), None)

@@ -15,8 +15,8 @@ pub const REPLY_BYTES_MAX: usize = 64 << 10;
 /// O3: an expired key is kept this much longer, for a copy of its message that was sent in time and is not committed yet.
 pub const EXPIRY_MARGIN: Duration = Duration::from_secs(600);
 
-/// No key expires by this time. Deleting those that do only returns when the last key expires, or this if there is none.
-pub const NO_EXPIRY: u64 = 0;
+/// How long the database may work on a delete with keys. Millions of them take longer than other requests may.
+pub const ERASE_WITH_KEYS_MAX: Duration = Duration::from_secs(120);
 
 /// How a generated key begins, and its length. A key that is text never begins like that.
 pub const GENERATED_PREFIX: u8 = 0xff;
@@ -159,22 +159,4 @@ impl KeyLink {
 pub struct KeyDeletion {
     /// That of the message whose handler deletes them. The same commit acknowledges it, so it is no longer pending.
     pub own: Option<KeyLink>,
-}
-
-/// Which keys of an actor are deleted outside a commit.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyChoice {
-    /// Exactly these.
-    Named(Vec<RequestKey>),
-    /// O8: those that expire by this time, except for those that still guard a retry.
-    ExpiringBy(u64),
-}
-
-/// The answer to a deletion of keys.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DeletedKeys {
-    /// How many were deleted.
-    pub count: usize,
-    /// For [`KeyChoice::ExpiringBy`], when the last key that the actor had before expires. Otherwise, or if it had none, 0.
-    pub last_expiry: u64,
 }

@@ -143,10 +143,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Save(saves) => saves.iter().map(|it| transaction.save(it)).collect::<Result<_>>().map(Answer::Saved),
         Operation::Forget(slots) => transaction.forget(slots),
         Operation::Probe => tables.probe().map(|()| Answer::Done),
-        Operation::Erase { floor, slots } => {
-            let erased = slots.iter().map(|(key, token)| transaction.erase(key, *token, *floor));
-            erased.collect::<Result<_>>().map(Answer::Erased)
-        }
+        Operation::Erase { floor, slots, with_keys } => transaction.erase_all(slots, *floor, *with_keys),
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Commit(commits) => transaction.commit_all(commits),
@@ -167,7 +164,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         }
         Operation::ListKeys(after) => transaction.list_keys(after.as_ref()),
         Operation::PutKeys(rows) => transaction.put_keys(rows),
-        Operation::DeleteKeys { of, choice } => transaction.delete_keys(of, choice).map(Answer::DeletedKeys),
+        Operation::DeleteKeys { of, keys } => transaction.delete_named_keys(of, keys),
         Operation::Accept(kinds) => transaction.accept(kinds),
         Operation::Send { messages, admission } => transaction.send(messages, admission),
         Operation::Move { retention } => transaction.move_outside(*retention),
@@ -431,6 +428,18 @@ impl<T: Tables> Transaction<'_, T> {
             (Some(_), Some(kind)) => self.tables.set_kind(key, Some((*token, kind))),
             (Some(_), None) => Ok(()),
         }
+    }
+
+    fn erase_all(&mut self, slots: &[(ChildKey, u64)], floor: u64, with_keys: bool) -> Result<Answer> {
+        let mut results = Vec::new();
+        for (key, token) in slots {
+            let erased = self.erase(key, *token, floor)?;
+            if with_keys && erased == Erased::Done {
+                self.delete_unneeded_keys(key, None)?;
+            }
+            results.push(erased);
+        }
+        Ok(Answer::Erased(results))
     }
 
     /// A lock stays with its session, because its run may not have ended yet.

@@ -74,8 +74,6 @@ requests! {
         scope: ScopeId, id: ChildId, spec: Option<Spec>, name: Arc<str>, body: Bytes, due: Option<u64>, key: Option<Bytes>, digest: u64,
         deadline: Option<u64>
     } -> Attempt, by send_outside;
-    /// The reply is when the last key that the actor had expires.
-    "delete-keys" DeleteKeys { scope: ScopeId, id: ChildId, expiring_by: u64 } -> u64, by delete_keys;
     "actors" ListActors { scope: ScopeId, kind: String, after: Option<String> } -> Vec<String>, by list_actors;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.
     "story" GetStory { scope: ScopeId, id: ChildId } -> (Vec<HistoryEntry>, Option<usize>), by story;

@@ -12,7 +12,7 @@ use super::node::Node;
 use super::or_update::StartOrUpdate;
 use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError};
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
-use crate::runtime::admin::{Admin, key_deletes};
+use crate::runtime::admin::Admin;
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, PEEKED_MAX, Request, unexpected};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::Clock;
@@ -208,22 +208,19 @@ impl Supervisor {
     {
         let id = id.try_into().map_err(SpecError::from);
         consume_budget().await;
-        match self.dispatcher().command(Command::Delete { scope: self.inner.scope, id: id? }, None).await? {
-            Reply::Terminated(Err(TerminateError::NotFound)) => Ok(()),
-            Reply::Terminated(result) => result,
-            other => Err(unexpected(other).into()),
-        }
+        self.delete(id?, false).await
     }
 
-    /// Like [`delete_child`](Self::delete_child), and also deletes the idempotency keys of that actor with their replies. A request that
-    /// comes again with one of them is then handled as a new one. See [`manual::erasing`](crate::manual::erasing).
+    /// Like [`delete_child`](Self::delete_child), and also deletes the idempotency keys of that actor with their replies, in the same
+    /// transaction. A request that comes again with one of them is then handled as a new one. See
+    /// [`manual::erasing`](crate::manual::erasing).
     ///
-    /// Some keys stay until they expire, because they guard retries: those of messages that are still pending, those that haulout has
-    /// generated, and those that are recorded while this runs. It takes two more statements, and a few seconds for each million keys.
+    /// Some keys stay until they expire, because they guard retries: those of messages that are still pending, and those that haulout has
+    /// generated. It takes a few seconds for each million keys.
     ///
     /// # Errors
-    /// As for `delete_child`. After `NotDurable` the keys may still be there, so call this again. It is `NotApplied` on PostgreSQL without
-    /// schema addition 6.
+    /// As for `delete_child`. After `NotDurable`, call this again: with millions of keys, the database may still be at work. It is also
+    /// `NotDurable` on PostgreSQL without schema addition 6, where it only terminates the actor.
     ///
     /// # Example
     /// ```no_run
@@ -237,8 +234,17 @@ impl Supervisor {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from)?;
-        key_deletes::on_node(self.access(), &id, self.delete_child::<&ChildId>(&id)).await
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        self.delete(id?, true).await
+    }
+
+    async fn delete(&self, id: ChildId, with_keys: bool) -> Result<(), TerminateError> {
+        match self.dispatcher().command(Command::Delete { scope: self.inner.scope, id, with_keys }, None).await? {
+            Reply::Terminated(Err(TerminateError::NotFound)) => Ok(()),
+            Reply::Terminated(result) => result,
+            other => Err(unexpected(other).into()),
+        }
     }
 
     /// Lists the children known to this node, sorted by id.

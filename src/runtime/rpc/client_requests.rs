@@ -87,6 +87,15 @@ impl Request for Delete {
     type Reply = Changed;
 }
 
+/// Also deletes its idempotency keys. It has a name of its own, because a node of 0.1.4 would ignore a new field.
+#[derive(Serialize, Deserialize)]
+pub(in crate::runtime) struct DeleteWithKeys(pub(in crate::runtime) Delete);
+
+impl Request for DeleteWithKeys {
+    const NAME: &'static str = "delete-with-keys";
+    type Reply = Changed;
+}
+
 /// Requests one page of a listing.
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct List {

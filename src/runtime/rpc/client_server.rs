@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::client_requests::{self, Change, ChangeBy, Changed, Delete, List, Listed, Watch};
+use super::client_requests::{self, Change, ChangeBy, Changed, Delete, DeleteWithKeys, List, Listed, Watch};
 use super::dispatcher::Dispatcher;
 use super::request::Request;
 use super::{PEEKED_MAX, node_server, unexpected};
@@ -148,9 +148,10 @@ async fn run(
             let ChangeBy { change: asked, by } = read(request)?;
             write_compact(&change(dispatcher, scope, asked, by).await?)
         }
-        Ok(Delete::NAME) => {
+        Ok(name @ (Delete::NAME | DeleteWithKeys::NAME)) => {
+            let with_keys = name == DeleteWithKeys::NAME;
             let Delete { id, by } = read(request)?;
-            write_compact(&carry_out(dispatcher, Command::Delete { scope, id }, by.unwrap_or(client)).await?)
+            write_compact(&carry_out(dispatcher, Command::Delete { scope, id, with_keys }, by.unwrap_or(client)).await?)
         }
         Ok(List::NAME) => write_compact(&list(dispatcher, scope, read(request)?).await?),
         Ok(Watch::NAME) => {

@@ -14,9 +14,7 @@ use crate::error::{MessageError, SendError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{MESSAGE_BYTES_MAX, TIME_MAX, from_system_time, to_system_time};
 use crate::proto::store::outside::{Admission, JSON_PREFIX, OutsideRow, Sent};
-use crate::proto::store::request_keys::{
-    DeletedKeys, Digest, KeyChoice, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey,
-};
+use crate::proto::store::request_keys::{Digest, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::{bodies, depth, json};
 use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
@@ -184,21 +182,11 @@ impl PendingMessages {
         let named = Vec::from_iter(keys.iter().flat_map(|key| both(key.as_ref())));
         let mut total = 0;
         for batch in named.chunks(BATCH_MAX) {
-            total += self.delete_chosen(actor, KeyChoice::Named(batch.to_vec())).await?.count;
+            let delete = Operation::DeleteKeys { of: ChildKey::new(actor.clone()), keys: batch.to_vec() };
+            let Answer::Edited(count) = self.run(delete).await? else { return Err(unexpected_answer()) };
+            total += count;
         }
         Ok(total)
-    }
-
-    /// O8: deletes the keys of an actor that expire by this time and guard no retry. Returns when the last key that it had expires.
-    pub(crate) async fn delete_keys_expiring_by(&self, of: &ChildId, time: u64) -> Result<u64, StoreError> {
-        Ok(self.delete_chosen(of, KeyChoice::ExpiringBy(time)).await?.last_expiry)
-    }
-
-    async fn delete_chosen(&self, of: &ChildId, choice: KeyChoice) -> Result<DeletedKeys, StoreError> {
-        match self.run(Operation::DeleteKeys { of: ChildKey::new(of.clone()), choice }).await? {
-            Answer::DeletedKeys(deleted) => Ok(deleted),
-            _ => Err(unexpected_answer()),
-        }
     }
 
     async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {

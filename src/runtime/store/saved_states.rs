@@ -11,7 +11,8 @@ use thiserror::Error;
 use super::{PendingMessages, ScopeName, Store};
 use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::request_keys::NO_EXPIRY;
+use crate::proto::store::Erased;
+use crate::proto::store::request_keys::ERASE_WITH_KEYS_MAX;
 use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved, state_header};
 use crate::proto::{InstanceId, RunId};
 use crate::runtime::codec::values;
@@ -122,7 +123,7 @@ impl SavedStates {
     /// [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys) does. Returns whether it had a state or any key.
     ///
     /// # Errors
-    /// As for `delete`. After an error of the database the keys may still be there, so call this again. PostgreSQL needs schema addition 6.
+    /// As for `delete`. PostgreSQL needs schema addition 6.
     ///
     /// # Example
     /// ```no_run
@@ -131,11 +132,18 @@ impl SavedStates {
     /// # Ok(()) }
     /// ```
     pub async fn delete_with_keys(&self, id: &ChildId) -> Result<bool, DeleteStateError> {
-        let keys = PendingMessages { store: self.store.clone(), scope: self.scope.clone() };
-        let last_expiry = keys.delete_keys_expiring_by(id, NO_EXPIRY).await?;
-        let had_state = self.delete(id.as_bytes()).await?;
-        keys.delete_keys_expiring_by(id, last_expiry).await?;
-        Ok(had_state || last_expiry != NO_EXPIRY)
+        let messages = PendingMessages { store: self.store.clone(), scope: self.scope.clone() };
+        let has_keys = messages.keys_from(id).await?.first().is_some_and(|key| key.to() == id);
+        if !has_keys {
+            return self.delete(id.as_bytes()).await;
+        }
+        let key = ChildKey::new(id.clone());
+        let erased = self.with_token(&key, async |token| {
+            let erase = Operation::Erase { floor: 0, slots: vec![(key.clone(), token)], with_keys: true };
+            let answer = self.store.run(&self.scope, erase, ERASE_WITH_KEYS_MAX).await?;
+            Ok(matches!(answer, Answer::Erased(all) if all == [Erased::Done]))
+        });
+        erased.await.map(|_| true)
     }
 
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.

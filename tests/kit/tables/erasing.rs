@@ -105,6 +105,35 @@ fn a_call_that_is_queued_behind_the_delete_finds_its_key_gone() {
     });
 }
 
+/// Method: calls with a key and messages that become due go on while a client erases the actor, with a slow store.
+#[test]
+fn a_request_beside_a_delete_from_outside_keeps_both_its_effect_and_its_key_or_neither() {
+    seeds(6, async |cluster| {
+        let clerk = start(&cluster, 2).await?;
+        let client = cluster.client("s").await?;
+        let now = cluster.now();
+        for number in 0..40 {
+            clerk.send(note(number)).key(number).at(now + millis(20 * number)).await?;
+        }
+        cluster.store().slow(millis(cluster.random(5..40)));
+        let calls = async {
+            for number in 100..115 {
+                _ = clerk.call(note(number)).key(number).await;
+            }
+        };
+        let erase = async {
+            cluster.advance(millis(cluster.random(0..500))).await;
+            client.delete_child_with_keys("clerk/a").await
+        };
+        tokio::join!(calls, erase).1?;
+        assert!(cluster.skip(secs(120)).await, "messages are left");
+        let mut effects = Vec::from_iter(notes(&cluster, 'a').iter().map(u64::to_string));
+        effects.sort();
+        assert_eq!(stored_keys(&cluster, 'a').await?, effects, "clerk/a");
+        Ok(())
+    });
+}
+
 #[test]
 fn a_handler_that_fails_deletes_no_key() {
     seeds(1, async |cluster| {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use haulout::ChildId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::messages::{Commit, Edit, MessageId, MessageRow, micros};
+use haulout::proto::store::outside::OutsideRow;
 use haulout::proto::store::{Answer, Basis, Erased, Operation, Save, Saved};
 use haulout::proto::{ScopeId, Time};
 
@@ -28,7 +29,7 @@ pub(super) fn saves_of(operation: &Operation) -> Vec<&Save> {
 
 impl Cluster {
     /// Returns the stored messages in ascending order.
-    pub(in crate::cluster) fn pending_messages(&mut self) -> Vec<usize> {
+    fn pending_messages(&mut self) -> Vec<usize> {
         let mut pending: Vec<usize> = self.main_tables().messages.rows().values().map(index_of).collect();
         pending.sort_unstable();
         pending
@@ -87,9 +88,13 @@ impl Cluster {
     }
 
     /// Returns the messages from outside that are not moved yet, by their number in the store.
-    pub(in crate::cluster) fn waiting_outside(&mut self) -> BTreeMap<u64, usize> {
+    fn waiting_outside(&mut self) -> BTreeMap<u64, usize> {
         let rows = self.main_tables().actors.outside();
         rows.iter().map(|(number, row)| (*number, index_in(&row.body))).collect()
+    }
+
+    pub(in crate::cluster) fn waiting_rows(&mut self) -> Vec<OutsideRow> {
+        self.main_tables().actors.outside().values().cloned().collect()
     }
 
     /// Returns the accounts that a request may change, and whose stored rows are those of their stored state.

@@ -45,7 +45,9 @@ impl Draw {
             set_label(&mut scenario, STORE_HOST, (OUTSIDE_LABEL, retention));
             let random = self.stream("messages: senders");
             let sends = Users { setup: &setup, accounts, random }.sends(self.duration);
-            scenario.events.extend(key_deletes(&sends, self.stream("messages: deletes of keys")));
+            if setup.has_deletes {
+                scenario.events.extend(key_deletes(&sends, setup.nodes, self.stream("messages: deletes of keys")));
+            }
             scenario.events.extend(sends);
         }
         scenario.events.sort_by_key(|timed| timed.at);
@@ -110,13 +112,14 @@ impl Draw {
     }
 }
 
-/// Returns deletes of keys, each between a message from outside and its copy.
-fn key_deletes(sends: &[Timed], mut random: Random) -> Vec<Timed> {
+/// Returns deletes with keys, each between a message to an on-demand account that has a generated key and its copy.
+fn key_deletes(sends: &[Timed], nodes: usize, mut random: Random) -> Vec<Timed> {
     let mut events = Vec::new();
     for timed in sends {
-        let Some(Action::Send { message, again: Some(again), .. }) = timed.act.action() else { continue };
-        if random.chance(0.2) {
-            events.push(Action::DeleteKeys { of: message.to }.at(timed.at + round(again / 2)));
+        let Some(Action::Send { message, within: Some(_), again: Some(again) }) = timed.act.action() else { continue };
+        if message.spec.is_some() && random.chance(0.5) {
+            let on = format!("node-{}", random.below(nodes));
+            events.push(Action::Delete { id: message.to, on, with_keys: true }.at(timed.at + round(again / 2)));
         }
     }
     events
@@ -202,7 +205,7 @@ impl Users<'_> {
         let (Account { id, spec, is_on_demand }, on) = (pick(&mut self.random, &self.accounts), self.node());
         let mut steps = self.steps(0);
         match self.random.below(40) {
-            0 if self.setup.has_deletes && is_on_demand => return Action::Delete { id, on },
+            0 if self.setup.has_deletes && is_on_demand => return Action::Delete { id, on, with_keys: false },
             1 if self.setup.has_deletes => return Action::DeleteMessages { to: id },
             2 => return Action::RetryMessages { to: id },
             3 | 4 => steps.push(AccountStep::DropCommit),

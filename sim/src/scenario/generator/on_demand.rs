@@ -221,7 +221,8 @@ impl Users<'_> {
         }
         let ((id, words), mut at, mut events) = (self.child(), at, Vec::new());
         if id.starts_with("deleted") && self.random.chance(0.3) {
-            events.push(Action::Delete { id: id.clone(), on: pick(&mut self.random, &self.nodes).name }.at(at));
+            let on = pick(&mut self.random, &self.nodes).name;
+            events.push(Action::Delete { id: id.clone(), on, with_keys: false }.at(at));
             at += round(self.random.duration(Range::millis(0, 20)));
         }
         for (on, count) in callers {

@@ -120,7 +120,7 @@ fn a_child_that_another_waits_for_may_exceed_the_limit() {
 }
 
 fn delete(cluster: &mut Cluster, id: &str) -> haulout_sim::Request {
-    cluster.send(A, Command::Delete { scope: cluster.scope(), id: child(id) })
+    cluster.send(A, Command::Delete { scope: cluster.scope(), id: child(id), with_keys: false })
 }
 
 fn has_state(cluster: &Cluster) -> bool {

@@ -149,7 +149,7 @@ fn a_command_ends_the_wait_for_a_save() {
         |cluster, id| _ = cluster.terminate(B, id),
         |cluster, id| _ = cluster.send(A, Command::Restart { scope: cluster.scope(), id: child(id) }),
         |cluster, id| _ = cluster.update(B, spec(id, "other")),
-        |cluster, id| _ = cluster.send(B, Command::Delete { scope: cluster.scope(), id: child(id) }),
+        |cluster, id| _ = cluster.send(B, Command::Delete { scope: cluster.scope(), id: child(id), with_keys: false }),
     ];
     for command in commands {
         let (mut cluster, id) = waiting_for_save(Rules::default(), |id| spec(id, SAVES));

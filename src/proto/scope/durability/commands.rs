@@ -61,14 +61,21 @@ pub(super) struct Commands {
     uncommitted: VecDeque<Uncommitted>,
     completions: VecDeque<(u64, Event)>,
     /// The deletes that are terminating their child, and those that have done so.
-    deleting: OrdMap<RequestId, ChildKey>,
-    terminated: Vec<(RequestId, ChildKey)>,
+    deleting: OrdMap<RequestId, Deletion>,
+    terminated: Vec<(RequestId, Deletion)>,
+}
+
+/// What a delete erases once its child is terminated.
+#[derive(Debug)]
+pub(super) struct Deletion {
+    pub(super) key: ChildKey,
+    pub(super) with_keys: bool,
 }
 
 impl Commands {
     pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
-        if let Some(key) = self.deleting.remove(&request).filter(|_| promises(&reply)) {
-            self.terminated.push((request, key));
+        if let Some(deletion) = self.deleting.remove(&request).filter(|_| promises(&reply)) {
+            self.terminated.push((request, deletion));
             // From now on, something has been changed.
             self.open.entry(request).and_modify(|failure| *failure = partly_deleted);
         } else if self.open.remove(&request).is_some() {
@@ -76,7 +83,7 @@ impl Commands {
         }
     }
 
-    pub(super) fn take_terminated(&mut self) -> Vec<(RequestId, ChildKey)> {
+    pub(super) fn take_terminated(&mut self) -> Vec<(RequestId, Deletion)> {
         std::mem::take(&mut self.terminated)
     }
 
@@ -169,8 +176,8 @@ impl Durability<'_> {
             };
             let (key, commands) = (id.cloned().map(ChildKey::new), &mut self.state.commands);
             commands.open.insert(request, failure);
-            if let (Command::Delete { .. }, Some(key)) = (&command, &key) {
-                commands.deleting.insert(request, key.clone());
+            if let (Command::Delete { with_keys, .. }, Some(key)) = (&command, &key) {
+                commands.deleting.insert(request, Deletion { key: key.clone(), with_keys: *with_keys });
             }
             // A command reads its child first, or it could lose to an older row or be answered from a version that is over.
             match (self.state.status.refusal(), key) {

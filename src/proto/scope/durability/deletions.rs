@@ -7,17 +7,19 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Durability;
-use super::commands::COMMAND_TIMEOUT;
+use super::commands::{COMMAND_TIMEOUT, Deletion};
 use crate::error::{DurabilityError, StoreError};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::proto::store::request_keys::ERASE_WITH_KEYS_MAX;
 use crate::proto::store::{Answer, Erased, Operation};
 use crate::proto::{Reply, RequestId, Rule, Time};
 
 /// The most children in one request.
 const BATCH_MAX: usize = 1_024;
+const BATCH_WITH_KEYS_MAX: usize = 64;
 /// How long erasing may take. It needs two requests, of which each gets the time of a command.
 const ERASE_TIMEOUT: Duration = COMMAND_TIMEOUT.saturating_mul(2);
 
@@ -26,6 +28,7 @@ const ERASE_TIMEOUT: Duration = COMMAND_TIMEOUT.saturating_mul(2);
 struct Erasure {
     request: RequestId,
     key: ChildKey,
+    with_keys: bool,
     /// The token of the slot, as far as it is known. It keeps a late request from erasing a later state.
     token: u64,
     since: Time,
@@ -61,21 +64,34 @@ impl Deletions {
 impl Durability<'_> {
     pub(super) fn send_erasures(&mut self, cx: &mut Context) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
-        if erasing.is_empty() || !channel.is_ready(cx.now()) {
-            return;
-        }
+        let Some(first) = erasing.front().filter(|_| channel.is_ready(cx.now())) else { return };
+        let with_keys = first.with_keys;
+        let count_max = if with_keys { BATCH_WITH_KEYS_MAX } else { BATCH_MAX };
         let mut slots = OrdMap::new();
-        for Erasure { key, token, .. } in erasing.iter().take(BATCH_MAX) {
-            slots.entry(key.clone()).and_modify(|known: &mut u64| *known = *token.max(known)).or_insert(*token);
+        *sent_for = OrdSet::new();
+        for erasure in erasing.iter().filter(|erasure| erasure.with_keys == with_keys).take(count_max) {
+            let token = slots.entry(erasure.key.clone()).or_insert(0);
+            *token = erasure.token.max(*token);
+            sent_for.insert(erasure.request);
         }
         *sent = slots.keys().cloned().collect();
-        *sent_for = erasing.iter().take(BATCH_MAX).map(|erasure| erasure.request).collect();
-        let erase = Operation::Erase { floor: self.store.lease.floor(), slots: slots.into_iter().collect() };
-        channel.send(cx, self.table.scope(), channel.stretched(REQUEST_TIMEOUT), erase);
+        let erase = Operation::Erase { floor: self.store.lease.floor(), slots: slots.into_iter().collect(), with_keys };
+        let timeout = channel.stretched(REQUEST_TIMEOUT);
+        let lifetime = if with_keys { ERASE_WITH_KEYS_MAX } else { timeout };
+        channel.send_outliving(cx, self.table.scope(), (timeout, lifetime), erase);
     }
 
     pub(super) fn handle_erased(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
+        // The schema may lack what deletes of keys need. Repeating those would hold up the other deletes.
+        if let Err(error @ StoreError::Permission(_)) = &result {
+            let (refused, others) =
+                erasing.drain(..).partition(|erasure| erasure.with_keys && sent_for.contains(&erasure.request));
+            *erasing = others;
+            for erasure in refused {
+                self.state.commands.fail(cx, erasure.request, DurabilityError::NotDurable(error.clone()));
+            }
+        }
         let result = result.and_then(|answer| match answer {
             Answer::Erased(all) if all.len() == sent.len() => Ok(all),
             _ => Err(unexpected()),
@@ -104,8 +120,9 @@ impl Durability<'_> {
     /// Takes over the commands whose child has been terminated, and fails those whose states could not be erased in time.
     pub(super) fn advance_deletions(&mut self, cx: &mut Context) {
         let (deletions, commands) = (&mut self.state.deletions, &mut self.state.commands);
-        let terminated = commands.take_terminated().into_iter();
-        deletions.erasing.extend(terminated.map(|(request, key)| Erasure { request, key, token: 0, since: cx.now() }));
+        for (request, Deletion { key, with_keys }) in commands.take_terminated() {
+            deletions.erasing.push_back(Erasure { request, key, with_keys, token: 0, since: cx.now() });
+        }
         while deletions.expiry().is_some_and(|due| due <= cx.now())
             && let Some(Erasure { request, .. }) = deletions.erasing.pop_front()
         {

@@ -5,7 +5,7 @@ use crate::proto::Rule;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{TIME_MAX, micros};
-use crate::proto::store::request_keys::{DeletedKeys, EXPIRY_MARGIN, KeyChoice, KeyLink, KeyRow, RequestKey};
+use crate::proto::store::request_keys::{EXPIRY_MARGIN, KeyLink, KeyRow, RequestKey};
 use crate::proto::store::rows::{RowChanges, SWEPT_MAX};
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 
@@ -30,7 +30,7 @@ impl<T: Tables> Transaction<'_, T> {
     /// O4, O8: carries out what a commit does to the keys of its actor.
     pub(super) fn change_keys(&mut self, of: &ChildKey, changes: &RowChanges) -> Result<()> {
         if let Some(deletion) = &changes.key_deletion {
-            self.delete_unneeded_keys(of, TIME_MAX, deletion.own.as_ref())?;
+            self.delete_unneeded_keys(of, deletion.own.as_ref())?;
         }
         let expires = self.tables.now().saturating_add(changes.retention).min(TIME_MAX);
         for (key, call) in &changes.calls {
@@ -39,24 +39,17 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(())
     }
 
-    pub(super) fn delete_keys(&mut self, of: &ChildKey, choice: &KeyChoice) -> Result<DeletedKeys> {
-        match choice {
-            KeyChoice::Named(keys) => self.delete_named_keys(of, keys),
-            KeyChoice::ExpiringBy(time) => self.delete_unneeded_keys(of, *time, None),
-        }
-    }
-
-    fn delete_named_keys(&mut self, of: &ChildKey, keys: &[RequestKey]) -> Result<DeletedKeys> {
+    pub(super) fn delete_named_keys(&mut self, of: &ChildKey, keys: &[RequestKey]) -> Result<Answer> {
         let mut count = 0;
         for key in keys {
             count += usize::from(self.tables.request_key(of, key)?.is_some());
             self.tables.remove_request_key(of, key)?;
         }
-        Ok(DeletedKeys { count, last_expiry: 0 })
+        Ok(Answer::Edited(count))
     }
 
-    /// O8: deletes the keys of an actor that expire by a time. `own` is the link of a message that the transaction has acknowledged.
-    fn delete_unneeded_keys(&mut self, of: &ChildKey, by: u64, own: Option<&KeyLink>) -> Result<DeletedKeys> {
+    /// O8: deletes the keys of an actor that guard no retry. `own` is the link of a message that the transaction has acknowledged.
+    pub(super) fn delete_unneeded_keys(&mut self, of: &ChildKey, own: Option<&KeyLink>) -> Result<()> {
         let mut links = OrdSet::from_iter(own.cloned());
         self.tables.queue(of, 0, &mut |message| {
             links.extend(KeyLink::of(message.id, &message.content.name));
@@ -69,13 +62,11 @@ impl<T: Tables> Transaction<'_, T> {
         };
         let spares = !self.rules.lacks(Rule::DeletesSpareRetries);
         let mut chosen = Vec::new();
-        let mut last_expiry = 0;
         self.tables.request_keys((of.id().as_bytes(), &[]), &mut |row| {
             if row.to != *of {
                 return false;
             }
-            last_expiry = last_expiry.max(row.expires);
-            if row.expires <= by && !(spares && guards_retry(&row)) {
+            if !(spares && guards_retry(&row)) {
                 chosen.push(row.key);
             }
             true
@@ -83,7 +74,7 @@ impl<T: Tables> Transaction<'_, T> {
         for key in &chosen {
             self.tables.remove_request_key(of, key)?;
         }
-        Ok(DeletedKeys { count: chosen.len(), last_expiry })
+        Ok(())
     }
 
     /// O5: one bounded step. Returns how many keys it has removed.

@@ -115,8 +115,9 @@ impl Note {
             Command::Start { scope, spec, .. } if by.is_some() => (StartRequested, Some(*scope), Some(spec.id())),
             Command::Update { scope, spec, .. } => (Updated, Some(*scope), Some(spec.id())),
             Command::Terminate { scope, id, .. } => (Terminated, Some(*scope), Some(id)),
-            Command::Delete { scope, id } => {
-                let detail = format!("{}, including the saved state", by.as_deref().unwrap_or("the service"));
+            Command::Delete { scope, id, with_keys } => {
+                let keys = if *with_keys { " and the keys" } else { "" };
+                let detail = format!("{}, including the saved state{keys}", by.as_deref().unwrap_or("the service"));
                 return Some((Some(*scope), Note::new(Terminated, Some(id), Some(detail.into()))));
             }
             Command::Restart { scope, id } => (RestartRequested, Some(*scope), Some(id)),

@@ -5,9 +5,8 @@ use super::statement::{Caller, get, malformed, numbered};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::Commit;
-use crate::proto::store::request_keys::{DeletedKeys, KeyChoice, KeyLink};
+use crate::proto::store::request_keys::{KeyLink, RequestKey};
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::columns::{self, ordered};
 
 /// The addition that deletes need, and the text of the refusal without it.
 pub(super) const NEEDED: (Addition, &str) =
@@ -38,12 +37,9 @@ impl<'a> Deletions<'a> {
     }
 }
 
-pub(super) async fn delete(caller: &Caller<'_>, of: &ChildKey, choice: &KeyChoice) -> Result<Answer> {
-    let (keys, by): (Vec<&[u8]>, Option<i64>) = match choice {
-        KeyChoice::Named(keys) => (keys.iter().map(|key| &key.0[..]).collect(), None),
-        KeyChoice::ExpiringBy(time) => (Vec::new(), Some(ordered(*time))),
-    };
-    let row = caller.needing(NEEDED, caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys, &by])).await?;
+pub(super) async fn delete(caller: &Caller<'_>, of: &ChildKey, keys: &[RequestKey]) -> Result<Answer> {
+    let keys = Vec::from_iter(keys.iter().map(|key| &key.0[..]));
+    let row = caller.needing(NEEDED, caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys])).await?;
     let count = usize::try_from(get::<i64>(&row, 0)?).map_err(|_| malformed())?;
-    Ok(Answer::DeletedKeys(DeletedKeys { count, last_expiry: columns::time(get(&row, 1)?) }))
+    Ok(Answer::Edited(count))
 }

@@ -19,7 +19,7 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Save(saves) => states::save(caller, saves).await,
         Operation::Forget(slots) => states::forget(caller, slots).await,
         Operation::Probe => states::probe(caller).await,
-        Operation::Erase { floor, slots } => states::erase(caller, *floor, slots).await,
+        Operation::Erase { floor, slots, with_keys } => states::erase(caller, *floor, slots, *with_keys).await,
         Operation::Get(key) => states::get(caller, key).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
@@ -37,7 +37,7 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         }
         Operation::ListKeys(after) => rows::list_keys(caller, after.as_ref()).await,
         Operation::PutKeys(all) => rows::put_keys(caller, all).await,
-        Operation::DeleteKeys { of, choice } => keys::delete(caller, of, choice).await,
+        Operation::DeleteKeys { of, keys } => keys::delete(caller, of, keys).await,
         Operation::Accept(kinds) => outside::accept(caller, kinds).await,
         Operation::Send { messages, admission } => outside::send(caller, messages, admission).await,
         Operation::Move { retention } => outside::move_all(caller, *retention).await,

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tokio_postgres::Row;
 
 use super::install::Addition;
+use super::keys;
 use super::statement::{
     self, BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, array, dots, ids, literal, malformed,
 };
@@ -167,7 +168,12 @@ pub(super) async fn probe(caller: &Caller<'_>) -> Result<Answer> {
     caller.by_addition(Addition::Kinds, function, block).await
 }
 
-pub(super) async fn erase(caller: &Caller<'_>, floor: u64, slots: &[(ChildKey, u64)]) -> Result<Answer> {
+pub(super) async fn erase(
+    caller: &Caller<'_>,
+    floor: u64,
+    slots: &[(ChildKey, u64)],
+    with_keys: bool,
+) -> Result<Answer> {
     let (floor, ids) = (ordered(floor), ids(slots.iter().map(|(key, _)| key)));
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
     let arguments: &[&dyn Parameter] = &[&floor, &ids, &tokens];
@@ -181,7 +187,11 @@ pub(super) async fn erase(caller: &Caller<'_>, floor: u64, slots: &[(ChildKey, u
     };
     let without_alarms = caller.by_addition(Addition::Kinds, function("erase_states"), block);
     let waiting = caller.by_addition(Addition::Messages, function("erase_states_with_alarms"), without_alarms);
-    let verdicts = caller.by_addition(Addition::Cursors, function("erase_unless_busy"), waiting).await?;
+    let verdicts = if with_keys {
+        caller.needing(keys::NEEDED, function("erase_with_keys")).await?
+    } else {
+        caller.by_addition(Addition::Cursors, function("erase_unless_busy"), waiting).await?
+    };
     if verdicts.len() != slots.len() {
         return Err(malformed());
     }

@@ -216,7 +216,7 @@ async fn probing_and_erasing_commit_a_write_and_a_probe_frees_the_counter_first(
     for scope in &scopes {
         let lock_counter = place.sql("SELECT FROM @counter FOR UPDATE NOWAIT");
         run_blocked(scope, Operation::Probe, &holding(&place, "LOCK @gate").await, lock_counter).await;
-        let erase = Operation::Erase { floor: 0, slots: vec![(key("missing"), 0)] };
+        let erase = Operation::Erase { floor: 0, slots: vec![(key("missing"), 0)], with_keys: false };
         run_blocked(scope, erase, &holding(&place, "LOCK @gate").await, async {}).await;
     }
 }
@@ -304,7 +304,7 @@ async fn a_delete_passes_over_a_child_whose_wake_row_is_locked() {
         slots.push((key(id), token));
     }
     let other = holding(&place, "SELECT FROM @wakes WHERE target = 'a' FOR UPDATE").await;
-    let answer = scope.run(Operation::Erase { floor: 0, slots: slots.clone() }).await;
+    let answer = scope.run(Operation::Erase { floor: 0, slots: slots.clone(), with_keys: false }).await;
     assert!(matches!(&answer, Ok(Answer::Erased(all)) if *all == [Erased::Busy, Erased::Done]), "{answer:?}");
     other.batch_execute("COMMIT").await.unwrap();
     assert_eq!((scope.erase("a", slots[0].1).await, scope.messages().await), (Erased::Done, vec![]));

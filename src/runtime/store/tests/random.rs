@@ -149,7 +149,11 @@ impl Generator {
             22 => Operation::Get(key(IDS[self.below(7) as usize])),
             23..26 => Operation::Inspect(self.held(scope)),
             26 => Operation::Probe,
-            27 => Operation::Erase { floor, slots: self.each(|it, key| (key.clone(), it.token(scope, &key))) },
+            27 => Operation::Erase {
+                floor,
+                slots: self.each(|it, key| (key.clone(), it.token(scope, &key))),
+                with_keys: false,
+            },
             _ => Operation::List(self.keys().pop().filter(|_| self.below(2) == 0)),
         }
     }

@@ -235,7 +235,7 @@ impl Scope {
     }
 
     pub(crate) async fn erase(&self, id: &str, token: u64) -> Erased {
-        let operation = Operation::Erase { floor: 0, slots: vec![(key(id), token)] };
+        let operation = Operation::Erase { floor: 0, slots: vec![(key(id), token)], with_keys: false };
         expect!(self.run(operation).await, Ok(Answer::Erased(erased)) => erased[0])
     }
 }
@@ -318,7 +318,7 @@ pub(crate) fn one_of_each_operation() -> [Operation; 14] {
         Operation::Forget(vec![(key("a"), 1)]),
         Operation::Inspect(vec![(key("a"), None)]),
         Operation::Probe,
-        Operation::Erase { floor: 0, slots: vec![(key("a"), 1)] },
+        Operation::Erase { floor: 0, slots: vec![(key("a"), 1)], with_keys: false },
         Operation::Get(key("a")),
         Operation::List(None),
     ]

@@ -8,6 +8,7 @@ mod rows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use haulout::ChildId;
 use haulout::StopReason;
 use haulout::proto::rpc::Target;
 use haulout::proto::store::mailbox::{Mailbox, Stop};
@@ -35,8 +36,8 @@ pub(in crate::cluster) struct Accounts {
     /// The retention of the keys of messages from outside, and the nodes that sweep, each with whether it opts in to those.
     retention: Duration,
     outside: BTreeMap<String, bool>,
-    /// The messages from outside with a key of their sender's, which no operator has freed.
-    with_user_key: BTreeSet<usize>,
+    /// The accounts for which a user has asked for a delete with keys.
+    without_keys: BTreeSet<ChildId>,
     /// The instances that started before they knew durable messages, and so behave like 0.1.2.
     pub(super) older: BTreeSet<InstanceId>,
     users: BTreeSet<InstanceId>,

@@ -125,7 +125,11 @@ impl Generator {
             12 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             13 => {
                 let key = self.key();
-                Operation::Erase { floor: FLOOR, slots: vec![(key.clone(), self.save(scope, key).token)] }
+                Operation::Erase {
+                    floor: FLOOR,
+                    slots: vec![(key.clone(), self.save(scope, key).token)],
+                    with_keys: false,
+                }
             }
             14 => Operation::Inspect(self.each(|_, key| (key, None))),
             15 | 16 => Operation::Commit(self.last.clone()),

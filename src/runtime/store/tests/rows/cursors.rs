@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use crate::error::StoreError;
-use crate::proto::store::messages::{Polled, Scan, TIME_MAX};
+use crate::proto::store::messages::{Polled, Scan};
 use crate::proto::store::outside::{MOVED_MAX, OutsideStatus};
-use crate::proto::store::request_keys::KeyChoice;
-use crate::proto::store::{Answer, Operation};
+use crate::proto::store::{Answer, Erased, Operation};
 use crate::runtime::codec::jsonb;
 use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, admin};
 use crate::runtime::store::tests::messages::plans::{calling, reads};
+use crate::runtime::store::tests::messages::setting_alarm;
 use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, service};
 use crate::runtime::store::tests::support::*;
 
@@ -136,7 +136,7 @@ async fn without_addition_6_messages_are_moved_and_only_deletes_of_keys_fail() {
     let place = Place::postgres(PRIMARY);
     place.restore("1-addition-5").await;
     let scope = Scope::connect(service(&place).await).await;
-    let delete = || scope.run(Operation::DeleteKeys { of: key("order/42"), choice: KeyChoice::ExpiringBy(TIME_MAX) });
+    let delete = || scope.run(Operation::Erase { floor: 0, slots: vec![(key("order/42"), 0)], with_keys: true });
     let upgrade = Store::schema_sql(&place.schema()).unwrap();
     let upgrade = format!("{upgrade}; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC");
     scope.accept().await;
@@ -148,7 +148,31 @@ async fn without_addition_6_messages_are_moved_and_only_deletes_of_keys_fail() {
         assert!(matches!(delete().await, Err(StoreError::Permission(_))));
         administer(&place, remedy).await;
     }
-    assert!(matches!(delete().await, Ok(Answer::DeletedKeys(_))));
+    assert!(matches!(delete().await, Ok(Answer::Erased(_))));
+}
+
+/// Goal: O8. Method: the erase has another token, meets a locked slot, and meets a locked wake row after it has deleted the keys.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn keys_go_with_the_state_or_not_at_all() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    let (token, _) = scope.load("order/1", 1).await;
+    scope.commit("order/1", token, 1, setting_alarm("order/1")).await;
+    place.sql("INSERT INTO @request_keys VALUES (1, 'order/1', 'ck', 0, '', 9000000000000000)").await;
+    let erase = async |token| {
+        let answer =
+            scope.run(Operation::Erase { floor: 0, slots: vec![(key("order/1"), token)], with_keys: true }).await;
+        let Ok(Answer::Erased(all)) = answer else { panic!("{answer:?}") };
+        (all[0], place.number("SELECT (SELECT count(*) FROM @request_keys) + count(*) FROM @slots").await)
+    };
+    assert_eq!(erase(0).await, (Erased::Token(token), 2));
+    for table in ["slots", "wakes"] {
+        let holder = holding(&place, &format!("SELECT FROM @{table} FOR UPDATE")).await;
+        assert_eq!(erase(token).await, (Erased::Busy, 2), "{table}");
+        holder.batch_execute("ROLLBACK").await.unwrap();
+    }
+    assert_eq!(erase(token).await, (Erased::Done, 0));
 }
 
 #[tokio::test]

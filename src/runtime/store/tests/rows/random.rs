@@ -12,7 +12,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::{Changes, Commit, Exchange, Scan};
 use crate::proto::store::outside::{AcceptedKind, Admission, OutsideRow, Sent};
-use crate::proto::store::request_keys::{Digest, KeyChoice, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
+use crate::proto::store::request_keys::{Digest, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::rows::{Found, Query, Range, RowChanges, RowPosition, RowRead, TableChanges};
 use crate::proto::store::{Answer, Load, Operation, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};
@@ -53,10 +53,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
             assert!(found == expected, "seed {seed}, step {step}: {operation:.200?}\n{found:.4000}\n{expected:.4000}");
         }
     }
-    assert_eq!(
-        Vec::from_iter(seen),
-        ["call", "conflict", "cut", "deleted", "fenced", "late", "moved", "rows", "unknown"]
-    );
+    assert_eq!(Vec::from_iter(seen), ["call", "conflict", "cut", "fenced", "late", "moved", "rows", "unknown"]);
 }
 
 /// Leaves out the numbers of messages from outside, which all scopes of a database share, and how much a sweep has found.
@@ -89,7 +86,6 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
     };
     match answer {
         Answer::Found(all) => all.iter().filter_map(case).collect(),
-        Answer::DeletedKeys(deleted) if deleted.count > 0 => vec!["deleted"],
         Answer::Moved(moved) if !moved.conflicts.is_empty() => vec!["conflict"],
         Answer::Moved(moved) if moved.messages.len() > 1 => vec!["moved"],
         Answer::Sent { results, .. } if results.contains(&Sent::Late) => vec!["late"],
@@ -111,7 +107,8 @@ impl Generator {
             10 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             11 => {
                 let key = self.key();
-                Operation::Erase { floor: FLOOR, slots: vec![(key.clone(), self.save(scope, key).token)] }
+                let slots = vec![(key.clone(), self.save(scope, key).token)];
+                Operation::Erase { floor: FLOOR, slots, with_keys: self.below(2) == 0 }
             }
             12 | 13 => Operation::Commit(self.last.clone()),
             14 => Operation::Sweep { scans: self.below(2) == 0 },
@@ -152,10 +149,7 @@ impl Generator {
                 call: it.call(),
                 expires: it.time(),
             })),
-            12 => {
-                let choices = [KeyChoice::Named(vec![self.request_key()]), KeyChoice::ExpiringBy(self.time())];
-                Operation::DeleteKeys { of: self.key(), choice: self.pick(&choices) }
-            }
+            12 => Operation::DeleteKeys { of: self.key(), keys: vec![self.request_key()] },
             3..6 => Operation::Move { retention: self.pick(&[0, 20 * SECOND, 900 * SECOND]) },
             _ => {
                 let admission = self.pick(&[Admission::Any, Admission::OptedIn, Admission::Known("account".into())]);

@@ -1,19 +1,18 @@
 //! Users who send accounts messages from outside. They reach the database directly, as SQL does.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::ChildId;
 use haulout::proto::InstanceId;
 use haulout::proto::crdt::ChildKey;
-use haulout::proto::store::messages::{TIME_MAX, micros};
+use haulout::proto::store::messages::micros;
 use haulout::proto::store::outside::{self, Admission, OutsideRow};
-use haulout::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX, KeyChoice};
+use haulout::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX};
 use haulout::proto::store::{Answer, Operation};
 
 use crate::NodeIdx;
-use crate::checker::message_log::{Fate, Sent, index_in};
+use crate::checker::message_log::{Fate, Sent};
 use crate::cluster::Cluster;
 use crate::scenario::MessagePlan;
 
@@ -25,6 +24,12 @@ pub(crate) struct OutsideSend {
     row: OutsideRow,
     /// When it was first sent, by the store's clock.
     at: u64,
+}
+
+/// Whether a delete with keys may take the key of a message that is sent at this time. One that is due in an hour stays pending.
+fn may_lose_key(row: &OutsideRow, now: u64) -> bool {
+    let stays_pending = row.due.is_some_and(|due| due >= now + micros(Duration::from_secs(3_600)));
+    row.deadline.is_none() && !stays_pending
 }
 
 /// Returns the key of the message with this index.
@@ -86,41 +91,30 @@ impl Cluster {
         let (delay, fate) = (plan.after.unwrap_or_default(), Fate::default());
         self.messages.sent.push(Sent { at: self.now, from, to, spec, cents: 0, alarm: None, due, delay, fate });
         self.accounts.plans.push(plan.clone());
-        if within.is_none() {
-            self.accounts.with_user_key.insert(index);
-        }
         Some(OutsideSend { row, at: now })
     }
 
-    /// Sends them again. The copy of a message with a generated key may arrive at any time. A user's key is promised only for its
-    /// retention, and until it is deleted.
+    /// Sends them again, as far as their keys are promised. The copy of a message with a generated key may arrive at any time.
     pub(crate) fn repeat_from_outside(&mut self, sends: &[OutsideSend]) {
         for OutsideSend { row, at } in sends {
-            let is_kept = self.accounts.with_user_key.contains(&index_in(&row.body));
-            let is_promised = is_kept && self.store_clock() <= at + micros(self.accounts.retention);
-            if row.deadline.is_some() || is_promised {
+            let is_retained = self.store_clock() <= at + micros(self.accounts.retention);
+            let may_be_deleted = self.accounts.without_keys.contains(row.to.id()) && may_lose_key(row, *at);
+            if row.deadline.is_some() || is_retained && !may_be_deleted {
                 self.append_outside(row);
             }
         }
     }
 
-    /// Deletes the keys of an account. That frees the keys which users have given to messages that are no longer pending.
+    /// Lets the senders to an account expect that its keys are deleted, at any time from now on.
     ///
-    /// It does nothing while a copy of such a message waits to be moved, because that copy would rightly count as a new message.
-    pub(crate) fn delete_keys(&mut self, of: &ChildId) {
-        let pending = self.pending_messages();
-        let moved = self.messages.transactions.iter().flat_map(|transaction| &transaction.moved);
-        let is_freed = |index: &usize| {
-            let has_user_key = self.accounts.with_user_key.contains(index);
-            has_user_key && self.messages.sent[*index].to == *of && !pending.contains(index)
-        };
-        let freed: BTreeSet<usize> = moved.copied().filter(is_freed).collect();
-        if self.waiting_outside().values().any(|index| freed.contains(index)) {
-            return;
+    /// Returns `false` while a message waits to be moved whose key may go. If that is a copy, it would rightly count as a new message.
+    pub(crate) fn give_up_keys(&mut self, of: &ChildId) -> bool {
+        let now = self.store_clock();
+        if self.waiting_rows().iter().any(|row| row.to.id() == of && may_lose_key(row, now)) {
+            return false;
         }
-        self.accounts.with_user_key.retain(|index| !freed.contains(index));
-        let choice = KeyChoice::ExpiringBy(TIME_MAX);
-        self.execute_for_operator(&Operation::DeleteKeys { of: ChildKey::new(of.clone()), choice });
+        self.accounts.without_keys.insert(of.clone());
+        true
     }
 
     fn append_outside(&mut self, row: &OutsideRow) -> bool {

@@ -221,6 +221,7 @@ END $$;
 CREATE FUNCTION {schema}.send_if_exists(
   scope text, kind text, actor text, request text, body jsonb DEFAULT '{}', key text DEFAULT NULL, due timestamptz DEFAULT NULL,
   cluster text DEFAULT NULL
-) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-  SELECT {schema}.send(scope, kind, actor, request, (repeat('[', 128) || '"e", ' || body::text || repeat(']', 128))::jsonb, key, due, cluster)
-$$;
+) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM {schema}.send(scope, kind, actor, request, (repeat('[', 128) || '"e", ' || body::text || repeat(']', 128))::jsonb, key, due, cluster);
+END $$;
