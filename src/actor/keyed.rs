@@ -106,7 +106,7 @@ impl KeyedCall {
 
 /// Returns the refusal of a request whose key is recorded, and which is not known to be a repeat.
 fn why_not_repeated(request: &KeyedRequest) -> String {
-    match guarded(|| request.check()).flatten() {
+    match guarded(|| request.check()).unwrap_or_else(Err) {
         Ok(()) => KEY_CONFLICT.to_owned(),
         // It may be a repeat from a newer version of the service.
         Err(why) => format!(

@@ -83,14 +83,16 @@ impl Durability<'_> {
 
     pub(super) fn handle_erased(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
-        // The schema may lack what deletes of keys need. Repeating those would hold up the other deletes.
-        if let Err(error @ StoreError::Permission(_)) = &result {
-            let (refused, others) =
-                erasing.drain(..).partition(|erasure| erasure.with_keys && sent_for.contains(&erasure.request));
-            *erasing = others;
-            for erasure in refused {
+        // The schema may lack what deletes of keys need. That is no failure of the store, and must not hold up the other deletes.
+        let is_refused = |erasure: &Erasure| erasure.with_keys && sent_for.contains(&erasure.request);
+        if let Err(error @ StoreError::Permission(_)) = &result
+            && erasing.iter().any(is_refused)
+        {
+            for erasure in erasing.iter().filter(|erasure| is_refused(erasure)) {
                 self.state.commands.fail(cx, erasure.request, DurabilityError::NotDurable(error.clone()));
             }
+            erasing.retain(|erasure| !is_refused(erasure));
+            return channel.abandon();
         }
         let result = result.and_then(|answer| match answer {
             Answer::Erased(all) if all.len() == sent.len() => Ok(all),

@@ -13,6 +13,7 @@ use crate::runtime::store::tests::messages::plans::{calling, reads};
 use crate::runtime::store::tests::messages::setting_alarm;
 use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, service};
 use crate::runtime::store::tests::support::*;
+use crate::{Config, Node};
 
 async fn poll(scope: &Scope) -> Polled {
     let poll = Operation::Poll { count_max: 0, counts_overdue: true, reports_outside: true, scan: Scan::default() };
@@ -149,6 +150,21 @@ async fn without_addition_6_messages_are_moved_and_only_deletes_of_keys_fail() {
         administer(&place, remedy).await;
     }
     assert!(matches!(delete().await, Ok(Answer::Erased(_))));
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn without_addition_6_a_node_refuses_a_delete_with_keys_and_makes_the_others() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1-addition-5").await;
+    let store = Store::connect(service(&place).await).await.unwrap();
+    let node = Node::builder(Config { bind: ([127, 0, 0, 1], 0).into(), ..Config::default() }).start().await.unwrap();
+    let scope = node.scope("s").store(store).join().await.unwrap();
+    scope.ready().await.unwrap();
+    let (with_keys, plain) = tokio::join!(scope.delete_child_with_keys("order/1"), scope.delete_child("order/2"));
+    let error = with_keys.unwrap_err().to_string();
+    assert!(error.contains("delete idempotency keys") && plain.is_ok(), "{error}, {plain:?}");
+    node.leave().await.unwrap();
 }
 
 /// Goal: O8. Method: the erase has another token, meets a locked slot, and meets a locked wake row after it has deleted the keys.
