@@ -230,21 +230,22 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Checks each move that leaves messages from outside waiting. The kind of an actor is the part of its id before the first slash.
+/// Checks each move of messages from outside. The kind of an actor is the part of its id before the first slash.
 pub(super) fn kinds_move_apart(evidence: &Evidence<'_>) -> Checked {
-    let (log, _, mut cases) = logs(evidence);
+    let (log, ..) = logs(evidence);
     let kind_of = |index: &usize| {
         let id = log.sent[*index].to.as_bytes();
         id.iter().position(|byte| *byte == b'/').map(|slash| &id[..slash])
     };
-    for Transaction { at, moved, unmoved, .. } in &log.transactions {
+    let moves = log.transactions.iter().filter(|transaction| !transaction.moved.is_empty());
+    for Transaction { at, moved, unmoved, .. } in moves.clone() {
         let served: BTreeSet<_> = moved.iter().map(kind_of).collect();
-        if let Some(index) = unmoved.iter().find(|index| cases.judges(false) && !served.contains(&kind_of(index))) {
+        if let Some(index) = unmoved.iter().find(|index| !served.contains(&kind_of(index))) {
             let what = format!("was left waiting by a move of {} messages to other kinds", moved.len());
             return violation("kinds-move-apart", *at, log, *index, what);
         }
     }
-    Ok(cases)
+    Ok(Cases::judged(moves.count()))
 }
 
 /// Checks the first run of each child that is called, against the runs of its kind and node that only messages have started.
