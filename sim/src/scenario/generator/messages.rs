@@ -46,7 +46,8 @@ impl Draw {
             let random = self.stream("messages: senders");
             let sends = Users { setup: &setup, accounts, random }.sends(self.duration);
             if setup.has_deletes {
-                scenario.events.extend(key_deletes(&sends, setup.nodes, self.stream("messages: deletes of keys")));
+                let deletes = key_deletes(&sends, setup.nodes, self.stream("messages: deletes of keys"));
+                scenario.events.extend(deletes.into_iter().filter(|timed| timed.at < self.duration));
             }
             scenario.events.extend(sends);
         }
