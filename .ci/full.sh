@@ -180,7 +180,12 @@ step_faults() {
 step_store_faults() {
   cargo test --workspace --test store_processes --no-run
   cargo build --workspace --example assistant --example bank
-  .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored
+  .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored --skip failovers::
+}
+
+step_failovers() {
+  cargo test --workspace --test store_processes --no-run
+  .ci/postgres timeout 900 cargo test --workspace --test store_processes failovers:: -- --ignored --nocapture
 }
 
 step_shop() {

@@ -33,6 +33,7 @@ pages! {
     console "console",
     deployments "deployments",
     erasing "erasing" tested,
+    failovers "failovers",
     failure_detection "failure-detection",
     glossary "glossary",
     guarantees "guarantees",

@@ -627,6 +627,13 @@ pub enum Event {
     },
     /// The status of the scope's store has changed on this node.
     Store(StoreStatus),
+    /// The database has lost commits that it had confirmed to this node, because an asynchronous replica was promoted or a backup was
+    /// restored. One loss may cause several of these events. See [failovers](crate::manual::failovers).
+    CommitsLost {
+        /// Up to 100 children whose saved state is now older than what their runs on this node had loaded or saved. Those runs are
+        /// replaced. It is empty if only the lease shows the loss.
+        children: Vec<ChildId>,
+    },
 }
 
 #[cfg(test)]

@@ -28,6 +28,18 @@ tests:
           - exp_labels: { job: j, scope: s, severity: warning }
             exp_annotations: { summary: "3 durable messages of s are overdue. See `haulout messages list --overdue`." }
       - { alertname: HauloutMessagesOverdue, eval_time: 21m, exp_alerts: [] }
+  # Lost commits raise an alert at once, also if only one node has noticed them.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_store_lost_commits{job="j",scope="s",node="a"}', values: 0x9 }
+      - { series: 'haulout_scope_store_lost_commits{job="j",scope="s",node="b"}', values: 0x4 1x4 }
+    alert_rule_test:
+      - { alertname: HauloutCommitsLost, eval_time: 4m, exp_alerts: [] }
+      - alertname: HauloutCommitsLost
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, severity: critical }
+            exp_annotations: { summary: "The database of s has lost commits in a failover or a restore. See `haulout status`." }
   # A steady flow always has young messages that wait to be moved.
   - interval: 1m
     input_series:

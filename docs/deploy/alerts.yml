@@ -30,6 +30,12 @@ groups:
         annotations:
           summary: "The store of {{ $labels.scope }} is failing. See `haulout status`."
 
+      - alert: HauloutCommitsLost
+        expr: max by (job, scope) (haulout_scope_store_lost_commits) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The database of {{ $labels.scope }} has lost commits in a failover or a restore. See `haulout status`."
+
       - alert: HauloutMemberLost
         expr: max by (job, scope) (haulout_scope_members_lost) > 0
         for: 5m

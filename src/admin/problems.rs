@@ -59,6 +59,8 @@ pub enum ProblemKind {
     Handler = 8,
     /// A task of an actor has failed and is not done yet. A task that is only slow is no problem.
     Task = 9,
+    /// The database has lost commits within the last hour, in a failover or a restore.
+    LostCommits = 10,
     /// A problem that another version of haulout has serialized.
     #[default]
     #[serde(other)]
@@ -85,12 +87,13 @@ fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&s
 }
 
 impl ScopeStatus {
-    /// Returns what needs attention, causes first: the store and its effects, members, refused hosts, children, handlers, tasks, inboxes
+    /// Returns what needs attention, causes first: the store and its effects, lost commits, members, refused hosts, children, handlers, tasks, inboxes
     /// and messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
         let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
         let mut problems = Vec::from_iter(self.store_problem());
         let is_outage = problems.iter().any(|store| store.since.is_some());
+        problems.extend(self.lost_commits_problem());
         problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
         problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
         problems.extend(
@@ -127,6 +130,22 @@ impl ScopeStatus {
         }
         let since = self.observations().filter_map(|it| it.store_failing_since).min();
         Some(Problem { since, ..Problem::new(ProblemKind::Store, text) })
+    }
+
+    fn lost_commits_problem(&self) -> Option<Problem> {
+        let losses = Vec::from_iter(self.observations().filter_map(|observed| observed.lost_commits.as_ref()));
+        let since = losses.iter().map(|loss| loss.since).min()?;
+        let count = losses.iter().map(|loss| loss.count).fold(0, usize::saturating_add);
+        let named = Vec::from_iter(losses.iter().flat_map(|loss| &loss.children).take(NAMED_MAX));
+        let names = Vec::from_iter(named.iter().map(ToString::to_string)).join(", ");
+        let affected = match count.saturating_sub(named.len()) {
+            _ if named.is_empty() => "no running child is known to be affected".to_owned(),
+            0 => format!("the latest changes of {names} are gone"),
+            more => format!("the latest changes of {names} and {more} more are gone, and the log names them all"),
+        };
+        let text = format!("the database has lost commits in a failover or a restore: {affected}");
+        let child = named.first().map(|id| (*id).clone());
+        Some(Problem { child, since: Some(since), ..Problem::new(ProblemKind::LostCommits, text) })
     }
 
     /// Returns since when the store has been failing on a member.

@@ -113,6 +113,19 @@ pub(crate) struct Observations {
     pub(crate) failing_tasks: Vec<TaskInfo>,
     #[serde(default)]
     pub(crate) failing_task_count: usize,
+    /// 0.1.4 sends none.
+    #[serde(default)]
+    pub(crate) lost_commits: Option<LostCommits>,
+}
+
+/// The commits that a member has recently found the database to have lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LostCommits {
+    /// When it found the first.
+    pub(crate) since: SystemTime,
+    /// A few of the affected children, and the number of all.
+    pub(crate) children: Vec<ChildId>,
+    pub(crate) count: usize,
 }
 
 /// A host from which a node or a client keeps trying to connect in vain.

@@ -13,7 +13,7 @@ pub enum StoreError {
     /// The URL, an environment variable or a setting is invalid. The message names the part and the remedy.
     #[error("the store is not configured correctly: {0}")]
     Config(Arc<str>),
-    /// No connection could be opened, or it broke.
+    /// No connection could be opened, or it broke. With several hosts, the text has the cause for each.
     #[error("cannot reach the database ({0}): check that it is running, and its address")]
     Unreachable(Arc<str>),
     /// The database did not answer in time, or a row stayed locked.
@@ -36,8 +36,8 @@ pub enum StoreError {
     /// The database has no space left.
     #[error("the disk of the database is full ({0}): free some space")]
     DiskFull(Arc<str>),
-    /// The database accepts no writes, for example because it is a standby.
-    #[error("the database is read-only ({0}): connect to the primary, or list all hosts in the URL")]
+    /// The database accepts no writes, for example because it is a standby. With several hosts, the text has the cause for each.
+    #[error("the database accepts no writes ({0}): connect to the primary, or start or promote one")]
     ReadOnly(Arc<str>),
     /// A later version of haulout has created or migrated the tables.
     #[error("the store has schema version {found}, and this haulout knows only up to {supported}: upgrade haulout")]
@@ -73,6 +73,16 @@ pub enum StoreError {
     /// The database has no store, and `StoreBuilder::existing_only` forbids creating one. Nothing was changed.
     #[error("the database has no store ({0}): correct the URL, or let a service or an import create the store")]
     NoStore(Arc<str>),
+    /// Commits wait for a synchronous standby that is away or slow, so the request has timed out. It may still take effect.
+    #[error(
+        "commits wait for a synchronous standby that does not confirm them: start it, or correct synchronous_standby_names"
+    )]
+    NoStandby,
+    /// A table of the store lacks this index. A restore creates the indexes last, so rows may be missing too. Nothing was read or changed.
+    #[error(
+        "the store is incomplete, because the index {0} is missing: wait for the restore to end, or create the index"
+    )]
+    Incomplete(Arc<str>),
 }
 
 /// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.

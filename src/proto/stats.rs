@@ -225,8 +225,10 @@ metrics_table! {
     states_loaded,
     /// Saves and deletes of state (`ctx.save`) that the store committed for runs on this node.
     states_saved,
-    /// Runs that were stopped because a newer run had loaded their saved state.
+    /// Runs that were stopped because a newer run had loaded their saved state, or the database had lost their commits.
     runs_superseded,
+    /// Children on this node of which the database has lost confirmed commits, in a failover or a restore. The log names them.
+    children_with_lost_commits,
     /// Children that calls on this node or from its clients have started on demand.
     starts_on_demand,
     /// New on-demand children that were removed after they had waited 5 s for room on this node (`on_demand_max`).
@@ -559,6 +561,8 @@ metrics_table! {
     kinds_declined,
     /// 1 while the requests of this node to the scope's store are failing, and otherwise 0.
     store_failing,
+    /// 1 for an hour after this node has found that the database has lost confirmed commits, and otherwise 0.
+    store_lost_commits,
     /// Durable messages and alarms of the whole scope that were due more than 30 s ago, up to 10,000. Each node counts them every 5 s.
     messages_overdue,
     /// How long ago the oldest overdue message was due, in nanoseconds. 0 if there is none.

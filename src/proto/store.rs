@@ -130,6 +130,8 @@ pub enum Operation {
     Save(Vec<Save>),
     /// S4: deletes the slots of these children if they still have this token, and neither a state nor a lock.
     Forget(Vec<(ChildKey, u64)>),
+    /// V1: reads the token and the number of the slots of these children. It takes no lock.
+    ReadSlots(Vec<ChildKey>),
     /// Needs the connection, the tables, the locks and the commit that loads and saves need, and changes nothing.
     Probe,
     /// S7: deletes the states of these children if they still have this token, and makes that token outdated.
@@ -275,6 +277,13 @@ pub enum Answer {
     Loaded(Vec<Loaded>),
     /// To `Save`, in the order of the saves.
     Saved(Vec<Saved>),
+    /// To `ReadSlots`.
+    Slots {
+        /// See [`Renewed::generation`].
+        generation: u64,
+        /// In the order of the children. `None` for one without a slot.
+        slots: Vec<Option<SlotPosition>>,
+    },
     /// To `Erase`, in the order of the children.
     Erased(Vec<Erased>),
     /// To `Get` and `List`. An empty list is the last page.
@@ -367,6 +376,8 @@ pub struct Renewal {
 pub struct Renewed {
     /// The number that the session had before. If it is below an acknowledged one, the database has lost commits.
     pub previous: u64,
+    /// V1: a number that changes whenever the database may have lost commits: with a restart, a failover and a restore.
+    pub generation: u64,
     /// The wrapping sum of [`record_hash`](super::crdt::replica::record_hash) over all rows.
     pub checksum: u64,
     /// All sessions of the scope, ordered by id.
@@ -514,6 +525,15 @@ pub struct Save {
     pub state: Option<Bytes>,
     /// S6: the kind to record with the token, if there is a state. A run names it until one such save is confirmed.
     pub kind: Option<Kind>,
+}
+
+/// How far the loads and saves of a child have come. It only rises, unless the database loses commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SlotPosition {
+    /// The token of the latest run.
+    pub token: u64,
+    /// The number of the last load or save with that token.
+    pub number: u64,
 }
 
 /// The result of a save.

@@ -17,15 +17,21 @@ use crate::process::signal;
 use crate::waiting::{soon, until};
 
 /// Only processes crash here, never the machine, so nothing needs to reach the disk.
-const SETTINGS: [&str; 4] =
-    ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off", "shared_buffers=16MB"];
+const SETTINGS: [&str; 6] = [
+    "listen_addresses=127.0.0.1",
+    "unix_socket_directories=",
+    "fsync=off",
+    "shared_buffers=16MB",
+    "wal_level=logical",
+    "wal_keep_size=256MB",
+];
 
 pub(crate) fn url(servers: &[SocketAddr]) -> String {
     let hosts: Vec<_> = servers.iter().map(SocketAddr::to_string).collect();
     format!("postgres://bank@{}/postgres", hosts.join(","))
 }
 
-async fn connect(server: SocketAddr) -> Result<Client, BoxError> {
+pub(crate) async fn connect(server: SocketAddr) -> Result<Client, BoxError> {
     let socket = TcpStream::connect(server).await?;
     socket.set_nodelay(true)?;
     let mut login = tokio_postgres::Config::new();
@@ -46,6 +52,13 @@ pub(crate) async fn primary_of(servers: &[SocketAddr]) -> Result<Client, BoxErro
     Err("no server accepts writes".into())
 }
 
+/// Changes a setting of a server.
+async fn set(server: SocketAddr, name: &str, value: &str) {
+    let client = connect(server).await.expect("the server runs");
+    client.batch_execute(&format!("ALTER SYSTEM SET {name} = '{value}'")).await.expect("the setting exists");
+    client.batch_execute("SELECT pg_reload_conf()").await.expect("the server answers");
+}
+
 fn variable(name: &str) -> PathBuf {
     std::env::var_os(name).unwrap_or_else(|| panic!("{name} is not set: run this test under .ci/postgres")).into()
 }
@@ -62,6 +75,13 @@ fn program(name: &str) -> Command {
 async fn run(command: &mut Command) {
     let output = soon("a program of PostgreSQL ends", command.output()).await.expect("it starts");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+/// Runs commands of the manual, with the programs of PostgreSQL and this URL in `HAULOUT_STORE`.
+pub(crate) async fn run_shell(store: &str, script: &str) {
+    let mut command = Command::new("bash");
+    command.args(["-euo", "pipefail", "-c", &format!("PATH=$HAULOUT_TEST_POSTGRES_BIN:$PATH\n{script}")]);
+    run(command.env("HAULOUT_STORE", store).current_dir(variable("HAULOUT_TEST_POSTGRES_DIR"))).await;
 }
 
 struct Server {
@@ -92,8 +112,12 @@ impl Server {
 
     /// An immediate shutdown, after which the server needs crash recovery.
     async fn crash(&mut self) {
+        self.end(Signal::QUIT).await;
+    }
+
+    async fn end(&mut self, how: Signal) {
         let mut process = self.process.take().expect("it runs");
-        signal(&process, Signal::QUIT);
+        signal(&process, how);
         soon("the server ends", process.wait()).await.expect("it can be waited for");
     }
 }
@@ -121,6 +145,7 @@ impl Database {
         let options = ["--no-sync", "--checkpoint=fast", "--write-recovery-conf", "-d", &source, "-D"];
         run(program("pg_basebackup").args(options).arg(&database.standby.data)).await;
         database.standby.start(&["wal_retrieve_retry_interval=100ms"]).await;
+        set(database.standby.addr, "synchronous_standby_names", "").await;
         database.await_standby().await;
         database
     }
@@ -135,7 +160,35 @@ impl Database {
     }
 
     pub(crate) async fn start_primary(&mut self) {
-        self.primary.start(&["synchronous_standby_names=*", "wal_keep_size=256MB"]).await;
+        self.primary.start(&[]).await;
+        set(self.primary.addr, "synchronous_standby_names", "*").await;
+    }
+
+    /// An orderly shutdown, which sends the standbys everything.
+    pub(crate) async fn stop_primary(&mut self) {
+        self.primary.end(Signal::INT).await;
+    }
+
+    /// Starts the stopped primary as the synchronous standby of the promoted one.
+    pub(crate) async fn swap_roles(&mut self) {
+        std::mem::swap(&mut self.primary, &mut self.standby);
+        File::create(self.standby.data.join("standby.signal")).expect("the directory is there");
+        self.standby.start(&[&format!("primary_conninfo={}", url(&[self.primary.addr]))]).await;
+        set(self.standby.addr, "synchronous_standby_names", "").await;
+        set(self.primary.addr, "synchronous_standby_names", "*").await;
+        self.await_standby().await;
+    }
+
+    /// Makes the standby an asynchronous replica that receives nothing more.
+    pub(crate) async fn stop_replication(&self) {
+        set(self.primary.addr, "synchronous_standby_names", "").await;
+        set(self.standby.addr, "primary_conninfo", "").await;
+        let client = self.client().await;
+        until("the standby has disconnected", async || {
+            let rows = client.query("SELECT FROM pg_stat_replication", &[]).await;
+            if rows.expect("the primary answers").is_empty() { Ok(()) } else { Err("it has not".into()) }
+        })
+        .await;
     }
 
     pub(crate) async fn crash_primary(&mut self) {

@@ -17,6 +17,7 @@ mod billing;
 mod commands;
 mod database;
 mod deposits;
+mod failovers;
 mod folder;
 mod network;
 mod overrun;

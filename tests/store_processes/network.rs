@@ -104,7 +104,7 @@ impl Network {
     }
 }
 
-async fn pass(mut near: TcpStream, to: SocketAddr) -> std::io::Result<()> {
+pub(crate) async fn pass(mut near: TcpStream, to: SocketAddr) -> std::io::Result<()> {
     let mut far = TcpStream::connect(to).await?;
     near.set_nodelay(true)?;
     far.set_nodelay(true)?;

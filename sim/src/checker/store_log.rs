@@ -1,11 +1,11 @@
 //! What an observer could record about a store: its commits, the loads and saves of children, the authority of exclusive runs, and the
 //! faults that were injected.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::crdt::{Desired, Record};
-use haulout::proto::store::StoreSetup;
+use haulout::proto::store::{SlotPosition, StoreSetup};
 use haulout::proto::{Dot, InstanceId, ScopeId, Time};
 use haulout::{ChildId, ChildInfo};
 
@@ -155,6 +155,23 @@ pub(crate) struct Restore {
     pub(crate) at: Time,
 }
 
+/// A period in which a run was ahead of the store, because a restore had lost what the store had confirmed to it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lead {
+    /// The index of the run in the journal.
+    pub(crate) run: usize,
+    pub(crate) position: SlotPosition,
+    pub(crate) from: Time,
+    /// When the slot reached that position again. The run may have ended before.
+    pub(crate) to: Time,
+    /// When the run got an error of the store, while the slot showed the loss or could not be read.
+    pub(crate) failed: Option<Time>,
+    /// Whether the slot still shows the loss: it exists, and is behind.
+    pub(crate) is_evident: bool,
+    /// Whether it has never shown it, or something else than the node's next load has overwritten it.
+    pub(crate) is_hidden: bool,
+}
+
 /// See the module. Commits are those of the first store that a node was given.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -184,6 +201,10 @@ pub struct StoreLog {
     pub(crate) foundings: Vec<Founding>,
     pub(crate) faults: Vec<StoreFault>,
     pub(crate) restores: Vec<Restore>,
+    pub(crate) restarts: Vec<Time>,
+    pub(crate) leads: Vec<Lead>,
+    /// The children whose slot a request has deleted at some time.
+    pub(crate) deleted_slots: BTreeSet<(ScopeId, ChildId)>,
     /// When the store's clock was set back.
     pub(crate) clock_steps_back: Vec<Time>,
 }

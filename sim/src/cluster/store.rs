@@ -1,10 +1,12 @@
 //! The store of a simulated cluster: which nodes use it, and what they do with their outputs for it.
 //!
 //! `database` carries out requests, `transport` takes them there and back, `authority` follows the leases of exclusive runs, and
-//! `saved_state` makes children load and save. `messages` records what happens to durable messages.
+//! `saved_state` makes children load and save. `messages` records what happens to durable messages, and `lost_commits` which runs are
+//! ahead of the store.
 
 mod authority;
 mod database;
+mod lost_commits;
 mod messages;
 mod saved_state;
 mod transport;
@@ -36,6 +38,7 @@ pub(super) struct Stores {
     transport: transport::Transport,
     leases: authority::Leases,
     savers: saved_state::Savers,
+    confirmations: lost_commits::Confirmations,
     log: StoreLog,
 }
 
@@ -48,6 +51,7 @@ impl Stores {
             transport: transport::Transport::new(seed),
             leases: authority::Leases::default(),
             savers: saved_state::Savers::new(seed),
+            confirmations: lost_commits::Confirmations::default(),
             log: StoreLog::default(),
         }
     }

@@ -6,6 +6,7 @@ pub(super) mod durability;
 pub(super) mod exclusive;
 pub(super) mod half_working;
 pub(crate) mod liveness;
+pub(super) mod lost_commits;
 pub(super) mod saved_state;
 
 use std::time::Duration;

@@ -7,7 +7,7 @@ use super::children::{
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
 use super::on_demand::{calls, jobs, runs, streams};
-use super::store::{backfill, durability, exclusive, half_working, liveness, saved_state};
+use super::store::{backfill, durability, exclusive, half_working, liveness, lost_commits, saved_state};
 use super::{Checked, Evidence, Invariant, messages, operators};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
@@ -535,6 +535,28 @@ pub(super) const ROWS: &[Row] = &[
         "children-can-save",
         half_working::children_run_where_they_can_save,
         "without other faults, a child that can't load on its node loads on another within 25 s",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "no-run-stays-ahead",
+        lost_commits::no_run_stays_ahead,
+        "a run whose token or last commit the store has lost is stopped, once its node has reached the store for 10 s",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "losses-are-reported",
+        lost_commits::losses_are_reported,
+        "if the store has failed or refused a run and has lost its commits, its node reports that, unless another request has \
+         overwritten the slot first",
+    ),
+    row!(
+        Safety,
+        "store",
+        "reported-losses-are-real",
+        lost_commits::reported_losses_are_real,
+        "a node reports lost commits only after a restore, or for a state that was deleted around a restart of the database",
     ),
     row!(
         Liveness,

@@ -13,6 +13,7 @@ pub(super) struct StoreFaults {
     /// The backups that are restored when their event ends, by its index.
     backups: BTreeMap<usize, Backup>,
     are_rows_locked: bool,
+    is_down: bool,
 }
 
 /// Whether an event is a fault of the database itself.
@@ -30,6 +31,11 @@ impl StoreFaults {
         for (number, _) in of_database().filter(|(_, act)| matches!(act, Act::Twin { .. })) {
             self.backups.entry(*number).or_insert_with(|| cluster.back_up_store());
         }
+        let is_down = of_database().any(|(_, act)| matches!(act, Act::Down { .. }));
+        if self.is_down && !is_down {
+            cluster.restart_store();
+        }
+        self.is_down = is_down;
         let are_locked = of_database().any(|(_, act)| matches!(act, Act::Lack { .. }));
         if std::mem::replace(&mut self.are_rows_locked, are_locked) != are_locked {
             cluster.lock_store_rows(are_locked);

@@ -221,6 +221,11 @@ pub const OF_STORE: &[FaultKind] = &[
         Family::Process,
         "the database is restored from a backup, half the time with its clock set back",
     ),
+    fault(
+        "store-failover",
+        Family::Process,
+        "the database goes down, and a replica that is up to 0.4 s behind takes over",
+    ),
     fault("store-cut", Family::Network, "requests to the store or its answers are lost, for one node or all"),
     fault("store-clog", Family::Network, "requests to the store or its answers are held up, then delivered at once"),
     fault("store-degrade", Family::Network, "requests and answers are slow, lost, failed, repeated or very late"),
@@ -282,6 +287,7 @@ pub(super) const STORE_PROFILE: &[(&str, f64)] = &[
     ("sets", 0.25),
     ("asks", 0.35),
     ("dependencies", 0.1),
+    ("store-failover", 0.15),
 ];
 
 /// Returns the fault with this name.

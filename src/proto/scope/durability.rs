@@ -172,7 +172,7 @@ impl Durability<'_> {
         } else if let Some(sweeps) = self.store.sweeps.as_mut().filter(|sweeps| sweeps.channel.awaits(ticket)) {
             sweeps.handle(cx, result);
         } else if self.store.reads.channels().any(|channel| channel.awaits(ticket)) {
-            let findings = self.store.reads.handle(cx, &self.store.saves, ticket, result);
+            let findings = self.store.reads.handle(cx, &mut self.store.saves, ticket, result);
             self.runner().handle_findings(cx, findings);
         } else {
             let findings = self.store.saves.handle(cx, self.table, ticket, result);

@@ -491,6 +491,12 @@ pub enum Rule {
     TokensHaveFloor,
     /// A delete ends the child once more after it has erased the state, which a new run may have loaded meanwhile.
     DeletesEndLaterRuns,
+    /// When the database has restarted, failed over or been restored, a node compares the last commit of each run with the store.
+    RunsAreVerified,
+    /// The last commit of a run that the store has failed or refused is compared with the store before its child loads again.
+    LoadsAwaitVerification,
+    /// A run that a newer one has superseded is not reported as a loss of commits.
+    NewerTokensAreNoLoss,
 
     // The store: timeouts
 

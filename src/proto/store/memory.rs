@@ -20,6 +20,8 @@ pub use rows::MemoryRows;
 pub struct MemoryStore {
     /// The answer to [`Operation::Identify`].
     pub id: u64,
+    /// See [`Renewed::generation`](super::Renewed::generation). Whoever restarts or restores this store changes it.
+    pub generation: u64,
     /// The last token or session id.
     counter: u64,
     scopes: BTreeMap<ScopeId, MemoryScope>,
@@ -57,13 +59,15 @@ impl MemoryStore {
     /// Carries out an operation while the store's clock shows `clock` microseconds since 2020.
     pub fn execute(&mut self, scope: ScopeId, (clock, rules): (u64, Rules), operation: &Operation) -> Answer {
         let scope = self.scopes.entry(scope).or_default();
-        let mut tables = Transaction { id: self.id, scope, counter: &mut self.counter, clock };
+        let mut tables =
+            Transaction { id: self.id, generation: self.generation, scope, counter: &mut self.counter, clock };
         transactions::execute(&mut tables, rules, operation).expect("tables in memory never fail")
     }
 }
 
 struct Transaction<'a> {
     id: u64,
+    generation: u64,
     scope: &'a mut MemoryScope,
     counter: &'a mut u64,
     clock: u64,
@@ -80,6 +84,10 @@ fn set<K: Ord, V: Clone>(map: &mut BTreeMap<K, V>, key: K, value: Option<&V>) ->
 impl Tables for Transaction<'_> {
     fn id(&mut self) -> Result<u64> {
         Ok(self.id)
+    }
+
+    fn generation(&mut self) -> u64 {
+        self.generation
     }
 
     fn header(&mut self) -> Result<Header> {

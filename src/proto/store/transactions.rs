@@ -16,7 +16,7 @@ pub use rows::{RowTables, TableHead, TableId};
 use super::messages::Polled;
 use super::{
     ANSWER_BYTES_TARGET, Answer, Basis, Change, Difference, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed,
-    Row, Save, Saved, Session, Snapshot,
+    Row, Save, Saved, Session, SlotPosition, Snapshot,
 };
 use crate::error::StoreError;
 use crate::proto::crdt::replica::record_hash;
@@ -54,6 +54,10 @@ pub struct Slot {
 pub trait Tables: MessageTables + RowTables + KeyTables + OutsideTables {
     /// Returns the id of the store.
     fn id(&mut self) -> Result<u64>;
+    /// See [`Renewed::generation`]. The default is for a database that is never replaced under running nodes.
+    fn generation(&mut self) -> u64 {
+        0
+    }
     /// Returns the header.
     fn header(&mut self) -> Result<Header>;
     /// Replaces the header.
@@ -142,6 +146,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Load { instance, floor, loads } => transaction.load_all(*instance, *floor, loads),
         Operation::Save(saves) => saves.iter().map(|it| transaction.save(it)).collect::<Result<_>>().map(Answer::Saved),
         Operation::Forget(slots) => transaction.forget(slots),
+        Operation::ReadSlots(keys) => transaction.read_slots(keys),
         Operation::Probe => tables.probe().map(|()| Answer::Done),
         Operation::Erase { floor, slots, with_keys } => transaction.erase_all(slots, *floor, *with_keys),
         Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
@@ -290,7 +295,9 @@ impl<T: Tables> Transaction<'_, T> {
         let released = renewal.release.iter().map(|key| self.release(renewal.session, key)).collect::<Result<_>>()?;
         let grants = renewal.acquire.iter().map(|(key, version)| self.acquire(renewal, &sessions, key, *version));
         let grants = grants.collect::<Result<_>>()?;
-        Ok(Answer::Renewed(Renewed { previous, checksum: self.tables.header()?.checksum, sessions, released, grants }))
+        let generation = self.tables.generation();
+        let checksum = self.tables.header()?.checksum;
+        Ok(Answer::Renewed(Renewed { previous, generation, checksum, sessions, released, grants }))
     }
 
     fn release(&mut self, session: u64, key: &ChildKey) -> Result<bool> {
@@ -462,6 +469,15 @@ impl<T: Tables> Transaction<'_, T> {
             self.tables.delete_empty_slot(key)?;
         }
         Ok(Erased::Done)
+    }
+
+    fn read_slots(&mut self, keys: &[ChildKey]) -> Result<Answer> {
+        let mut slots = Vec::new();
+        for key in keys {
+            let slot = self.tables.slot(key)?;
+            slots.push(slot.map(|Slot { token, number, .. }| SlotPosition { token, number }));
+        }
+        Ok(Answer::Slots { generation: self.tables.generation(), slots })
     }
 
     fn forget(&mut self, slots: &[(ChildKey, u64)]) -> Result<Answer> {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::answers::{Answer, Answers};
 use super::handle::Admin;
 use super::requests::{Attempt, ListActors, SendOutside};
-use crate::error::{AdminError, ClientError, SendError};
+use crate::error::{AdminError, ClientError, SendError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::micros;
 use crate::proto::store::outside::{OutsideRow, Sent};
@@ -21,6 +21,7 @@ use crate::runtime::rpc::Access;
 use crate::runtime::store::outside::{is_refusal, is_valid};
 use crate::runtime::system::random::random;
 use crate::spec::{ChildSpec, Spec};
+use crate::status::StoreStatus;
 
 const NO_STORE: &str = "the node has no store in this scope: pass one to ScopeBuilder::store";
 /// A generated key is good for this much longer than its send, because the estimate of the store's clock may be behind.
@@ -40,6 +41,7 @@ pub(in crate::runtime) async fn send(access: &Access, mut row: OutsideRow, withi
             random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
         row.key = Some([&[GENERATED_PREFIX][..], &random].concat().into());
     }
+    let mut cause: Option<Arc<str>> = None;
     loop {
         let origin = dispatcher.store_origin.load(Ordering::Relaxed);
         if is_generated && doubt.is_none() {
@@ -49,9 +51,9 @@ pub(in crate::runtime) async fn send(access: &Access, mut row: OutsideRow, withi
         }
         let left = until.since(dispatcher.clock.now());
         let attempt = dispatcher.timers.timeout(left, attempt(access, row.clone(), left)).await;
-        let why = match attempt
-            .unwrap_or_else(|_| Ok(Attempt::Failed("the store or the node did not answer in time".into())))
-        {
+        // The last attempt may have had only milliseconds, so its silence says less than the error of an earlier one.
+        let silence = || Ok(Attempt::Failed(cause.clone().unwrap_or_else(|| "the node did not answer in time".into())));
+        let why = match attempt.ok().flatten().unwrap_or_else(silence) {
             Ok(Attempt::Done) => return Ok(()),
             Ok(Attempt::Late(now)) if doubt.is_none() => {
                 let origin = now.saturating_sub(micros(dispatcher.clock.now().since(Time::ZERO)));
@@ -71,33 +73,43 @@ pub(in crate::runtime) async fn send(access: &Access, mut row: OutsideRow, withi
         if until.since(dispatcher.clock.now()) <= pause {
             return Err(doubt.map_or(SendError::NotSent(why), SendError::InDoubt));
         }
+        cause = Some(why);
         dispatcher.timers.sleep(pause).await;
         pause = (pause * 2).min(RETRY_PAUSE_MAX);
     }
 }
 
-/// The error is a refusal, which a retry would get again.
-async fn attempt(access: &Access, row: OutsideRow, within: Duration) -> Answer<Attempt> {
+/// Returns `None` if the node has not answered. The error is a refusal, which a retry would get again.
+///
+/// Each step gets less time than the one that waits for it, so that the error comes from the one that knows the cause.
+async fn attempt(access: &Access, row: OutsideRow, within: Duration) -> Option<Answer<Attempt>> {
     let Some(gateway) = &access.gateway else {
-        return Answers(&access.dispatcher).store_outside(access.scope, row).await;
+        return Some(Answers(&access.dispatcher).store_outside(access.scope, row, within * 19 / 20).await);
     };
     let OutsideRow { to, spec, name, body, due, key, digest, deadline, .. } = row;
-    let (scope, id, spec) = (access.scope, to.id().clone(), spec.as_deref().cloned());
-    // It ends before the send does, so that its error can say that no node was reached.
-    match gateway
-        .ask(SendOutside { scope, id, spec, name, body, due, key, digest: digest.0, deadline }, within * 9 / 10)
-        .await
-    {
-        Ok(attempt) => Ok(attempt),
-        Err(ClientError::Refused(why)) => Err(why.to_string()),
-        Err(error @ ClientError::NoNode(_)) => Ok(Attempt::Unreached(error.to_string().into())),
-        Err(_) => Ok(Attempt::Failed("this client's node did not answer".into())),
+    let request = SendOutside {
+        scope: access.scope,
+        id: to.id().clone(),
+        spec: spec.as_deref().cloned(),
+        name,
+        body,
+        due,
+        key,
+        digest: digest.0,
+        deadline,
+        within: Some(within * 17 / 20),
+    };
+    match gateway.ask(request, within * 9 / 10).await {
+        Ok(attempt) => Some(Ok(attempt)),
+        Err(ClientError::Refused(why)) => Some(Err(why.to_string())),
+        Err(error @ ClientError::NoNode(_)) => Some(Ok(Attempt::Unreached(error.to_string().into()))),
+        Err(_) => None,
     }
 }
 
 impl Answers<'_> {
     pub(super) async fn send_outside(&self, request: SendOutside) -> Answer<Attempt> {
-        let SendOutside { scope, id, spec, name, body, due, key, digest, deadline } = request;
+        let SendOutside { scope, id, spec, name, body, due, key, digest, deadline, within } = request;
         let checked = |spec: Spec| ChildSpec::from_parts(&id, spec).and_then(ChildSpec::into_on_demand).map(Arc::new);
         let spec = spec.map(checked).transpose().map_err(|error| error.to_string())?;
         let row = OutsideRow {
@@ -111,12 +123,28 @@ impl Answers<'_> {
             deadline,
             sent: None,
         };
-        if is_valid(&row) { self.store_outside(scope, row).await } else { Err("the message exceeds a limit".into()) }
+        if !is_valid(&row) {
+            return Err("the message exceeds a limit".into());
+        }
+        let within = within.map_or(WITHIN_MAX, |within| within.min(WITHIN_MAX));
+        self.store_outside(scope, row, within).await
     }
 
-    async fn store_outside(&self, scope: ScopeId, row: OutsideRow) -> Answer<Attempt> {
+    /// Returns why the store has not answered in time, as far as this node knows.
+    async fn cause_of_timeout(&self, scope: ScopeId) -> StoreError {
+        match self.read(move |node| node.store_status(scope)).await {
+            Ok(StoreStatus::Failing(error)) => error,
+            _ => StoreError::Timeout,
+        }
+    }
+
+    async fn store_outside(&self, scope: ScopeId, row: OutsideRow, within: Duration) -> Answer<Attempt> {
         let queue = self.in_loop(move |access| access.send_queue(scope)).await?.ok_or(NO_STORE)?;
-        Ok(match queue.send(row).await {
+        let Ok(outcome) = self.0.timers.timeout(within, queue.send(row)).await else {
+            let cause = self.cause_of_timeout(scope).await;
+            return Ok(Attempt::Failed(cause.to_string().into()));
+        };
+        Ok(match outcome {
             Ok((_, Sent::Done)) => {
                 _ = self.in_loop(move |access| access.note_sent(scope)).await;
                 Attempt::Done

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -72,7 +73,7 @@ requests! {
     "check-state" CheckState { scope: ScopeId, id: ChildId } -> StateCheck, by check_state;
     "send" SendOutside {
         scope: ScopeId, id: ChildId, spec: Option<Spec>, name: Arc<str>, body: Bytes, due: Option<u64>, key: Option<Bytes>, digest: u64,
-        deadline: Option<u64>
+        deadline: Option<u64>, within: Option<Duration>
     } -> Attempt, by send_outside;
     "actors" ListActors { scope: ScopeId, kind: String, after: Option<String> } -> Vec<String>, by list_actors;
     /// What one node knows of a child: its story, and the length of its inbox if it has one there.

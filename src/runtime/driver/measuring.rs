@@ -102,6 +102,7 @@ impl Driver {
             behind_count: behind.len(),
             behind: behind.into_iter().take(NAMED_MAX).map(|load| load.on(&self.name)).collect(),
             store_failing_since: health.store_failing_since,
+            lost_commits: health.lost_commits.current(now).cloned(),
             hung: hung.into_iter().map(with_start).collect(),
             hung_count,
             failing_tasks: self.dispatcher.tasks.failing(self.clock.now(), scope, NAMED_MAX),

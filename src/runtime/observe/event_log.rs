@@ -97,6 +97,10 @@ event_lines! { in scope:
         warn!(scope, member = %node, %addr, "a node in the store can't be reached, so this one runs nothing; check that address"),
     Event::Store(StoreStatus::OtherStore { node }) =>
         error!(scope, member = %node, "a member uses a different store; give all nodes the same one, and restart this node"),
+    Event::CommitsLost { children } => error!(
+        scope, count = children.len(), children = ?children.iter().map(ChildId::to_string).collect::<Vec<_>>(),
+        "the database has lost committed transactions, so saves may be lost; use synchronous replication"
+    ),
     Event::Settled => info!(scope, "settled"),
     Event::MembersMissing { missing } =>
         warn!(scope, missing, "no child runs before more nodes have joined; start them, or lower members_min"),

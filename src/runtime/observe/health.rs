@@ -1,9 +1,11 @@
-//! The trouble in a scope that its current state does not show: members that are gone, and children that run between their failures.
+//! The trouble in a scope that its current state does not show: members that are gone, commits that are lost, and children that run
+//! between their failures.
 //!
 //! It is derived from events, and is empty in a healthy cluster.
 
 mod failures;
 mod losses;
+mod lost_commits;
 mod suspects;
 
 use std::time::SystemTime;
@@ -11,6 +13,7 @@ use std::time::SystemTime;
 use self::failures::FailureLog;
 pub(crate) use self::failures::RECOVERY_MAX;
 use self::losses::Losses;
+use self::lost_commits::LostCommitsLog;
 use self::suspects::Suspects;
 use crate::proto::{Node, ScopeId, ScopeStats, Time};
 use crate::status::{Event, StoreStatus};
@@ -19,6 +22,7 @@ use crate::status::{Event, StoreStatus};
 pub(crate) struct Health {
     pub(crate) failures: FailureLog,
     pub(crate) losses: Losses,
+    pub(crate) lost_commits: LostCommitsLog,
     pub(crate) suspects: Suspects,
     pub(crate) store_failing_since: Option<SystemTime>,
 }
@@ -38,6 +42,7 @@ impl Health {
             Event::MemberUp(member) => self.losses.note_up(wall(), member, members),
             Event::Store(StoreStatus::Failing(_)) => _ = self.store_failing_since.get_or_insert_with(wall),
             Event::Store(_) => self.store_failing_since = None,
+            Event::CommitsLost { children } => self.lost_commits.note(wall(), children),
             _ => {}
         }
     }
@@ -46,6 +51,7 @@ impl Health {
     pub(crate) fn measure(&mut self, now: Time, node: &Node, scope: ScopeId, stats: &mut ScopeStats) {
         let now = node.wall_time(now);
         stats.members_lost = self.losses.current(now).len() as u64;
+        stats.store_lost_commits = u64::from(self.lost_commits.current(now).is_some());
         stats.children_crash_looping = self.failures.count_crash_loops(now, |id| node.own_kind(scope, id).is_some());
     }
 }

@@ -15,6 +15,7 @@ mod move_cursors;
 mod operations;
 mod outside;
 mod pool;
+mod restores;
 mod rows;
 mod sessions;
 mod settings;

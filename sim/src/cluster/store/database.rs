@@ -19,6 +19,8 @@ pub(super) struct Databases {
     /// The id of the store of the cluster.
     pub(super) main: Option<u64>,
     by_id: BTreeMap<u64, MemoryStore>,
+    /// Counts the restarts and restores.
+    generation: u64,
     clock_offset_us: i64,
     clock_offset_us_max: i64,
     /// The index of the fault that keeps the rows locked.
@@ -50,9 +52,17 @@ impl Cluster {
         let Some(id) = self.stores.databases.main else { return };
         self.stores.log.restores.push(Restore { backup: backup.taken, at: self.now });
         self.stores.databases.by_id.insert(id, backup.store);
+        self.stores.databases.generation += 1;
+        self.note_restore();
         for (scope, child) in self.stores.log.rows.keys().cloned().collect::<Vec<_>>() {
             self.note_row(id, scope, &ChildKey::new(child));
         }
+    }
+
+    /// Notes that the database has started again. It keeps its data, but its nodes can't know that.
+    pub(crate) fn restart_store(&mut self) {
+        self.stores.databases.generation += 1;
+        self.stores.log.restarts.push(self.now);
     }
 
     /// Steps the clock of the database, from which it takes its tokens.
@@ -97,7 +107,11 @@ impl Cluster {
 
     /// Returns the tables of the main scope in the store of the cluster.
     pub(super) fn main_tables(&mut self) -> &MemoryScope {
-        self.tables(self.stores.databases.main.unwrap_or_default(), self.scope())
+        self.main_tables_of(self.scope())
+    }
+
+    pub(super) fn main_tables_of(&mut self, scope: ScopeId) -> &MemoryScope {
+        self.tables(self.stores.databases.main.unwrap_or_default(), scope)
     }
 
     /// Carries out an operation on those tables, whatever the faults.
@@ -123,10 +137,12 @@ impl Cluster {
         let (clock, databases) = (self.store_clock() - TOKEN_EPOCH, &mut self.stores.databases);
         let store = databases.by_id.entry(id).or_default();
         store.id = id;
+        store.generation = databases.generation;
         let answer = store.execute(scope, (clock, self.options.sabotage), operation);
         if databases.main != Some(id) {
             return answer;
         }
+        self.note_served((instance, sent), scope, operation);
         let at = self.now;
         let issue =
             |key: &ChildKey, token, grant| Issue { scope, id: key.id().clone(), token, sent, at, instance, grant };

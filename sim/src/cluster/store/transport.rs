@@ -73,9 +73,9 @@ impl StorePath {
 }
 
 fn is_for_states(operation: &Operation) -> bool {
-    use Operation::{Commit, Erase, Forget, Load, Move, Poll, Probe, ReadRows, Save, Sweep};
+    use Operation::{Commit, Erase, Forget, Load, Move, Poll, Probe, ReadRows, ReadSlots, Save, Sweep};
     matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Poll { .. })
-        || matches!(operation, ReadRows(_) | Sweep { .. } | Move { .. })
+        || matches!(operation, ReadRows(_) | ReadSlots(_) | Sweep { .. } | Move { .. })
 }
 
 /// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.
@@ -194,6 +194,7 @@ impl Cluster {
                 | Operation::Commit(_)
                 | Operation::Forget(_)
                 | Operation::ReadRows(_)
+                | Operation::ReadSlots(_)
         ) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
         }
@@ -265,6 +266,9 @@ impl Cluster {
         let Message { node, boot, sender, request, result } = message;
         match result {
             Some(result) => {
+                if let Ok(answer) = &result {
+                    self.note_delivery(sender, request.scope, &request.operation, answer);
+                }
                 self.store_event(StoreEvent::Input(
                     node,
                     boot,

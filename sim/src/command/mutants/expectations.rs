@@ -184,6 +184,8 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     ),
     (Rule::RoomIsNotInherited, include_str!("../../../regressions/on-demand-takeover-finds-a-new-child.toml")),
     (Rule::UncalledRunsFetch, include_str!("../../../regressions/message-to-a-child-that-starts-slowly.toml")),
+    (Rule::RunsAreVerified, include_str!("../../../regressions/store-loses-commits-between-two-renewals.toml")),
+    (Rule::LoadsAwaitVerification, include_str!("../../../regressions/store-loses-commits-in-a-long-failover.toml")),
     (Rule::CommitsNoticeRestores, include_str!("../../../regressions/message-is-lost-in-a-restore.toml")),
     (Rule::AcksNeedTheirMessage, include_str!("../../../regressions/message-is-deleted-while-it-is-handled.toml")),
     (Rule::InterruptedAreFetchedAlone, include_str!("../../../regressions/message-ends-its-run.toml")),

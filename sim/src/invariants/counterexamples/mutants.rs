@@ -67,6 +67,9 @@ const STORE: &[Mutant] = &[
     ("stops-await-their-save", Rule::StopsAwaitSaves, "store-is-slow-during-a-last-save"),
     ("slow-is-not-down", Rule::ProgressIsNoTimeout, "store-is-slow"),
     ("children-can-save", Rule::StoreFailuresAreDeclined, "store-fails-for-loads-on-one-node"),
+    ("no-run-stays-ahead", Rule::RunsAreVerified, "store-loses-commits-between-two-renewals"),
+    ("losses-are-reported", Rule::LoadsAwaitVerification, "store-loses-commits-in-a-long-failover"),
+    ("reported-losses-are-real", Rule::NewerTokensAreNoLoss, "store-is-reached-from-both-sides"),
     ("store-agrees", Rule::StoreIsCompared, "store-is-restored-with-its-clock-set-back"),
     ("leases-hold", Rule::ExpirySkipsPauses, "store-clock-of-another-node-jumps"),
 ];

@@ -13,6 +13,7 @@ use crate::proto::scope::store_client::unexpected;
 use crate::proto::scope::table::WaitingFor;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
 use crate::proto::{Output, Rule, Time};
+use crate::status::Event;
 
 /// After this wait for a lock, its holder is published. In a planned move the lock is free sooner.
 const HOLDER_DELAY: Duration = Duration::from_millis(50);
@@ -144,14 +145,9 @@ impl Durability<'_> {
                 self.extend_lease(cx, (sent, 0), sessions);
             }
             Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(cx, &renewed) => {
-                line!(
-                    SCOPE,
-                    [scope = self.table.scope_name()],
-                    error!(
-                        scope = &*scope,
-                        "the database has lost committed transactions, so saves may be lost; use synchronous replication"
-                    )
-                );
+                cx.event(self.table.scope(), Event::CommitsLost { children: Vec::new() });
+                self.note_generation(cx, &renewed);
+                self.store.saves.verify_all(cx, self.table, Time::ZERO);
                 self.store.lease.shared = self.store.lease.id().filter(|_| self.store.lease.is_taken(cx, &renewed));
                 self.abandon_session(cx);
             }
@@ -178,8 +174,15 @@ impl Durability<'_> {
         if self.store.lease.has_lost_commits(cx, &renewed) {
             self.store.lease.note_lost_commits();
         } else if are_valid(&renewed.sessions) {
+            self.note_generation(cx, &renewed);
             self.extend_lease(cx, late, renewed.sessions);
         }
+    }
+
+    /// Call it before the renewal extends the lease.
+    fn note_generation(&mut self, cx: &Context, renewed: &Renewed) {
+        let intact_until = self.store.lease.intact_until(renewed);
+        self.store.saves.note_generation(cx, self.table, renewed.generation, intact_until);
     }
 
     fn abandon_session(&mut self, cx: &mut Context) {
@@ -201,6 +204,7 @@ impl Durability<'_> {
     }
 
     fn handle_renewed(&mut self, cx: &mut Context, sent: Time, renewed: Renewed) {
+        self.note_generation(cx, &renewed);
         let Renewed { checksum, sessions, released, grants, .. } = renewed;
         self.extend_lease(cx, (sent, self.store.lease.last_number()), sessions);
         let retry = (cx.now(), self.store.lease.interval());

@@ -187,8 +187,10 @@ impl Durability<'_> {
 
     fn current_status(&self, cx: &Context) -> StoreStatus {
         let status = &self.state.status;
-        let failure = self.channels().find_map(|channel| channel.failing_for(cx.now(), FAILING_MIN));
-        let failure = failure.or(self.store.saves.health.failing().map(|(error, _)| error));
+        let of_channels = self.channels().filter_map(|channel| channel.failing_for(cx.now(), FAILING_MIN));
+        let failures = of_channels.chain(self.store.saves.health.failing().map(|(error, _)| error));
+        // Any other error names a cause, which is probably that of the timeouts too.
+        let failure = failures.min_by_key(|error| **error == StoreError::Timeout);
         match (&status.other, failure, &status.without) {
             (Some(node), ..) => StoreStatus::OtherStore { node: node.clone() },
             (_, Some(error), _) => StoreStatus::Failing(error.clone()),

@@ -12,8 +12,11 @@ use crate::proto::scope::store_client::{Action, Findings, Wakes};
 use crate::proto::scope::table::{Phase, Run, Wait};
 use crate::proto::{Loss, Output, Rule, RunId};
 use crate::spec::{Restart, Shutdown};
-use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
+use crate::status::{Event, Outcome};
+
+/// The most children in one report of lost commits, which becomes one line of the log.
+const REPORTED_MAX: usize = 100;
 
 impl Runner<'_> {
     /// Whether the next run of a child has to wait for the store. If so, it has been asked, and [`resume`](Self::resume) follows.
@@ -131,10 +134,24 @@ impl Runner<'_> {
             findings.over.iter().for_each(|key| store.journal.mark(key, None));
         }
         findings.saves_ended.into_iter().for_each(|(run, is_committed)| self.stops().save_ended(cx, run, is_committed));
+        self.report_lost_commits(cx, &findings.lost);
         findings.superseded.iter().for_each(|key| self.supersede(cx, key));
         findings.other_kind.iter().for_each(|key| self.remove_other_kind(cx, key));
         self.review_store(cx);
         self.continue_stops(cx);
+    }
+
+    /// Reports the children of which the database has lost commits.
+    fn report_lost_commits(&self, cx: &mut Context, lost: &[ChildKey]) {
+        let scope = self.table.scope();
+        cx.count().children_with_lost_commits += lost.len() as u64;
+        for key in lost {
+            cx.note_loss(scope, key.id(), Loss::State("the database has lost its latest commits"));
+        }
+        for keys in lost.chunks(REPORTED_MAX) {
+            let children = keys.iter().map(|key| key.id().clone()).collect();
+            cx.event(scope, Event::CommitsLost { children });
+        }
     }
 
     /// S6: removes an on-demand child whose id has the state of another kind. Its callers try to start it again, and learn why they can't.

@@ -193,7 +193,7 @@ impl Runner<'_> {
             self.state.graces.remove(run);
         }
         if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
-            store.saves.end_run(run, key);
+            store.saves.end_run(self.table, run, key);
             self.stops().end_paced_stop(cx, run, key, matches!(event, ChildEvent::Exited(Outcome::Aborted)));
         }
         match event {

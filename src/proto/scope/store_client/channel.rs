@@ -127,7 +127,8 @@ impl Channel {
                 cx.count().store_failures += 1;
                 self.ready_at = cx.now() + RETRY.nth(self.failures);
                 self.failures = self.failures.saturating_add(1);
-                self.timeouts = self.timeouts.saturating_add(u32::from(error == StoreError::Timeout));
+                let is_timeout = matches!(error, StoreError::Timeout | StoreError::NoStandby);
+                self.timeouts = self.timeouts.saturating_add(u32::from(is_timeout));
                 self.failing = Some((self.failing.take().map_or(sent, |(since, _)| since), error));
                 None
             }

@@ -224,6 +224,15 @@ impl Lease {
         self.own.is_some_and(|own| renewed.previous < own.acknowledged) || self.is_taken(cx, renewed)
     }
 
+    /// Returns a time before which the store has lost nothing that it had confirmed to this node.
+    ///
+    /// A database loses only its latest commits, so it has all that came before a renewal which it still has. If the previous renewal is
+    /// one without an answer, that may have been committed after the loss, and proves nothing.
+    pub(crate) fn intact_until(&self, renewed: &Renewed) -> Time {
+        let has_last_renewal = self.own.is_some_and(|own| own.acknowledged > 0 && own.acknowledged == renewed.previous);
+        if has_last_renewal { self.renewed } else { Time::ZERO }
+    }
+
     /// Makes every later answer show lost commits too. Only the first renewal after a restore finds the old number.
     pub(crate) fn note_lost_commits(&mut self) {
         self.own.iter_mut().for_each(|own| own.acknowledged = u64::MAX);

@@ -101,7 +101,7 @@ impl Reads {
     pub(crate) fn handle(
         &mut self,
         cx: &mut Context,
-        saves: &Saves,
+        saves: &mut Saves,
         ticket: u64,
         result: Result<Answer, StoreError>,
     ) -> Findings {
@@ -122,8 +122,10 @@ impl Reads {
                 let own = Vec::from_iter(all.by_ref().take(pending.queries.len()));
                 let found: Option<Vec<Found>> = own.into_iter().collect();
                 // The refusal of a run that has ended says nothing about the next one.
-                let is_superseded = found.is_none() && saves.fence_of(pending.run).is_some();
-                findings.superseded.extend(is_superseded.then(|| pending.key.clone()));
+                if found.is_none() && saves.fence_of(pending.run).is_some() {
+                    saves.verify_refused(&pending.key, pending.run);
+                    findings.superseded.push(pending.key.clone());
+                }
                 pending.answer(cx, found.ok_or(LoadError::Superseded));
             }
         } else {

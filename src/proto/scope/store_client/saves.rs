@@ -1,4 +1,5 @@
-//! Batches the loads and saves of this node's runs, and repeats them until the store answers (S1 to S4). The results go to `answers`.
+//! Batches the loads and saves of this node's runs, and repeats them until the store answers (S1 to S4). The results go to `answers`,
+//! and `verification` finds out whether the store still has what it has confirmed.
 //!
 //! The runtime has at most one load or save of a run in progress. Time in a queue does not count against it: it fails only when the store
 //! has failed it, or every request like it, for the length of the lease.
@@ -21,13 +22,15 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{Commit, Committed, Exchange, Fetched};
 use crate::proto::store::{Basis, Load, Operation, Save};
-use crate::proto::{Output, RunId, Time};
+use crate::proto::{Output, Rule, RunId, Time};
 use crate::spec::Kind;
 
 mod answers;
 mod queue;
+mod verification;
 
 use queue::Queue;
+use verification::Verification;
 
 /// The most runs in one request.
 const BATCH_MAX: usize = 1_024;
@@ -128,6 +131,10 @@ struct User {
     number: u64,
     /// A2: the last number that the slot is known to have had.
     confirmed: u64,
+    /// When the store's answer with that number arrived.
+    confirmed_at: Time,
+    /// Whether the store has refused the run, or has been found to lack its token or its last commit.
+    is_outdated: bool,
     /// Whether the slot is known to have a state.
     has_state: bool,
     /// Whether the store has recorded the run's kind with that state.
@@ -148,6 +155,8 @@ struct Lane {
     class: Option<Class>,
     batch: Vec<Pending>,
     forgetting: Vec<(ChildKey, u64)>,
+    /// The runs that the request verifies. If there are any, the loads of `batch` are not sent yet.
+    verifying: verification::Batch,
 }
 
 /// The small loads and saves, or the large ones.
@@ -170,6 +179,8 @@ const LARGE: usize = 1;
 pub(crate) struct Findings {
     /// The children whose run has an outdated token.
     pub(crate) superseded: Vec<ChildKey>,
+    /// The children of which the store has lost a commit that it had confirmed.
+    pub(crate) lost: Vec<ChildKey>,
     /// The children whose version the store regards as ended.
     pub(crate) over: Vec<ChildKey>,
     /// The children whose state another kind has saved.
@@ -194,6 +205,7 @@ pub(crate) struct Saves {
     delayed: VecDeque<(Time, Pending)>,
     /// The slots without a state whose runs have ended, with their tokens.
     unused: OrdMap<ChildKey, u64>,
+    verification: Verification,
 }
 
 impl Pending {
@@ -281,7 +293,8 @@ impl Saves {
     }
 
     /// Forgets a run that has ended. Its load or save is not sent any more.
-    pub(crate) fn end_run(&mut self, run: RunId, key: &ChildKey) {
+    pub(crate) fn end_run(&mut self, table: &Table, run: RunId, key: &ChildKey) {
+        self.verify_ended(table, key, run);
         let user = self.users.remove(&run).filter(|user| !user.is_granted && !user.has_state);
         self.unused.extend(user.and_then(|user| Some((key.clone(), user.token?))));
     }
@@ -307,11 +320,12 @@ impl Saves {
     }
 
     pub(crate) fn channels(&self) -> impl Iterator<Item = &Channel> {
-        self.lanes().map(|lane| &lane.channel)
+        self.lanes().map(|lane| &lane.channel).chain([&self.verification.channel])
     }
 
     pub(crate) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
-        self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes).map(|lane| &mut lane.channel)
+        let lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
+        lanes.map(|lane| &mut lane.channel).chain([&mut self.verification.channel])
     }
 
     /// Returns the runs that wait for their first load, with their children.
@@ -329,6 +343,7 @@ impl Saves {
                 if lane.class == Some(Class::Load) && lane.batch.iter().any(|pending| is_given_up(pending.run)) {
                     lane.class = None;
                     lane.channel.abandon();
+                    lane.verifying.clear();
                     lane.batch.drain(..).for_each(|pending| loads.push_back(pending));
                 }
             }
@@ -354,7 +369,8 @@ impl Saves {
             let due = self.due(tier);
             self.tiers[tier].lanes.iter().map(move |lane| lane.channel.deadline(due))
         };
-        of_tier(SMALL).chain(of_tier(LARGE)).chain([self.delayed.front().map(|(due, _)| *due)]).flatten().min()
+        let others = [self.delayed.front().map(|(due, _)| *due), self.verification.deadline()];
+        of_tier(SMALL).chain(of_tier(LARGE)).chain(others).flatten().min()
     }
 
     /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
@@ -364,6 +380,7 @@ impl Saves {
         {
             self.queue_of(&pending).push_front(pending);
         }
+        self.verification.send(cx, table.scope());
         for tier in [SMALL, LARGE] {
             while self.due(tier).is_some_and(|due| due <= cx.now())
                 && let Some(lane) = self.tiers[tier].lanes.iter().position(|lane| lane.channel.is_ready(cx.now()))
@@ -383,7 +400,7 @@ impl Saves {
         self.tiers[tier].turn += 1;
         let is_probe_due = || self.health.probe_due(self.tried()).is_some_and(|due| due <= cx.now());
         let (class, operation) = match self.tiers[tier].turn % 4 {
-            0 => (Some(Class::Load), self.next_loads(at, table, floor)),
+            0 => (Some(Class::Load), self.next_loads(cx, at, table, floor)),
             1 => (Some(Class::Save), self.next_saves(at, table, wakes)),
             _ if tier == LARGE => return,
             2 => (None, self.next_unused(lane)),
@@ -399,7 +416,13 @@ impl Saves {
         lane.channel.send(cx, table.scope(), timeout, operation);
     }
 
-    fn next_loads(&mut self, (tier, lane): (usize, usize), table: &Table, floor: u64) -> Option<Operation> {
+    fn next_loads(
+        &mut self,
+        cx: &Context,
+        (tier, lane): (usize, usize),
+        table: &Table,
+        floor: u64,
+    ) -> Option<Operation> {
         let (Tier { loads: queue, lanes, .. }, mut loads, mut bytes) = (&mut self.tiers[tier], Vec::new(), 0);
         while loads.len() < BATCH_MAX
             && bytes < LOAD_BYTES_TARGET
@@ -415,6 +438,13 @@ impl Saves {
             loads.push(Load { key, basis, other_kinds, takes_large: tier == LARGE });
             bytes += pending.bytes;
             lanes[lane].batch.push(pending);
+        }
+        let lane = &mut lanes[lane];
+        if !cx.lacks(Rule::LoadsAwaitVerification) {
+            lane.verifying = self.verification.before(&lane.batch);
+        }
+        if !lane.verifying.is_empty() {
+            return Some(verification::operation(&lane.verifying));
         }
         (!loads.is_empty()).then(|| Operation::Load { instance: table.me(), floor, loads })
     }

@@ -1,12 +1,14 @@
 //! Opens a connection to whichever host accepts writes.
 
 mod connection;
+mod progress;
 mod race;
+mod server;
 mod traffic;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,9 +26,12 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::builder::Opening;
 use crate::runtime::store::password::Password;
 use crate::runtime::store::thread_ended;
-use crate::runtime::sync::lock;
 pub(super) use connection::{Backend, Connection, ON_PRIMARY, micros};
-use race::{first_success, repeat_while_silent};
+pub(super) use progress::Progress;
+use progress::Target;
+pub(super) use race::may_pass_soon;
+use race::{Race, first_success, repeat_while_silent};
+pub(super) use server::{Current, Server};
 use traffic::Metered;
 pub(super) use traffic::Traffic;
 
@@ -36,6 +41,9 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 /// The kernel accepts only this much data that it can't send yet. With its default of megabytes, a slow upload would look silent.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
+
+/// The cause for a host that has not answered a login.
+const SILENCE: &str = "no answer within connect_timeout";
 
 /// How long a login waits for its log line, whose subscriber may block.
 const LOG_TIMEOUT: Duration = Duration::from_millis(100);
@@ -54,15 +62,20 @@ struct Shared {
     hides_warnings: AtomicBool,
 }
 
-/// The sockets of a login that is under way.
-#[derive(Default)]
-pub(super) struct Sockets(Mutex<Vec<Weak<Traffic>>>);
+/// How a login goes about it. The default makes one attempt at each address, and takes any server that accepts writes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Plan {
+    /// An address that has not answered for this long gets a further attempt beside the first, and others are tried again meanwhile.
+    pub(super) repeat_after: Option<Duration>,
+    /// The server that the store uses, which rules some others out.
+    pub(super) current: Option<Current>,
+    /// Whether it tries all hosts before it settles for that server, because that commits nothing.
+    pub(super) is_search: bool,
+}
 
-impl Sockets {
-    /// Whether a server has sent anything on a socket that is still open.
-    pub(super) fn is_answered(&self) -> bool {
-        let sockets = lock(&self.0);
-        sockets.iter().filter_map(Weak::upgrade).any(|traffic| traffic.heard_at().is_some())
+impl Plan {
+    fn is_first_choice(&self, connection: &Connection) -> bool {
+        !self.is_search || self.current.is_none_or(|current| !current.server.is(&connection.server))
     }
 }
 
@@ -71,8 +84,8 @@ struct Login {
     shared: Arc<Shared>,
     config: tokio_postgres::Config,
     tls: Arc<rustls::ClientConfig>,
-    sockets: Arc<Sockets>,
-    repeat_after: Option<Duration>,
+    progress: Arc<Progress>,
+    plan: Plan,
 }
 
 impl Connector {
@@ -89,8 +102,11 @@ impl Connector {
         self.0.opening
     }
 
-    /// With `repeat_after`, an address that has not answered for that long gets a further attempt beside the first.
-    pub(super) async fn connect(&self, sockets: Arc<Sockets>, repeat_after: Option<Duration>) -> Result<Connection> {
+    pub(super) fn has_several_hosts(&self) -> bool {
+        self.0.settings.hosts.len() > 1
+    }
+
+    pub(super) async fn connect(&self, progress: Arc<Progress>, plan: Plan) -> Result<Connection> {
         let (shared, settings) = (self.0.clone(), &self.0.settings);
         let tls = spawn_blocking(move || tls::configure(&shared.settings)).await.map_err(|_| thread_ended())??;
         let mut config = settings.login.clone();
@@ -98,10 +114,11 @@ impl Connector {
             let password = password.fetch(settings.connect_timeout).await;
             config.password(password.map_err(|reason| StoreError::Password(printable(&reason)))?);
         }
-        let login = Arc::new(Login { shared: self.0.clone(), config, tls: Arc::new(tls), sockets, repeat_after });
+        let login = Arc::new(Login { shared: self.0.clone(), config, tls: Arc::new(tls), progress, plan });
         let (first, count) = (self.0.primary.load(Ordering::Relaxed), settings.hosts.len());
-        let attempts = (0..count).map(|offset| login.clone().connect_to((first + offset) % count));
-        let (at, connection) = first_success(attempts).await?;
+        let hosts = (0..count).map(|offset| (first + offset) % count).collect();
+        let result = first_success(HostRace(login.clone()), hosts).await;
+        let (at, connection) = result.map_err(|_| login.progress.error(SILENCE))?;
         self.0.primary.store(at, Ordering::Relaxed);
         self.log_weaknesses(&connection).await;
         Ok(connection)
@@ -137,46 +154,117 @@ impl Connector {
     }
 }
 
-impl Login {
-    async fn connect_to(self: Arc<Self>, at: usize) -> Result<(usize, Connection)> {
-        let host = &self.shared.settings.hosts[at];
-        let attempt = async {
-            if host.name.starts_with('/') && host.addr.is_none() {
-                return self.over_unix_socket(host).await;
+/// The race between the hosts of a login, by their positions in the URL.
+struct HostRace(Arc<Login>);
+
+impl Race for HostRace {
+    type Candidate = usize;
+    type Winner = (usize, Connection);
+
+    fn attempt(&self, at: usize) -> impl Future<Output = Result<(usize, Connection)>> + Send + 'static {
+        let login = self.0.clone();
+        async move {
+            let attempt = timeout(login.shared.settings.connect_timeout, login.clone().connect_to(at));
+            let connection = attempt.await.map_err(|_| unreachable(SILENCE))??;
+            Ok((at, connection))
+        }
+    }
+
+    fn is_first_choice(&self, (_, connection): &(usize, Connection)) -> bool {
+        self.0.plan.is_first_choice(connection)
+    }
+
+    fn retries(&self) -> bool {
+        self.0.plan.repeat_after.is_some()
+    }
+
+    fn look_up(&self) -> impl Future<Output = Vec<usize>> + Send + 'static {
+        std::future::ready(Vec::new())
+    }
+}
+
+/// The race between the addresses of the host at this position.
+struct AddressRace {
+    login: Arc<Login>,
+    at: usize,
+}
+
+impl Race for AddressRace {
+    type Candidate = SocketAddr;
+    type Winner = Connection;
+
+    fn attempt(&self, addr: SocketAddr) -> impl Future<Output = Result<Connection>> + Send + 'static {
+        let login = self.login.clone();
+        let at = self.at;
+        let target = (at, Some(addr));
+        login.progress.note_attempt(login.host(at), target);
+        repeat_while_silent(login.plan.repeat_after, move |traffic| {
+            let login = login.clone();
+            async move {
+                let result = login.over_tcp(at, addr, traffic).await;
+                login.noting_failure(target, result)
             }
-            let addrs: Vec<SocketAddr> = match host.addr {
-                Some(ip) => vec![(ip, host.port).into()],
-                None => lookup_host((&*host.name, host.port)).await.map_err(|it| unreachable(host, it))?.collect(),
-            };
-            let attempts = addrs.into_iter().map(|addr| {
-                let login = self.clone();
-                repeat_while_silent(self.repeat_after, move |traffic| login.clone().over_tcp(at, addr, traffic))
-            });
-            first_success(attempts).await
-        };
-        let connection = timeout(self.shared.settings.connect_timeout, attempt).await;
-        Ok((at, connection.map_err(|_| unreachable(host, "no answer within connect_timeout"))??))
+        })
+    }
+
+    fn is_first_choice(&self, connection: &Connection) -> bool {
+        self.login.plan.is_first_choice(connection)
+    }
+
+    fn retries(&self) -> bool {
+        self.login.plan.repeat_after.is_some()
+    }
+
+    fn look_up(&self) -> impl Future<Output = Vec<SocketAddr>> + Send + 'static {
+        let host = self.login.host(self.at).clone();
+        async move { addresses_of(&host).await.unwrap_or_default() }
+    }
+}
+
+impl Login {
+    fn host(&self, at: usize) -> &Host {
+        &self.shared.settings.hosts[at]
+    }
+
+    fn noting_failure<T>(&self, target: Target, result: Result<T>) -> Result<T> {
+        if let Err(error) = &result {
+            self.progress.note_failure(target, error);
+        }
+        result
+    }
+
+    async fn connect_to(self: Arc<Self>, at: usize) -> Result<Connection> {
+        let host = self.host(at);
+        let target = (at, None);
+        self.progress.note_attempt(host, target);
+        if host.name.starts_with('/') && host.addr.is_none() {
+            let result = self.over_unix_socket(at).await;
+            return self.noting_failure(target, result);
+        }
+        let addrs = addresses_of(host).await;
+        let addrs = self.noting_failure(target, addrs)?;
+        first_success(AddressRace { login: self, at }, addrs).await
     }
 
     #[cfg(unix)]
-    async fn over_unix_socket(&self, host: &Host) -> Result<Connection> {
+    async fn over_unix_socket(&self, at: usize) -> Result<Connection> {
+        let host = self.host(at);
         let socket = tokio::net::UnixStream::connect(format!("{}/.s.PGSQL.{}", host.name, host.port)).await;
-        let socket = socket.map_err(|error| unreachable(host, error))?;
-        self.log_in(socket, Arc::new(Traffic::new(Arc::default())), host, Encryption::Disable).await
+        let traffic = Arc::new(Traffic::new(Arc::default()));
+        self.log_in(socket.map_err(unreachable)?, traffic, (at, None), Encryption::Disable).await
     }
 
     #[cfg(not(unix))]
-    async fn over_unix_socket(&self, host: &Host) -> Result<Connection> {
-        Err(unreachable(host, "this system has no Unix sockets"))
+    async fn over_unix_socket(&self, _at: usize) -> Result<Connection> {
+        Err(unreachable("this system has no Unix sockets"))
     }
 
     /// As in libpq, `allow` and `prefer` try the other way if the server rejects the first.
-    async fn over_tcp(self: Arc<Self>, at: usize, addr: SocketAddr, traffic: Arc<Traffic>) -> Result<Connection> {
-        let host = &self.shared.settings.hosts[at];
+    async fn over_tcp(&self, at: usize, addr: SocketAddr, traffic: Arc<Traffic>) -> Result<Connection> {
         let attempt = async |encryption| {
-            let socket = TcpStream::connect(addr).await.map_err(|error| unreachable(host, error))?;
+            let socket = TcpStream::connect(addr).await.map_err(unreachable)?;
             set_options(&socket);
-            self.log_in(socket, traffic.clone(), host, encryption).await
+            self.log_in(socket, traffic.clone(), (at, Some(addr)), encryption).await
         };
         let (first, second) = match self.shared.settings.ssl_mode {
             SslMode::Disable => (Encryption::Disable, None),
@@ -201,7 +289,7 @@ impl Login {
         &self,
         socket: S,
         traffic: Arc<Traffic>,
-        host: &Host,
+        target: Target,
         encryption: Encryption,
     ) -> Result<Connection>
     where
@@ -211,11 +299,19 @@ impl Login {
         if encryption == Encryption::Disable {
             config.ssl_negotiation(SslNegotiation::Postgres);
         }
-        lock(&self.sockets.0).push(Arc::downgrade(&traffic));
+        self.progress.note_socket(target, &traffic);
+        let host = self.host(target.0);
         let handshake = Handshake { config: self.tls.clone(), host: host.name.clone(), traffic: traffic.clone() };
         let socket = Metered::new(socket, traffic.clone());
         let (client, io) = config.ssl_mode(encryption).connect_raw(socket, handshake).await.map_err(classify)?;
-        Connection::open(client, io, traffic, &name_of(host)).await
+        Connection::open(client, io, traffic, self.plan.current).await
+    }
+}
+
+async fn addresses_of(host: &Host) -> Result<Vec<SocketAddr>> {
+    match host.addr {
+        Some(ip) => Ok(vec![(ip, host.port).into()]),
+        None => Ok(lookup_host((&*host.name, host.port)).await.map_err(unreachable)?.collect()),
     }
 }
 
@@ -234,10 +330,7 @@ fn depends_on_encryption(error: &StoreError) -> bool {
     }
 }
 
-fn name_of(host: &Host) -> String {
-    format!("{} port {}", host.name.escape_debug(), host.port)
-}
-
-fn unreachable(host: &Host, reason: impl std::fmt::Display) -> StoreError {
-    StoreError::Unreachable(format!("{}: {reason}", name_of(host)).into())
+/// The login's error adds the name of the host.
+fn unreachable(reason: impl std::fmt::Display) -> StoreError {
+    StoreError::Unreachable(reason.to_string().into())
 }

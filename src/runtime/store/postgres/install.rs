@@ -9,6 +9,7 @@ use tokio_postgres::{Client, Row};
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
 use super::move_cursors::MoveCursors;
+use super::restores::{Catalog, TableId};
 use super::statement::{get, malformed};
 use crate::error::StoreError;
 use crate::logging::line;
@@ -16,11 +17,16 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::builder::Opening;
 use crate::runtime::store::{columns, invalid, schema};
 
+/// No table has this id.
+const UNCHECKED: TableId = 0;
+
 /// The schema that holds the store.
 pub(super) struct Schema {
     pub(super) name: String,
     /// The id of the store.
     pub(super) id: i64,
+    /// The table `store` when the schema was last found to be complete, or [`UNCHECKED`].
+    store_table: AtomicU32,
     /// The number of the last addition that exists, and that this user may use.
     usable: AtomicU32,
     has_warned: AtomicBool,
@@ -42,6 +48,31 @@ pub(super) enum Addition {
 }
 
 impl Schema {
+    /// Returns the id of the table `store`, or `None` if the schema has to be [checked](Self::check_again) before it is used.
+    pub(super) fn store_table(&self) -> Option<TableId> {
+        Some(self.store_table.load(Ordering::Relaxed)).filter(|id| *id != UNCHECKED)
+    }
+
+    pub(super) fn forget_store_table(&self) {
+        self.store_table.store(UNCHECKED, Ordering::Relaxed);
+    }
+
+    /// Checks that the schema still has this store, and is complete. Returns the id of the table `store`.
+    pub(super) async fn check_again(&self, client: &Client) -> Result<TableId> {
+        let found = read_complete(client, &self.name).await;
+        let result = found.and_then(|found| found.filter(|found| found.id == self.id).ok_or(StoreError::Replaced));
+        let store_table = result.as_ref().map_or(UNCHECKED, |found| found.store_table);
+        let former = self.store_table.swap(store_table, Ordering::Relaxed);
+        let found = result?;
+        if former != store_table {
+            // An addition may have seemed to be missing while the tables were being dropped.
+            self.usable.store(schema::ADDITIONS, Ordering::Relaxed);
+            self.move_cursors.clear();
+            found.catalog.report_open_send(&self.name);
+        }
+        Ok(store_table)
+    }
+
     pub(super) fn has(&self, addition: Addition) -> bool {
         self.usable.load(Ordering::Relaxed) >= addition as u32
     }
@@ -135,11 +166,13 @@ pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Re
     if opening == Opening::Any {
         migrate(client, name).await?;
     }
-    let installed = match find(client, name).await? {
-        Some(schema) => schema,
+    let found = match read_complete(client, name).await? {
+        Some(found) => found,
         None if opening == Opening::Any => return Err(StoreError::Replaced),
         None => return Err(no_store(name)),
     };
+    found.catalog.report_open_send(name);
+    let installed = found.into_schema(name);
     match open_additions(client, name, opening).await {
         Ok(()) => {}
         Err(error) if is_transient(&error) => return Err(error),
@@ -151,18 +184,45 @@ pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Re
 
 /// Returns the schema as it is, or `None` if it has no store. It only reads. The additions that it lacks show when they are used.
 pub(super) async fn find(client: &Client, name: &str) -> Result<Option<Schema>> {
-    let Some((id, version)) = read_store(client, name).await? else { return Ok(None) };
+    let found = read_complete(client, name).await?;
+    Ok(found.map(|found| found.into_schema(name)))
+}
+
+/// A store that is not being restored.
+struct Complete {
+    id: i64,
+    store_table: TableId,
+    catalog: Catalog,
+}
+
+impl Complete {
+    fn into_schema(self, name: &str) -> Schema {
+        Schema {
+            name: name.to_owned(),
+            id: self.id,
+            store_table: self.store_table.into(),
+            usable: schema::ADDITIONS.into(),
+            has_warned: AtomicBool::new(false),
+            has_warned_of_messages: AtomicBool::new(false),
+            has_warned_of_updates: AtomicBool::new(false),
+            has_warned_of_moves: AtomicBool::new(false),
+            move_cursors: MoveCursors::default(),
+        }
+    }
+}
+
+/// Returns `None` if the schema has no store, and fails if that is incomplete.
+async fn read_complete(client: &Client, name: &str) -> Result<Option<Complete>> {
+    let catalog = Catalog::read(client, name).await?;
+    let Some(store_table) = catalog.store_table() else { return Ok(None) };
+    let row = read_row(client, name).await;
+    // The row is missing until a restore has come to its table. Any other error says more, such as that the tables are not haulout's.
+    if matches!(row, Ok(_) | Err(StoreError::Replaced)) {
+        catalog.check_indexes()?;
+    }
+    let (id, version) = row?;
     columns::check_version(version)?;
-    Ok(Some(Schema {
-        name: name.to_owned(),
-        id,
-        usable: schema::ADDITIONS.into(),
-        has_warned: AtomicBool::new(false),
-        has_warned_of_messages: AtomicBool::new(false),
-        has_warned_of_updates: AtomicBool::new(false),
-        has_warned_of_moves: AtomicBool::new(false),
-        move_cursors: MoveCursors::default(),
-    }))
+    Ok(Some(Complete { id, store_table, catalog }))
 }
 
 pub(super) fn no_store(name: &str) -> StoreError {
@@ -185,8 +245,15 @@ async fn migrate(client: &Client, name: &str) -> Result<()> {
 
 /// Whether the schema has a store of this version or a later one.
 async fn has_version(client: &Client, name: &str) -> Result<bool> {
-    let found = read_store(client, name).await?;
-    Ok(found.is_some_and(|(_, version)| version >= schema::VERSION.into()))
+    if !has_table(client, name, "store").await? {
+        return Ok(false);
+    }
+    match read_row(client, name).await {
+        Ok((_, version)) => Ok(version >= schema::VERSION.into()),
+        // The table is empty, so nothing must be created. The check that follows names the cause.
+        Err(StoreError::Replaced) => Ok(true),
+        Err(error) => Err(error),
+    }
 }
 
 /// Warns of a database that can't hold every character. SQL_ASCII can, because it stores the bytes of UTF-8 without a conversion.
@@ -261,16 +328,13 @@ pub(super) async fn may_have_actor_data(client: &Client, name: &str) -> Result<b
     Ok(!select(client, used, &[(&name, Type::TEXT)]).await.map_err(classify)?.is_empty())
 }
 
-/// Returns the id and the version, or `None` if the table does not exist.
-async fn read_store(client: &Client, name: &str) -> Result<Option<(i64, i64)>> {
-    if !has_table(client, name, "store").await? {
-        return Ok(None);
-    }
+/// Returns the id and the version from the table `store`.
+async fn read_row(client: &Client, name: &str) -> Result<(i64, i64)> {
     let rows = select(client, &format!("SELECT id, version::bigint FROM \"{name}\".store WHERE one"), &[]).await;
     let is_foreign = |error: &tokio_postgres::Error| error.code() == Some(&SqlState::UNDEFINED_COLUMN);
     let rows = rows.map_err(|error| if is_foreign(&error) { occupied() } else { classify(error) })?;
     let row = rows.first().ok_or(StoreError::Replaced)?;
-    Ok(Some((get(row, 0)?, get(row, 1)?)))
+    Ok((get(row, 0)?, get(row, 1)?))
 }
 
 /// Reads from the primary, because a standby may not have the tables yet that were just created.

@@ -41,6 +41,11 @@ impl MoveCursors {
         lock(&self.0).get(&[name.cluster.clone(), name.scope.clone()]).cloned().unwrap_or_default()
     }
 
+    /// Forgets all cursors, after a failover or a restore may have set the messages and their numbers back.
+    pub(super) fn clear(&self) {
+        lock(&self.0).clear();
+    }
+
     pub(super) fn set(&self, name: &ScopeName, cursor: MoveCursor) {
         lock(&self.0).insert([name.cluster.clone(), name.scope.clone()], cursor);
     }

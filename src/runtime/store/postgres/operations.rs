@@ -18,6 +18,7 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Load { instance, floor, loads } => states::load(caller, *instance, *floor, loads).await,
         Operation::Save(saves) => states::save(caller, saves).await,
         Operation::Forget(slots) => states::forget(caller, slots).await,
+        Operation::ReadSlots(keys) => states::read_slots(caller, keys).await,
         Operation::Probe => states::probe(caller).await,
         Operation::Erase { floor, slots, with_keys } => states::erase(caller, *floor, slots, *with_keys).await,
         Operation::Get(key) => states::get(caller, key).await,

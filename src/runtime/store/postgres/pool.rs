@@ -10,6 +10,7 @@
 //! | [`waiter`] | when a job reports progress or times out |
 //! | [`connections`] | whether there is room for them, and on which connection |
 //! | [`logins`] | when a login may begin |
+//! | [`stall`] | when nothing is committed, why, and whether the server still answers |
 //! | [`inspection`] | which backends are waiting, unused or gone |
 //! | [`renewals`] | how several renewals share a statement |
 
@@ -18,28 +19,31 @@ mod inspection;
 mod logins;
 mod queues;
 mod renewals;
+mod stall;
 mod waiter;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::{Id, JoinError, JoinSet};
+use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
-use super::connect::{Connection, Connector};
-use super::errors::classify;
+use super::connect::{Connection, Connector, Current};
 use super::install::Schema;
 use super::operations::execute;
+use super::restores::TableId;
 use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
+use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
 use crate::runtime::store::worker::Jobs;
 use crate::runtime::store::{Queued, thread_ended};
-use connections::{Connections, Purpose};
-use inspection::{Finding, Suspect};
-use logins::Logins;
+use connections::{Busy, Connections, Purpose, close_soon};
+use inspection::{Checked, Suspect};
+use logins::{Login, Logins, Reason};
 use queues::{Lane, Queues};
+use stall::Stall;
 use waiter::{Request, Waiter};
 
 /// The server is asked about silent connections at most this often.
@@ -51,6 +55,7 @@ pub(super) struct Pool {
     queues: Queues,
     connections: Connections,
     logins: Logins,
+    stall: Stall,
     tasks: JoinSet<Outcome>,
     inspect_at: Instant,
 }
@@ -60,8 +65,7 @@ enum Outcome {
     LoggedIn(Result<(Arc<Connection>, Arc<Schema>)>),
     /// One answer for each job.
     Executed(Result<Vec<Answer>>),
-    /// A ping finds nothing.
-    Checked(Result<Vec<Finding>>),
+    Checked(Result<Checked>),
 }
 
 /// What keeps the first jobs of a lane waiting.
@@ -77,12 +81,21 @@ impl Pool {
     pub(super) fn new(connector: Connector) -> Pool {
         let now = Instant::now();
         let (queues, connections, logins) = (Queues::new(now), Connections::new(now), Logins::new(connector, now));
-        Pool { schema: None, queues, connections, logins, tasks: JoinSet::new(), inspect_at: now }
+        Pool {
+            schema: None,
+            queues,
+            connections,
+            logins,
+            stall: Stall::new(now),
+            tasks: JoinSet::new(),
+            inspect_at: now,
+        }
     }
 
     /// Makes one attempt to log in and to install the schema. Returns the id of the store.
     pub(super) async fn open(&mut self) -> Result<u64> {
         let (connection, schema) = self.logins.once().await?;
+        self.connections.move_to(connection.server);
         self.connections.put_back(connection);
         Ok(self.schema.insert(schema).id.cast_unsigned())
     }
@@ -135,6 +148,12 @@ impl Pool {
         self.connections.watch_jobs(now);
         let progress = self.queue_progress(now);
         self.queues.retain(|waiter, class| waiter.watch(progress[class as usize], now));
+        if self.stall.lacks_standby(now) {
+            self.connections.fail_due_jobs(&StoreError::NoStandby, now);
+            self.queues.retain(|waiter, _| waiter.fail_if_due(&StoreError::NoStandby, now));
+        } else if let Some(obstacle) = self.logins.obstacle(now) {
+            self.queues.retain(|waiter, _| waiter.fail_if_due(&obstacle, now));
+        }
     }
 
     /// When the jobs that wait in each class last had progress ahead of them.
@@ -152,6 +171,10 @@ impl Pool {
                 self.check(connection, Vec::new(), now);
             }
         }
+        let is_stalled = self.is_stalled(now);
+        if is_stalled {
+            self.ping_in_stall(now);
+        }
         let sessions = self.dispatch_lane(Lane::Sessions, now);
         let is_starved = sessions == Need::Room || self.next_need(Lane::Data, now) == Need::Room;
         let wants_inspector = self.inspect(is_starved, sessions == Need::Room, now);
@@ -162,9 +185,50 @@ impl Pool {
             }
         }
         let may_log_in = self.logins.count() == 0 && self.logins.is_due(now) && !self.connections.expects_one(now);
-        if wants_inspector && may_log_in && self.connections.make_room_for_inspector(now) {
-            self.logins.start(&mut self.tasks, None, self.schema.clone());
+        if may_log_in && is_stalled && self.stall.is_search_due(now) {
+            self.search(now);
+        } else if may_log_in && wants_inspector && self.connections.make_room_for_inspector(now) {
+            self.start_login(Reason::Inspection, None, now);
         }
+    }
+
+    /// Whether jobs hang and nothing is committed. A primary whose standby has been promoted behaves like that, and may do so for ever.
+    fn is_stalled(&self, now: Instant) -> bool {
+        self.stall.has_lasted(now) && self.connections.has_stuck_job(now) && self.has_jobs()
+    }
+
+    /// Finds out whether the server still answers, and whether it waits for a standby.
+    fn ping_in_stall(&mut self, now: Instant) {
+        if self.stall.is_ping_due(now)
+            && let Some(connection) = self.connections.take_idle(self.connections.is_far())
+        {
+            self.stall.note_ping(now);
+            self.check(connection, Vec::new(), now);
+        }
+    }
+
+    /// Begins a login that looks for a promoted standby. If the budget is used up, it takes the place of a connection that has no job.
+    fn search(&mut self, now: Instant) {
+        let mut replaces = None;
+        if !self.connections.may_log_in(0) {
+            replaces = self.connections.give_up_spare(now);
+            if replaces.is_none() && !self.connections.make_room_for_inspector(now) {
+                return;
+            }
+        }
+        self.stall.note_search(now);
+        self.start_login(Reason::Search, replaces, now);
+    }
+
+    fn start_login(&mut self, reason: Reason, replaces: Option<Connection>, now: Instant) {
+        let login = Login { reason, current: self.current(now), schema: self.schema.clone(), replaces };
+        self.logins.start(&mut self.tasks, login, now);
+    }
+
+    fn current(&self, now: Instant) -> Option<Current> {
+        let server = self.connections.server()?;
+        let heard_at = self.connections.heard_at().and_then(|heard_at| self.stall.last_answer(heard_at, now));
+        Some(Current { server, heard_at })
     }
 
     fn next_need(&self, lane: Lane, now: Instant) -> Need {
@@ -210,7 +274,7 @@ impl Pool {
             return;
         }
         match self.logins.pause(now) {
-            None => self.logins.start(&mut self.tasks, Some(lane), self.schema.clone()),
+            None => self.start_login(Reason::Jobs(lane), None, now),
             // The cause is more useful than a timeout.
             Some((until, error)) => self.fail_queued(lane, &error, now, |waiter| !waiter.can_wait(until, now)),
         }
@@ -250,10 +314,8 @@ impl Pool {
         let purpose = if suspects.is_empty() { Purpose::Ping } else { Purpose::Inspection };
         let (own, schema) = (connection.clone(), self.schema.clone());
         let task = self.tasks.spawn(async move {
-            Outcome::Checked(match schema.filter(|_| !suspects.is_empty()) {
-                Some(schema) => inspection::inspect(&own.client, &schema.name, &suspects).await,
-                None => own.client.batch_execute("SELECT 1").await.map(|()| Vec::new()).map_err(classify),
-            })
+            let schema = schema.as_ref().map_or("", |schema| &schema.name);
+            Outcome::Checked(inspection::check(&own.client, schema, &suspects).await)
         });
         self.connections.note_busy(connection, task, purpose, Vec::new(), now);
     }
@@ -263,12 +325,7 @@ impl Pool {
         match ended {
             Ok((task, Outcome::LoggedIn(result))) => self.handle_login(task, result, now),
             Ok((task, Outcome::Executed(result))) => self.handle_answers(task, result, now),
-            Ok((task, Outcome::Checked(result))) => {
-                let Some(busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
-                if self.connections.apply(&result.unwrap_or_default(), busy.began) {
-                    self.inspect_at = now + PROGRESS_INTERVAL / 2;
-                }
-            }
+            Ok((task, Outcome::Checked(result))) => self.handle_check(task, result, now),
             // The task has panicked, or the pool has aborted and forgotten it.
             Err(error) => {
                 self.handle_login(error.id(), Err(thread_ended()), now);
@@ -277,12 +334,61 @@ impl Pool {
         }
     }
 
+    fn is_on_current_server(&self, busy: &Busy) -> bool {
+        self.connections.server().is_some_and(|server| server.is(busy.server()))
+    }
+
+    fn handle_check(&mut self, task: Id, result: Result<Checked>, now: Instant) {
+        let Some(busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
+        let Ok(Checked { findings, lacks_standby }) = result else { return };
+        if !self.is_on_current_server(&busy) {
+            return;
+        }
+        if self.connections.apply(&findings, busy.began) {
+            self.inspect_at = now + PROGRESS_INTERVAL / 2;
+        }
+        self.stall.note_check(self.is_stalled(now), lacks_standby, now);
+    }
+
+    /// Checks a login once more, because another one may have found a promoted standby since it began.
+    fn admit(&self, connection: Arc<Connection>, now: Instant) -> Result<Arc<Connection>> {
+        let admitted = self.current(now).map_or(Ok(()), |current| current.admit(&connection.server));
+        if let Err(error) = admitted {
+            close_soon(connection);
+            return Err(error);
+        }
+        Ok(connection)
+    }
+
+    /// Forgets what was known of the server that the store has left.
+    fn leave_server(&mut self, schema: &Schema, connection: &Connection, now: Instant) {
+        self.stall = Stall::new(now);
+        schema.forget_store_table();
+        let timeline = connection.server.lineage.map(|lineage| lineage.timeline);
+        // The subscriber may block.
+        spawn_blocking(move || {
+            line!(NODE, [], info!(timeline, "the database has restarted or failed over, and the store follows it"));
+        });
+    }
+
     fn handle_login(&mut self, task: Id, result: Result<(Arc<Connection>, Arc<Schema>)>, now: Instant) {
-        let Some(lane) = self.logins.note_end(task, result.as_ref().err(), now) else { return };
+        let result = result.and_then(|(connection, schema)| Ok((self.admit(connection, now)?, schema)));
+        let Some(reason) = self.logins.note_end(task, result.as_ref().err(), now) else { return };
         match result {
             Ok((connection, schema)) => {
+                if self.connections.move_to(connection.server) {
+                    self.leave_server(&schema, &connection, now);
+                }
+                if reason == Reason::Search && self.connections.has_idle() {
+                    return close_soon(connection);
+                }
                 self.connections.put_back(connection);
-                self.connections.note_login(lane.filter(|_| self.schema.is_some()), now);
+                // A search repeats for as long as a stall lasts, so it must not count as progress.
+                match reason {
+                    Reason::Jobs(lane) if self.schema.is_some() => self.connections.note_login(Some(lane), now),
+                    Reason::Jobs(_) | Reason::Inspection => self.connections.note_login(None, now),
+                    Reason::Search => {}
+                }
                 let asks_for_id = |waiter: &Waiter, _| matches!(waiter.request.operation, Operation::Identify);
                 self.queues.finish_where(&Ok(Answer::Identity(schema.id.cast_unsigned())), asks_for_id);
                 self.schema = Some(schema);
@@ -302,6 +408,11 @@ impl Pool {
         if busy.is_in(Lane::Sessions) {
             self.queues.linger_after(now - busy.began, now);
         }
+        // Other answers prove nothing: a read, or a save of a locked row, succeeds on a server that can't commit.
+        let is_commit = |answer: &Answer| matches!(answer, Answer::Opened { .. } | Answer::Renewed(_));
+        if self.is_on_current_server(&busy) && result.iter().flatten().any(is_commit) {
+            self.stall = Stall::new(now);
+        }
         match result {
             Ok(answers) => busy.waiters.iter_mut().zip(answers).for_each(|(waiter, answer)| waiter.finish(Ok(answer))),
             Err(error) => {
@@ -320,17 +431,45 @@ impl Pool {
 
 /// Carries out one job, or several renewals.
 async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
-    let (client, first) = (&connection.client, &requests[0]);
+    let result = run_on_whole_store(&connection, &schema, &requests).await;
+    Outcome::Executed(connection.confirm(result))
+}
+
+/// Every statement fails on tables that were restored since they were checked. If the restore is complete, the jobs are sent again.
+async fn run_on_whole_store(
+    connection: &Connection,
+    schema: &Schema,
+    requests: &[Arc<Request>],
+) -> Result<Vec<Answer>> {
+    let checked = match schema.store_table() {
+        Some(store_table) => store_table,
+        None => schema.check_again(&connection.client).await?,
+    };
+    let result = run_once(connection, schema, checked, requests).await;
+    if !matches!(result, Err(StoreError::Replaced)) {
+        return result;
+    }
+    let restored = schema.check_again(&connection.client).await?;
+    if restored == checked { result } else { run_once(connection, schema, restored, requests).await }
+}
+
+async fn run_once(
+    connection: &Connection,
+    schema: &Schema,
+    store_table: TableId,
+    requests: &[Arc<Request>],
+) -> Result<Vec<Answer>> {
+    let first = &requests[0];
     let caller = Caller {
-        client,
-        schema: &schema,
+        client: &connection.client,
+        schema,
+        store_table,
         scope: &first.scope,
         sets_isolation: connection.has_other_isolation,
         repeats_max: REPEATS_MAX,
     };
-    let result = match requests.len() {
+    match requests.len() {
         1 => execute(&caller, &first.operation).await.map(|answer| vec![answer]),
-        _ => renewals::renew_all(&caller, &requests).await,
-    };
-    Outcome::Executed(connection.confirm(result))
+        _ => renewals::renew_all(&caller, requests).await,
+    }
 }

@@ -3,7 +3,7 @@
 use tokio_postgres::Row;
 
 use super::install::Addition;
-use super::statement::{BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids};
+use super::statement::{BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids, malformed, server_start};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
 use crate::runtime::store::columns::{self, SessionColumns, ordered};
@@ -25,13 +25,20 @@ pub(super) async fn close(caller: &Caller<'_>, id: u64) -> Result<Answer> {
 pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answer> {
     let arguments = renewal_arguments(renewal);
     let arguments = Vec::from_iter(arguments.iter().map(|it| &**it as &dyn Parameter));
-    let plain = caller.call_one("renew_session", &arguments);
-    let row = if renewal.acquire.is_empty() {
+    let columns = renewal_columns();
+    let plain = caller.select(&columns, "renew_session", (&arguments, &[]));
+    let rows = if renewal.acquire.is_empty() {
         plain.await?
     } else {
-        caller.by_addition(Addition::Kinds, caller.call_one("renew_and_acquire", &arguments), plain).await?
+        let acquiring = caller.select(&columns, "renew_and_acquire", (&arguments, &[]));
+        caller.by_addition(Addition::Kinds, acquiring, plain).await?
     };
-    renewed(&row, renewal)
+    renewed(caller, rows.first().ok_or_else(malformed)?, renewal)
+}
+
+/// Returns what to select from the function of a renewal.
+pub(super) fn renewal_columns() -> String {
+    format!("*, {}", server_start())
 }
 
 /// Returns the arguments of a renewal that follow the common ones.
@@ -53,7 +60,8 @@ pub(super) fn renewal_arguments(renewal: &Renewal) -> Arguments<'_> {
     ]
 }
 
-pub(super) fn renewed(row: &Row, Renewal { number, release, acquire, .. }: &Renewal) -> Result<Answer> {
+pub(super) fn renewed(caller: &Caller<'_>, row: &Row, renewal: &Renewal) -> Result<Answer> {
+    let Renewal { number, release, acquire, .. } = renewal;
     let Some(previous) = get(row, 3)? else { return Ok(Answer::SessionGone) };
     if previous >= ordered(*number) {
         return Ok(Answer::Ignored);
@@ -61,6 +69,7 @@ pub(super) fn renewed(row: &Row, Renewal { number, release, acquire, .. }: &Rene
     let grants = array(row, 6, acquire.len())?.into_iter().zip(array(row, 7, acquire.len())?);
     Ok(Answer::Renewed(Renewed {
         previous: columns::counter(previous, "the number of a session")?,
+        generation: caller.generation(row, 8)?,
         checksum: get::<i64>(row, 4)?.cast_unsigned(),
         sessions: sessions(row)?,
         released: array(row, 5, release.len())?,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 use super::children;
-use super::connect::{Connection, Connector, ON_PRIMARY};
+use super::connect::{Connection, Connector, ON_PRIMARY, Plan};
 use super::errors::classify;
 use super::install::{Schema, find, has_table, may_have_actor_data, no_store};
 use super::operations::execute;
@@ -31,7 +31,7 @@ struct Transaction {
 }
 
 pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: Jobs) {
-    let connection = match connector.connect(Arc::default(), None).await {
+    let connection = match connector.connect(Arc::default(), Plan::default()).await {
         Ok(connection) => connection,
         Err(error) => return drop(opened.send(Err(error))),
     };
@@ -73,6 +73,7 @@ impl Transaction {
         let caller = Caller {
             client: &self.connection.client,
             schema: &self.schema,
+            store_table: self.schema.store_table().unwrap_or_default(),
             scope,
             sets_isolation: false,
             repeats_max: REPEATS_MAX,

@@ -6,9 +6,10 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
-use super::connect::ON_PRIMARY;
+use super::connect::{ON_PRIMARY, micros};
 use super::errors::classify;
 use super::install::{Addition, Schema};
+use super::restores::TableId;
 use crate::error::StoreError;
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
@@ -66,6 +67,8 @@ parameters! {
 pub(super) struct Caller<'a> {
     pub(super) client: &'a Client,
     pub(super) schema: &'a Schema,
+    /// The table `store`, when the schema was found to be complete.
+    pub(super) store_table: TableId,
     pub(super) scope: &'a ScopeName,
     /// Whether each statement has to ask for READ COMMITTED, because the connection has another default.
     pub(super) sets_isolation: bool,
@@ -74,6 +77,20 @@ pub(super) struct Caller<'a> {
 }
 
 impl Caller<'_> {
+    /// Returns the SQL for the first argument of a function, given that for the id of the store.
+    ///
+    /// If the table `store` has been created again, it names no store, and the function fails. A restore may still be filling the others.
+    pub(super) fn store_argument(&self, id: &str) -> String {
+        let (name, oid) = (&self.schema.name, self.store_table);
+        format!("CASE WHEN '\"{name}\".store'::regclass::oid = '{oid}' THEN {id} ELSE 0 END")
+    }
+
+    /// Returns the [generation](crate::proto::store::Renewed::generation) from a column that has [`server_start`].
+    pub(super) fn generation(&self, row: &Row, column: usize) -> Result<u64> {
+        let started_at: i64 = get(row, column)?;
+        Ok(started_at.cast_unsigned() ^ u64::from(self.store_table).rotate_right(32))
+    }
+
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
         self.select("*", function, (arguments, &[])).await
     }
@@ -89,7 +106,8 @@ impl Caller<'_> {
         let common: [&dyn Parameter; COMMON_ARGUMENTS] =
             [&self.schema.id, &schema::VERSION.cast_signed(), &cluster, &scope];
         let all: Vec<_> = common.iter().chain(arguments).chain(more).map(|argument| argument.typed()).collect();
-        let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}($1", self.schema.name);
+        let store = self.store_argument("$1");
+        let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}({store}", self.schema.name);
         (2..=common.len() + arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
         sql.push(')');
         self.read_committed(|| self.client.query_typed(&sql, &all)).await
@@ -139,11 +157,11 @@ impl Caller<'_> {
         let (cluster, scope) = (literal(self.scope.cluster.as_bytes()), literal(self.scope.scope.as_bytes()));
         let settings = schema::FUNCTION_SETTINGS.map(|setting| format!("SET LOCAL {setting};")).concat();
         let sql = format!(
-            "DO $block$ DECLARE _store bigint := '{}'; _version integer := {}; _cluster bytea := {cluster}; _name bytea := {scope}; \
+            "DO $block$ DECLARE _store bigint := {}; _version integer := {}; _cluster bytea := {cluster}; _name bytea := {scope}; \
              _verdicts bigint[] := '{{}}'; {variables} BEGIN {settings}\n{}\
              PERFORM set_config('haulout.verdicts', array_to_string(_verdicts, ' '), true); END $block$; \
              SELECT current_setting('haulout.verdicts')",
-            self.schema.id,
+            self.store_argument(&format!("'{}'::bigint", self.schema.id)),
             schema::VERSION,
             block.replace("{schema}", &format!("\"{}\"", self.schema.name)),
         );
@@ -183,6 +201,11 @@ impl Caller<'_> {
             }
         }
     }
+}
+
+/// Returns an expression for the time at which the server has started. It is part of a statement, because a pooler may change servers.
+pub(super) fn server_start() -> String {
+    micros("pg_postmaster_start_time()")
 }
 
 /// Returns an expression for these bytes. Hexadecimal digits need no escaping.

@@ -7,11 +7,14 @@ use super::install::Addition;
 use super::keys;
 use super::statement::{
     self, BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, array, dots, ids, literal, malformed,
+    server_start,
 };
 use crate::proto::InstanceId;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Basis, Erased, LISTED_MAX, Load, Loaded, Save, Saved};
+use crate::proto::store::{
+    ANSWER_BYTES_TARGET, Answer, Basis, Erased, LISTED_MAX, Load, Loaded, Save, Saved, SlotPosition,
+};
 use crate::runtime::store::columns::{self, ordered};
 use crate::runtime::store::schema;
 use crate::spec::Kind;
@@ -160,6 +163,33 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
 pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Result<Answer> {
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
     caller.call("forget_slots", &[&ids(slots.iter().map(|(key, _)| key)), &tokens]).await.map(|_| Answer::Done)
+}
+
+/// It needs no function of its own, so that it works with the schema of any release, and after the restore of an old backup.
+pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result<Answer> {
+    let schema = &caller.schema.name;
+    let of_slots = |column: &str| {
+        format!(
+            "ARRAY(SELECT (SELECT {column} FROM \"{schema}\".slots s WHERE s.scope = enter AND s.id = u.id) \
+             FROM unnest($5) WITH ORDINALITY u (id, n) ORDER BY u.n)"
+        )
+    };
+    let selected = format!("{}, {}, {}", of_slots("token"), of_slots("number"), server_start());
+    let rows = caller.select(&selected, "enter", (&[], &[&ids(keys.iter())])).await?;
+    let row = rows.first().ok_or_else(malformed)?;
+    let tokens = array::<Option<i64>>(row, 0, keys.len())?;
+    let numbers = array::<Option<i64>>(row, 1, keys.len())?;
+    let mut slots = Vec::new();
+    for (token, number) in tokens.into_iter().zip(numbers) {
+        slots.push(match token.zip(number) {
+            Some((token, number)) => Some(SlotPosition {
+                token: columns::token(token)?,
+                number: columns::counter(number, "the number of a slot")?,
+            }),
+            None => None,
+        });
+    }
+    Ok(Answer::Slots { generation: caller.generation(row, 2)?, slots })
 }
 
 pub(super) async fn probe(caller: &Caller<'_>) -> Result<Answer> {

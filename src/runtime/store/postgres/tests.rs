@@ -7,6 +7,7 @@ mod outages;
 mod progress;
 mod proxy;
 mod renewals;
+mod restores;
 mod standby;
 mod startup;
 mod urls;

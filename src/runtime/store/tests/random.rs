@@ -9,7 +9,7 @@ use rand_core::{Rng, SeedableRng};
 use super::support::{Place, Scope, dot, key, record, session};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
-use crate::proto::store::{Answer, Basis, Change, Load, Operation, Renewal, Save};
+use crate::proto::store::{Answer, Basis, Change, Load, Operation, Renewal, Renewed, Save};
 use crate::proto::{Dot, InstanceId, Rules, RunId, ScopeId};
 use crate::runtime::store::Store;
 use crate::spec::Kind;
@@ -77,12 +77,16 @@ async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
     let kinds =
         ["SessionGone", "Ignored", "HeldBy", "Token(", "grants: [Over", "Loaded([Over", "Locked", "is_over: true"];
     let more = ["Loaded([Superseded", "Saved([Superseded", "Saved([Done", "runner: Some", "States([(", "rows None"];
-    let erased = ["Erased([Done", "Erased([Token"];
+    let erased = ["Erased([Done", "Erased([Token", "Some(SlotPosition"];
     kinds.iter().chain(&more).chain(&erased).for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
     answers
 }
 
-fn describe(answer: Answer) -> String {
+fn describe(mut answer: Answer) -> String {
+    // Each back end has its own.
+    if let Answer::Renewed(Renewed { generation, .. }) | Answer::Slots { generation, .. } = &mut answer {
+        *generation = 0;
+    }
     let Answer::Snapshot(mut snapshot) = answer else { return format!("{answer:?}") };
     snapshot.rows.iter_mut().for_each(|rows| rows.sort_by(|one, other| one.0.cmp(&other.0)));
     format!("top {} seen {:?} rows {:?}", snapshot.top, snapshot.seen.within(0, 0), snapshot.rows)
@@ -148,7 +152,8 @@ impl Generator {
             21 => Operation::Forget(self.each(|it, key| (key.clone(), it.token(scope, &key)))),
             22 => Operation::Get(key(IDS[self.below(7) as usize])),
             23..26 => Operation::Inspect(self.held(scope)),
-            26 => Operation::Probe,
+            26 if self.serial.is_multiple_of(2) => Operation::Probe,
+            26 => Operation::ReadSlots(IDS.map(key).into()),
             27 => Operation::Erase {
                 floor,
                 slots: self.each(|it, key| (key.clone(), it.token(scope, &key))),

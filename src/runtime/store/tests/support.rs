@@ -305,7 +305,7 @@ pub(crate) fn cart_save(id: &str, token: u64) -> Operation {
     Operation::Save(vec![Save { key: key(id), token, number: 1, state: Some("milk".into()), kind: Some(kind("cart")) }])
 }
 
-pub(crate) fn one_of_each_operation() -> [Operation; 14] {
+pub(crate) fn one_of_each_operation() -> [Operation; 15] {
     [
         Operation::Open { session: session(1), floor: 0 },
         Operation::Renew(renewal(1, 1)),
@@ -317,6 +317,7 @@ pub(crate) fn one_of_each_operation() -> [Operation; 14] {
         save("a", 1, 1, b""),
         Operation::Forget(vec![(key("a"), 1)]),
         Operation::Inspect(vec![(key("a"), None)]),
+        Operation::ReadSlots(vec![key("a")]),
         Operation::Probe,
         Operation::Erase { floor: 0, slots: vec![(key("a"), 1)], with_keys: false },
         Operation::Get(key("a")),

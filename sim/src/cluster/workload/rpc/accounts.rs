@@ -182,6 +182,7 @@ impl Cluster {
 
     /// Carries out an output that concerns durable messages or an account. Any other is passed on to the store.
     pub(in crate::cluster) fn follow_accounts(&mut self, at: NodeIdx, boot: u32, output: Output) {
+        self.note_result(at, &output);
         let entry = match &output {
             Output::Loaded { run, .. } | Output::Saved { run, .. } | Output::Committed { run, .. } => {
                 self.entry_of(at, *run)

@@ -64,11 +64,23 @@ fn of_database(setting: &Setting<'_>) -> Vec<Timed> {
         let restore = Act::Twin { node: node(), lasting: Some(lasting(random)) };
         set_back.into_iter().chain([restore]).map(move |act| Timed::new(at, act))
     };
+    // Most of these losses are between two renewals.
+    let failover = |random: &mut Random, at: Duration| {
+        let lag = round(random.duration(Range::millis(5, 400))).min(at);
+        let outage = pick(random, &[Duration::from_millis(1), setting.lease / 3, setting.lease * 3 / 2]);
+        let outage = round(outage);
+        let how = pick(random, &[How::Crash, How::Power]);
+        [
+            Timed::new(at - lag, Act::Twin { node: node(), lasting: Some(lag + outage) }),
+            Timed::new(at, Act::Down { node: node(), how, lasting: Some(outage) }),
+        ]
+    };
     [
         setting.single("store-down", down),
         setting.single("store-pause", |it| Act::Pause { node: node(), resume: None, lasting: setting.lasting(it) }),
         setting.single("store-locks", |it| Act::Lack { node: node(), lasting: setting.lasting(it) }),
         setting.each("store-restore", restore),
+        setting.each("store-failover", failover),
     ]
     .concat()
 }

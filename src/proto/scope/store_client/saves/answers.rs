@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::verification::{self, Slots};
 use super::{Action, Findings, Pending, Saves};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::context::Context;
@@ -26,6 +27,9 @@ impl Saves {
         ticket: u64,
         result: Result<Answer, StoreError>,
     ) -> Findings {
+        if self.verification.channel.awaits(ticket) {
+            return self.handle_verified(cx, table, result);
+        }
         let mut findings = Findings::default();
         let mut lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
         let Some(lane) = lanes.find(|lane| lane.channel.awaits(ticket)) else { return findings };
@@ -33,7 +37,12 @@ impl Saves {
         // The time of a transfer does not count as a failure, even if the request then fails.
         let (class, sent) =
             (lane.class.take(), lane.channel.in_flight().map_or(cx.now(), |request| request.progressed));
-        let result = result.and_then(|answer| fits(&batch, &answer).then_some(answer).ok_or_else(unexpected));
+        let verifying = std::mem::take(&mut lane.verifying);
+        let result = result.and_then(|answer| {
+            let is_valid =
+                if verifying.is_empty() { fits(&batch, &answer) } else { verification::fits(&verifying, &answer) };
+            if is_valid { Ok(answer) } else { Err(unexpected()) }
+        });
         let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
             forgetting.into_iter().for_each(|(key, token)| _ = self.unused.entry(key).or_insert(token));
@@ -49,7 +58,17 @@ impl Saves {
             return self.expire(cx, &error);
         };
         class.into_iter().for_each(|class| self.health.note_answer(cx.now(), class, self.tried()));
+        let mut late = Vec::new();
+        if verifying.is_empty() && self.verification.may_predate_change(began) {
+            late.extend(batch.iter().map(|pending| (pending.key.clone(), pending.run)));
+        }
         match answer {
+            Answer::Slots { generation, slots } => {
+                self.compare(cx, table, verifying, &Slots { sent: began, generation, slots }, &mut findings);
+                for load in batch.into_iter().rev() {
+                    self.queue_of(&load).push_front(load);
+                }
+            }
             Answer::Loaded(all) => {
                 batch
                     .into_iter()
@@ -71,6 +90,9 @@ impl Saves {
             }
             _ if class == Some(Class::Probe) => self.health.note_saved(cx.now()),
             _ => {}
+        }
+        for (key, run) in late {
+            self.verify_late(&key, run);
         }
         findings
     }
@@ -116,6 +138,7 @@ impl Saves {
 
     fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
         let (run, may_be_saved) = (pending.run, pending.is_in_doubt);
+        self.verify_failed(&pending.key, run);
         match pending.action {
             Action::Load(_) => cx.output(Output::Loaded { run, result: Err(error.into()) }),
             Action::Save(..) => self.end_save(cx, pending, Err(SaveError::Store { error, may_be_saved }), findings),
@@ -165,6 +188,7 @@ impl Saves {
                 (user.token, user.is_loaded, user.has_state) = (Some(token), true, state.is_some());
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
                 user.confirmed = if pending.token.is_some() { pending.number } else { 0 };
+                user.confirmed_at = cx.now();
                 findings.highest_token = findings.highest_token.max(token);
                 cx.count().states_loaded += 1;
                 return cx.output(Output::Loaded { run, result: Ok((token, state)) });
@@ -173,7 +197,10 @@ impl Saves {
                 let pending = Pending { bytes: bytes.clamp(1, SAVED_BYTES_MAX), stuck_since: None, ..pending };
                 return self.queue_of(&pending).push_back(pending);
             }
-            Loaded::Superseded => findings.superseded.push(key),
+            Loaded::Superseded => {
+                self.verify_refused(&key, run);
+                findings.superseded.push(key);
+            }
             Loaded::OtherKind => findings.other_kind.push(key),
             Loaded::Over if table.is_stopping(&key, run) => {}
             // The version may only have lost to a concurrent one with the same spec, which the run then adopts.
@@ -211,6 +238,7 @@ impl Saves {
         match saved {
             Saved::Done => {
                 user.confirmed = pending.number;
+                user.confirmed_at = cx.now();
                 if !pending.action.keeps_state() {
                     (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
                     cx.count().states_saved += 1;
@@ -218,6 +246,7 @@ impl Saves {
                 self.end_save(cx, &pending, Ok(fetched), findings);
             }
             Saved::Superseded => {
+                self.verify_refused(&pending.key, pending.run);
                 findings.superseded.push(pending.key.clone());
                 self.end_save(cx, &pending, Err(SaveError::Superseded { may_be_saved: pending.is_in_doubt }), findings);
             }

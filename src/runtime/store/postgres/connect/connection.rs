@@ -11,6 +11,7 @@ use tokio_postgres::error::{DbError, Severity};
 use tokio_postgres::{AsyncMessage, Client};
 
 use super::Traffic;
+use super::server::{Current, Lineage, Server};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::invalid;
@@ -30,6 +31,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 pub(crate) struct Connection {
     pub(crate) client: Client,
     pub(crate) traffic: Arc<Traffic>,
+    /// The server at the time of the login. A pooler may lead to another one later.
+    pub(crate) server: Server,
     /// `None` behind a pooler, which may choose another backend for each transaction.
     pub(crate) backend: Option<Backend>,
     /// Why the connection has fallen back to plain text.
@@ -59,7 +62,7 @@ impl Connection {
         client: Client,
         mut io: tokio_postgres::Connection<S, T>,
         traffic: Arc<Traffic>,
-        host: &str,
+        current: Option<Current>,
     ) -> Result<Connection>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -77,6 +80,7 @@ impl Connection {
         let mut connection = Connection {
             client,
             traffic,
+            server: Server { started_at: 0, uptime: Duration::ZERO, lineage: None },
             backend: None,
             handshake_error: None,
             hides_warnings: false,
@@ -84,7 +88,7 @@ impl Connection {
             is_unreplicated,
             task,
         };
-        match connection.check(host).await {
+        match connection.check(current).await {
             Ok(()) => Ok(connection),
             Err(error) => {
                 connection.close().await;
@@ -93,7 +97,7 @@ impl Connection {
         }
     }
 
-    async fn check(&mut self, host: &str) -> Result<()> {
+    async fn check(&mut self, current: Option<Current>) -> Result<()> {
         // A pooler announces a process id of its own. A setting would then stay behind for the backend's other clients.
         let pid = self.traffic.take_announced_pid().unwrap_or(0);
         let sql = format!(
@@ -105,15 +109,19 @@ impl Connection {
             micros("pg_postmaster_start_time()"),
             micros("clock_timestamp()"),
         );
-        let row = self.client.query_typed(&sql, &[]).await.map_err(classify)?.pop().ok_or_else(malformed)?;
+        // Both share a round trip. The second is a statement of its own, because it may be forbidden.
+        let (rows, lineage) = tokio::join!(self.client.query_typed(&sql, &[]), Lineage::read(&self.client));
+        let row = rows.map_err(classify)?.pop().ok_or_else(malformed)?;
         check_version(get(&row, 0)?)?;
         if !get::<bool>(&row, 1)? {
-            return Err(StoreError::ReadOnly(format!("{host} accepts no writes").into()));
+            return Err(StoreError::ReadOnly("it is a standby, or read-only".into()));
         }
         let backend = Backend { pid, server_started_at: get(&row, 3)?, seen_at: get(&row, 4)? };
         self.backend = get::<bool>(&row, 2)?.then_some(backend);
         (self.hides_warnings, self.has_other_isolation) = (get(&row, 5)?, get(&row, 6)?);
-        Ok(())
+        let uptime = u64::try_from(backend.seen_at.saturating_sub(backend.server_started_at)).unwrap_or(0);
+        self.server = Server { started_at: backend.server_started_at, uptime: Duration::from_micros(uptime), lineage };
+        current.map_or(Ok(()), |current| current.admit(&self.server))
     }
 
     /// Turns a success into an error if the server has stopped waiting for its standbys since the last call.

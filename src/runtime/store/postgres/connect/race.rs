@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::task::{AbortHandle, Id, JoinSet};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Traffic;
 use crate::error::StoreError;
@@ -15,38 +15,150 @@ use crate::runtime::store::thread_ended;
 /// The next host or address is tried after this long, while the earlier attempts continue (RFC 8305).
 const HEAD_START: Duration = Duration::from_millis(250);
 
+/// While an attempt hangs, the hosts that were down or standbys are tried again at this interval, and names are looked up again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A race that has a second choice waits this long, from its beginning, for a better one.
+const SECOND_CHOICE_AFTER: Duration = Duration::from_secs(2);
+
+/// The most candidates that later lookups add to a race.
+const ADDED_MAX: usize = 8;
+
 /// An attempt that the server has answered is taken for stalled after this long without a further byte.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
 /// The most attempts at one address. The first one is always among them, so that it gets its whole `connect_timeout`.
 const ATTEMPTS_MAX: usize = 4;
 
-/// Starts the attempts one after the other, and returns the first that succeeds, or else the most informative error.
-pub(super) async fn first_success<T: Send + 'static>(
-    attempts: impl Iterator<Item = impl Future<Output = Result<T>> + Send + 'static>,
-) -> Result<T> {
-    let (mut attempts, mut running, mut errors) = (Vec::from_iter(attempts).into_iter(), JoinSet::new(), Vec::new());
-    loop {
-        attempts.next().map(|attempt| running.spawn(attempt));
-        let ended = match attempts.len() {
-            0 => Ok(running.join_next().await),
-            _ => timeout(HEAD_START, running.join_next()).await,
-        };
-        match ended {
-            Ok(Some(Ok(Ok(value)))) => return Ok(value),
-            Ok(Some(Ok(Err(error)))) => errors.push(error),
-            Ok(None) => break,
-            Ok(Some(Err(_))) | Err(_) => {}
+/// The hosts of a URL, or the addresses of a host.
+pub(super) trait Race {
+    type Candidate: Clone + PartialEq + Send + 'static;
+    type Winner: Send + 'static;
+
+    fn attempt(&self, candidate: Self::Candidate) -> impl Future<Output = Result<Self::Winner>> + Send + 'static;
+
+    /// Whether a success ends the race. Otherwise it is the second choice, which counts if no other candidate is better.
+    fn is_first_choice(&self, winner: &Self::Winner) -> bool;
+
+    /// Whether candidates are tried again while another hangs. One of them may be promoted meanwhile.
+    fn retries(&self) -> bool;
+
+    /// Returns the candidates that there are now, because a name may have moved to another address.
+    fn look_up(&self) -> impl Future<Output = Vec<Self::Candidate>> + Send + 'static;
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Untried,
+    /// Its first attempt runs in this task.
+    First(Id),
+    /// It may succeed if it is tried again.
+    Waiting,
+    Again(Id),
+    Over,
+}
+
+struct Candidates<R: Race> {
+    all: Vec<(R::Candidate, Phase)>,
+    count_max: usize,
+    running: JoinSet<Result<R::Winner>>,
+}
+
+impl<R: Race> Candidates<R> {
+    fn has_untried(&self) -> bool {
+        self.all.iter().any(|(_, phase)| *phase == Phase::Untried)
+    }
+
+    /// Later attempts do not count, or two hosts that hang in turn would keep a race going for ever.
+    fn are_all_tried(&self) -> bool {
+        !self.all.iter().any(|(_, phase)| matches!(phase, Phase::Untried | Phase::First(_)))
+    }
+
+    fn start_next(&mut self, race: &R) {
+        if let Some((candidate, phase)) = self.all.iter_mut().find(|(_, phase)| *phase == Phase::Untried) {
+            let task = self.running.spawn(race.attempt(candidate.clone()));
+            *phase = Phase::First(task.id());
         }
     }
-    // Standbys and stopped hosts are expected in a list of hosts.
-    let rank = |error: &StoreError| match error {
-        StoreError::Unreachable(_) => 2,
-        StoreError::ReadOnly(_) => 1,
-        _ => 0,
+
+    fn start_all(&mut self, race: &R) {
+        while self.has_untried() {
+            self.start_next(race);
+        }
+        for (candidate, phase) in self.all.iter_mut().filter(|(_, phase)| *phase == Phase::Waiting) {
+            let task = self.running.spawn(race.attempt(candidate.clone()));
+            *phase = Phase::Again(task.id());
+        }
+    }
+
+    fn add(&mut self, race: &R, found: Vec<R::Candidate>) {
+        for candidate in found {
+            if self.all.len() < self.count_max && self.all.iter().all(|(known, _)| *known != candidate) {
+                let task = self.running.spawn(race.attempt(candidate.clone()));
+                self.all.push((candidate, Phase::Again(task.id())));
+            }
+        }
+    }
+
+    fn note_end(&mut self, task: Id, next: Phase) {
+        for (_, phase) in &mut self.all {
+            if *phase == Phase::First(task) || *phase == Phase::Again(task) {
+                *phase = next;
+            }
+        }
+    }
+}
+
+/// Starts the attempts one after the other, and returns the first that succeeds. If none does, it prefers an error that may pass.
+pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate>) -> Result<R::Winner> {
+    let mut candidates = Candidates::<R> {
+        count_max: candidates.len() + ADDED_MAX,
+        all: candidates.into_iter().map(|candidate| (candidate, Phase::Untried)).collect(),
+        running: JoinSet::new(),
     };
-    let error = errors.into_iter().min_by_key(rank);
-    Err(error.unwrap_or_else(|| StoreError::Unreachable("the host has no address".into())))
+    let began = Instant::now();
+    let mut next_at = began;
+    let mut retry_at = began + RETRY_INTERVAL;
+    let mut lookup = JoinSet::new();
+    let mut second_choice = None;
+    let mut failure = None;
+    while !candidates.are_all_tried() {
+        if Instant::now() >= next_at {
+            candidates.start_next(&race);
+            next_at = Instant::now() + HEAD_START;
+        }
+        tokio::select! {
+            biased;
+            Some(ended) = candidates.running.join_next_with_id() => {
+                let (task, result) = ended.unwrap_or_else(|error| (error.id(), Err(thread_ended())));
+                let may_retry = result.as_ref().is_err_and(may_pass_soon);
+                candidates.note_end(task, if may_retry { Phase::Waiting } else { Phase::Over });
+                match result {
+                    Ok(winner) if race.is_first_choice(&winner) => return Ok(winner),
+                    Ok(winner) => second_choice = Some(winner),
+                    Err(error) if may_retry || failure.is_none() => failure = Some(error),
+                    Err(_) => {}
+                }
+                next_at = Instant::now();
+            }
+            Some(found) = lookup.join_next() => candidates.add(&race, found.unwrap_or_default()),
+            () = sleep_until(began + SECOND_CHOICE_AFTER), if second_choice.is_some() => break,
+            () = sleep_until(next_at), if candidates.has_untried() => {}
+            () = sleep_until(retry_at), if race.retries() => {
+                retry_at = Instant::now() + RETRY_INTERVAL;
+                candidates.start_all(&race);
+                if lookup.is_empty() {
+                    lookup.spawn(race.look_up());
+                }
+            }
+        }
+    }
+    second_choice.ok_or_else(|| failure.unwrap_or_else(|| StoreError::Unreachable("it has no address".into())))
+}
+
+/// Whether a login has failed because its server is down or a standby. Any other refusal needs an operator, or costs the server much.
+pub(crate) fn may_pass_soon(error: &StoreError) -> bool {
+    matches!(error, StoreError::Unreachable(_) | StoreError::ReadOnly(_))
 }
 
 /// Starts a further attempt after each `pause` in which the server is silent. An attempt that began in an outage may hang for long after
@@ -116,5 +228,100 @@ impl Attempts {
                 task.abort();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+    use crate::runtime::sync::lock;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Host {
+        /// Its attempts time out after 10 s.
+        Silent(u8),
+        /// A standby until this time.
+        PromotedAt(Duration),
+        WrongPassword,
+        SecondChoice,
+    }
+
+    #[derive(Clone)]
+    struct Hosts {
+        began: Instant,
+        /// What lookups return from 3 s on.
+        moved_to: Vec<Host>,
+        attempts: Arc<Mutex<Vec<Host>>>,
+    }
+
+    impl Race for Hosts {
+        type Candidate = Host;
+        type Winner = Host;
+
+        fn attempt(&self, host: Host) -> impl Future<Output = Result<Host>> + Send + 'static {
+            lock(&self.attempts).push(host);
+            let elapsed = self.began.elapsed();
+            async move {
+                match host {
+                    Host::Silent(_) => {
+                        sleep(SECOND * 10).await;
+                        Err(StoreError::Unreachable("silent".into()))
+                    }
+                    Host::PromotedAt(time) if elapsed < time => Err(StoreError::ReadOnly("standby".into())),
+                    Host::WrongPassword => Err(StoreError::Authentication("wrong".into())),
+                    Host::PromotedAt(_) | Host::SecondChoice => Ok(host),
+                }
+            }
+        }
+
+        fn is_first_choice(&self, host: &Host) -> bool {
+            *host != Host::SecondChoice
+        }
+
+        fn retries(&self) -> bool {
+            true
+        }
+
+        fn look_up(&self) -> impl Future<Output = Vec<Host>> + Send + 'static {
+            let has_moved = self.began.elapsed() >= SECOND * 3;
+            std::future::ready(if has_moved { self.moved_to.clone() } else { Vec::new() })
+        }
+    }
+
+    /// Returns the winner, the milliseconds that the race has taken, and the number of attempts.
+    async fn run(hosts: &[Host], moved_to: &[Host]) -> (Option<Host>, u128, usize) {
+        let race = Hosts { began: Instant::now(), moved_to: moved_to.to_vec(), attempts: Arc::default() };
+        let winner = first_success(race.clone(), hosts.to_vec()).await.ok();
+        (winner, race.began.elapsed().as_millis(), lock(&race.attempts).len())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_host_hides_neither_a_promotion_nor_a_new_address() {
+        let standby = Host::PromotedAt(Duration::from_millis(2_900));
+        assert_eq!(run(&[Host::Silent(0), standby], &[]).await, (Some(standby), 3_000, 8));
+        assert_eq!(run(&[Host::Silent(0)], &[standby]).await, (Some(standby), 3_000, 2));
+        let primary = Host::PromotedAt(Duration::ZERO);
+        let many = Vec::from_iter((0..9).map(Host::Silent).chain([primary]));
+        assert_eq!(run(&many, &[]).await, (Some(primary), 500, 10));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_race_ends_and_repeats_no_login_that_was_refused() {
+        let (winner, millis, attempts) = run(&[Host::Silent(0), Host::WrongPassword, Host::Silent(1)], &[]).await;
+        assert_eq!((winner, millis, attempts), (None, 10_250, 3));
+        let (winner, millis, attempts) = run(&[Host::Silent(0)], &Vec::from_iter((1..99).map(Host::Silent))).await;
+        assert_eq!((winner, millis, attempts), (None, 10_000, 1 + ADDED_MAX));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_second_choice_counts_only_if_no_other_host_is_better() {
+        let primary = Host::PromotedAt(Duration::ZERO);
+        assert_eq!(run(&[Host::SecondChoice, primary], &[]).await, (Some(primary), 0, 2));
+        assert_eq!(run(&[Host::SecondChoice, Host::PromotedAt(SECOND)], &[]).await, (Some(Host::SecondChoice), 0, 2));
+        assert_eq!(run(&[Host::SecondChoice, Host::Silent(0)], &[]).await, (Some(Host::SecondChoice), 2_000, 2));
     }
 }

@@ -1,7 +1,7 @@
 //! The connections of a store, and the budget of backends that they share.
 //!
 //! A connection is idle, busy or lost. A lost one is closed, but its backend may still exist, and so it counts until the server shows
-//! that the backend is gone.
+//! that the backend is gone. After a failover, the connections to the former server are closed and do not count.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::inspection::{Finding, Suspect, Verdict};
 use super::queues::{CLASSES, Class, Group, Lane};
 use super::waiter::Waiter;
 use crate::error::StoreError;
-use crate::runtime::store::postgres::connect::{Backend, Connection};
+use crate::runtime::store::postgres::connect::{Backend, Connection, Server};
 
 /// The most backends of one store. Jobs leave the last one free, so that it can ask the server about the others.
 const BACKENDS_MAX: usize = 8;
@@ -44,6 +44,8 @@ const CHECK_TIME: Duration = Duration::from_millis(250);
 /// The most lost connections that are remembered, in case every inspection breaks too.
 const LOST_MAX: usize = 4 * BACKENDS_MAX;
 
+const STOPPED: &str = "a connection has stopped carrying data";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Jobs(Group),
@@ -67,6 +69,10 @@ impl Busy {
             Purpose::Jobs(group) => Some(group),
             Purpose::Ping | Purpose::Inspection => None,
         }
+    }
+
+    pub(super) fn server(&self) -> &Server {
+        &self.connection.server
     }
 
     fn class(&self) -> Option<Class> {
@@ -109,6 +115,8 @@ struct Lost {
 }
 
 pub(super) struct Connections {
+    /// The server of the last login.
+    server: Option<Server>,
     /// The one that was used last is at the end.
     idle: Vec<Arc<Connection>>,
     busy: Vec<Busy>,
@@ -125,7 +133,46 @@ pub(super) struct Connections {
 impl Connections {
     pub(super) fn new(now: Instant) -> Connections {
         let (idle, busy, lost) = Default::default();
-        Connections { idle, busy, lost, serial: 0, broke_at: None, served_at: [now; 3], round_trip: Duration::ZERO }
+        let round_trip = Duration::ZERO;
+        Connections { server: None, idle, busy, lost, serial: 0, broke_at: None, served_at: [now; 3], round_trip }
+    }
+
+    pub(super) fn server(&self) -> Option<Server> {
+        self.server
+    }
+
+    /// Makes this the store's server. Returns whether it had another one.
+    pub(super) fn move_to(&mut self, server: Server) -> bool {
+        let has_moved = self.server.replace(server).is_some_and(|former| !former.is(&server));
+        if has_moved {
+            self.lost.clear();
+            for connection in self.idle.drain(..) {
+                close_soon(connection);
+            }
+        }
+        has_moved
+    }
+
+    fn is_former(&self, connection: &Connection) -> bool {
+        self.server.is_some_and(|server| !server.is(&connection.server))
+    }
+
+    /// When the server last sent anything on a connection that is open. Those to a pooler do not count: it may lead elsewhere by now.
+    pub(super) fn heard_at(&self) -> Option<Instant> {
+        let open = self.idle.iter().chain(self.busy.iter().map(|busy| &busy.connection));
+        let direct = open.filter(|connection| connection.backend.is_some() && !connection.client.is_closed());
+        let current = direct.filter(|connection| !self.is_former(connection));
+        current.filter_map(|connection| connection.traffic.heard_at()).max()
+    }
+
+    /// Whether a job has gone silent, or may still wait on the server although its connection is lost.
+    pub(super) fn has_stuck_job(&self, now: Instant) -> bool {
+        self.busy.iter().any(|busy| busy.group().is_some() && self.is_silent(busy, now))
+            || self.lost.iter().any(|lost| lost.group.is_some())
+    }
+
+    pub(super) fn has_idle(&self) -> bool {
+        !self.idle.is_empty()
     }
 
     pub(super) fn busy(&self) -> &[Busy] {
@@ -183,6 +230,13 @@ impl Connections {
         }
     }
 
+    /// Fails the jobs in flight that are about to time out, with the reason why they wait.
+    pub(super) fn fail_due_jobs(&mut self, cause: &StoreError, now: Instant) {
+        for waiter in self.busy.iter_mut().flat_map(|busy| &mut busy.waiters) {
+            waiter.fail_if_due(cause, now);
+        }
+    }
+
     pub(super) fn take_idle(&mut self, keeps_one: bool) -> Option<Arc<Connection>> {
         if self.idle.len() > usize::from(keeps_one) { self.idle.pop() } else { None }
     }
@@ -199,8 +253,13 @@ impl Connections {
         self.idle.extract_if(.., |connection| connection.traffic.heard_at() < Some(since)).collect()
     }
 
-    /// Gives up the idle connections that the server has closed, and a spare that is no longer needed.
+    /// Gives up the silent connections to a former server, the idle ones that are closed, and a spare that is no longer needed.
     pub(super) fn retire(&mut self, now: Instant) {
+        while let Some(at) =
+            self.busy.iter().position(|busy| self.is_former(&busy.connection) && self.is_silent(busy, now))
+        {
+            self.abort(at, "the server has restarted or failed over");
+        }
         while let Some(at) = self.idle.iter().position(|connection| connection.client.is_closed()) {
             self.close_idle(at, now);
         }
@@ -211,15 +270,24 @@ impl Connections {
     }
 
     fn close_idle(&mut self, at: usize, now: Instant) {
+        let connection = self.give_up_idle(at, now);
+        close_soon(connection);
+    }
+
+    /// Removes the idle connection that was used least recently, for a login that takes its place.
+    pub(super) fn give_up_spare(&mut self, now: Instant) -> Option<Connection> {
+        if self.idle.is_empty() { None } else { Arc::into_inner(self.give_up_idle(0, now)) }
+    }
+
+    /// Removes an idle connection, which counts as lost from now on.
+    fn give_up_idle(&mut self, at: usize, now: Instant) -> Arc<Connection> {
         let connection = self.idle.remove(at);
         self.serial += 1;
         let (serial, backend) = (self.serial, connection.backend);
         let lost =
             Lost { serial, backend, group: None, began: now, moved_at: now, is_unused: false, was_terminated: false };
         self.remember(lost);
-        if let Some(connection) = Arc::into_inner(connection) {
-            tokio::spawn(connection.close());
-        }
+        connection
     }
 
     fn remember(&mut self, lost: Lost) {
@@ -251,6 +319,9 @@ impl Connections {
     /// Makes the connection of a task that has ended idle or lost.
     pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Busy> {
         let busy = self.busy.remove(self.busy.iter().position(|busy| busy.task.id() == task)?);
+        if self.is_former(&busy.connection) {
+            return Some(busy);
+        }
         match error {
             Some(StoreError::Unreachable(_)) => self.broke_at = Some(now),
             // The idle connections lead to the same server.
@@ -307,15 +378,15 @@ impl Connections {
         let Some(at) = self.busy.iter().rposition(|busy| is_check(busy) && self.is_silent(busy, now)) else {
             return false;
         };
-        let busy = self.abort(at);
+        let busy = self.abort(at, STOPPED);
         self.remember(busy.to_lost(false));
         true
     }
 
-    fn abort(&mut self, at: usize) -> Busy {
+    fn abort(&mut self, at: usize, reason: &str) -> Busy {
         let mut busy = self.busy.remove(at);
         busy.task.abort();
-        let error = StoreError::Unreachable("a connection has stopped carrying data".into());
+        let error = StoreError::Unreachable(reason.into());
         busy.waiters.iter_mut().for_each(|waiter| waiter.finish(Err(error.clone())));
         busy
     }
@@ -325,7 +396,7 @@ impl Connections {
         let mut is_ending = false;
         for &Finding { serial, verdict } in findings.iter().filter(|finding| finding.verdict != Verdict::Waiting) {
             if let Some(at) = self.busy.iter().position(|busy| busy.serial == serial && busy.moved_at() < began) {
-                let busy = self.abort(at);
+                let busy = self.abort(at, STOPPED);
                 if verdict == Verdict::Unused {
                     self.remember(busy.to_lost(true));
                     is_ending = true;
@@ -344,5 +415,12 @@ impl Connections {
         for connection in self.idle.into_iter().filter_map(Arc::into_inner) {
             connection.close().await;
         }
+    }
+}
+
+/// Closes a connection in the background.
+pub(super) fn close_soon(connection: Arc<Connection>) {
+    if let Some(connection) = Arc::into_inner(connection) {
+        tokio::spawn(connection.close());
     }
 }

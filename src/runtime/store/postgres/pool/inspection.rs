@@ -56,7 +56,33 @@ struct Activity {
     running: Option<Duration>,
 }
 
-pub(super) async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Finding>> {
+/// What a ping or an inspection has found.
+#[derive(Default)]
+pub(super) struct Checked {
+    pub(super) findings: Vec<Finding>,
+    /// Whether a commit of this user has waited a second for a synchronous standby.
+    pub(super) lacks_standby: bool,
+}
+
+/// Shows that the connection works, and inspects the suspects if there are any.
+pub(super) async fn check(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Checked> {
+    let (lacks_standby, findings) = tokio::join!(lacks_standby(client), inspect(client, schema, suspects));
+    Ok(Checked { findings: findings?, lacks_standby: unless_refused(lacks_standby)?.unwrap_or(false) })
+}
+
+async fn lacks_standby(client: &Client) -> Result<bool> {
+    let sql = format!(
+        "{ON_PRIMARY} SELECT FROM pg_catalog.pg_stat_activity WHERE usename = session_user AND datname = current_database() \
+         AND wait_event = 'SyncRep' AND query_start < clock_timestamp() - interval '1s' LIMIT 1"
+    );
+    let rows = client.query_typed(&sql, &[]).await.map_err(classify)?;
+    Ok(!rows.is_empty())
+}
+
+async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Finding>> {
+    if suspects.is_empty() {
+        return Ok(Vec::new());
+    }
     let mut survivors = Vec::new();
     for (serial, backend) in suspects.iter().filter(|it| it.ends).filter_map(|it| Some((it.serial, it.backend?))) {
         survivors.extend(unless_refused(terminate(client, backend).await)?.is_none().then_some(serial));

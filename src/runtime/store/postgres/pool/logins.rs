@@ -10,7 +10,7 @@ use super::Outcome;
 use super::queues::Lane;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::postgres::connect::{Connection, Connector, Sockets};
+use crate::runtime::store::postgres::connect::{Connection, Connector, Current, Plan, Progress, may_pass_soon};
 use crate::runtime::store::postgres::install::{Schema, install};
 
 /// How long creating or checking the schema may take, with the wait for other nodes that do the same.
@@ -25,6 +25,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The longest pause while the server refuses logins, each of which costs it a process and a log line.
 const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(2);
 
+/// The same if the URL has several hosts, another of which may be promoted meanwhile.
+const SEVERAL_HOSTS_PAUSE_MAX: Duration = Duration::from_secs(1);
+
 /// A login that the server has not answered for this long gets a further attempt. After an outage of 4 s, a lease of 10 s has 2 s left.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
@@ -36,11 +39,30 @@ pub(super) struct Logins {
     next_at: Instant,
 }
 
+/// What a login is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reason {
+    Jobs(Lane),
+    Inspection,
+    /// Nothing is committed, and another server may have been promoted.
+    Search,
+}
+
 struct UnderWay {
     task: Id,
-    /// `None` if it is for an inspection.
-    lane: Option<Lane>,
-    sockets: Arc<Sockets>,
+    reason: Reason,
+    began: Instant,
+    progress: Arc<Progress>,
+}
+
+/// A login that is about to begin.
+pub(super) struct Login {
+    pub(super) reason: Reason,
+    pub(super) current: Option<Current>,
+    /// `None` if it has to be installed.
+    pub(super) schema: Option<Arc<Schema>>,
+    /// A connection to close first, whose place in the budget it takes.
+    pub(super) replaces: Option<Connection>,
 }
 
 impl Logins {
@@ -49,26 +71,54 @@ impl Logins {
     }
 
     pub(super) fn once(&self) -> impl Future<Output = Result<(Arc<Connection>, Arc<Schema>)>> + use<> {
-        log_in(self.connector.clone(), Arc::default(), None, None)
+        log_in(self.connector.clone(), Arc::default(), Plan::default(), None)
     }
 
-    pub(super) fn start(&mut self, tasks: &mut JoinSet<Outcome>, lane: Option<Lane>, schema: Option<Arc<Schema>>) {
-        let sockets = Arc::<Sockets>::default();
-        let login = log_in(self.connector.clone(), sockets.clone(), Some(REPEAT_AFTER), schema);
-        let task = tasks.spawn(async { Outcome::LoggedIn(login.await) }).id();
-        self.under_way.push(UnderWay { task, lane, sockets });
+    pub(super) fn start(&mut self, tasks: &mut JoinSet<Outcome>, login: Login, now: Instant) {
+        let Login { reason, current, schema, replaces } = login;
+        let progress = Arc::<Progress>::default();
+        let plan = Plan { repeat_after: Some(REPEAT_AFTER), current, is_search: reason == Reason::Search };
+        let login = log_in(self.connector.clone(), progress.clone(), plan, schema);
+        let task = tasks.spawn(async {
+            if let Some(connection) = replaces {
+                connection.close().await;
+            }
+            Outcome::LoggedIn(login.await)
+        });
+        self.under_way.push(UnderWay { task: task.id(), reason, began: now, progress });
     }
 
     /// Returns what the task's login was for, or `None` if the task is not a login.
-    pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Option<Lane>> {
+    pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Reason> {
         let login = self.under_way.swap_remove(self.under_way.iter().position(|login| login.task == task)?);
         let doubled = self.failure.as_ref().map_or(PAUSE_MIN, |(_, pause)| *pause * 2);
-        self.failure = error.map(|error| {
-            let is_down = matches!(error, StoreError::Unreachable(_) | StoreError::ReadOnly(_));
-            (error.clone(), doubled.min(if is_down { PAUSE_MAX } else { REFUSED_PAUSE_MAX }))
-        });
+        self.failure = error.map(|error| (error.clone(), doubled.min(self.pause_max(error))));
         self.next_at = now + self.failure.as_ref().map_or(Duration::ZERO, |(_, pause)| *pause);
-        Some(login.lane)
+        Some(login.reason)
+    }
+
+    fn pause_max(&self, error: &StoreError) -> Duration {
+        if may_pass_soon(error) {
+            PAUSE_MAX
+        } else if self.connector.has_several_hosts() {
+            SEVERAL_HOSTS_PAUSE_MAX
+        } else {
+            REFUSED_PAUSE_MAX
+        }
+    }
+
+    /// Returns what each host has said to a login that hangs, or why the one before it has failed.
+    pub(super) fn obstacle(&self, now: Instant) -> Option<StoreError> {
+        let mut waiting =
+            self.under_way.iter().filter(|login| login.reason != Reason::Search || self.failure.is_some());
+        let oldest = waiting.clone().min_by_key(|login| login.began)?;
+        if waiting.any(|login| login.progress.is_answered()) {
+            None
+        } else if now >= oldest.began + REPEAT_AFTER {
+            Some(oldest.progress.error("no answer"))
+        } else {
+            self.failure.as_ref().map(|(error, _)| error.clone())
+        }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -91,22 +141,22 @@ impl Logins {
 
     /// Whether the server has also answered that login.
     pub(super) fn is_answered(&self, lane: Option<Lane>) -> bool {
-        self.of(lane).any(|login| login.sockets.is_answered())
+        self.of(lane).any(|login| login.progress.is_answered())
     }
 
     fn of(&self, lane: Option<Lane>) -> impl Iterator<Item = &UnderWay> {
-        self.under_way.iter().filter(move |login| lane.is_none() || login.lane == lane)
+        self.under_way.iter().filter(move |login| lane.is_none_or(|lane| login.reason == Reason::Jobs(lane)))
     }
 }
 
 /// Logs in, and installs the schema unless it is known.
 async fn log_in(
     connector: Connector,
-    sockets: Arc<Sockets>,
-    repeat_after: Option<Duration>,
+    progress: Arc<Progress>,
+    plan: Plan,
     schema: Option<Arc<Schema>>,
 ) -> Result<(Arc<Connection>, Arc<Schema>)> {
-    let connection = Arc::new(connector.connect(sockets, repeat_after).await?);
+    let connection = Arc::new(connector.connect(progress, plan).await?);
     if let Some(schema) = schema {
         return Ok((connection, schema));
     }

@@ -14,7 +14,7 @@ use crate::proto::store::{Answer, Renewal};
 use crate::runtime::store::columns::ordered;
 use crate::runtime::store::postgres::connect::ON_PRIMARY;
 use crate::runtime::store::postgres::install::Addition;
-use crate::runtime::store::postgres::sessions::{Arguments, renewal_arguments, renewed};
+use crate::runtime::store::postgres::sessions::{Arguments, renewal_arguments, renewal_columns, renewed};
 use crate::runtime::store::postgres::statement::{Caller, malformed};
 use crate::runtime::store::{ScopeName, schema};
 
@@ -31,7 +31,7 @@ pub(super) async fn renew_all(caller: &Caller<'_>, requests: &[Arc<Request>]) ->
     if rows.len() != requests.len() {
         return Err(malformed());
     }
-    rows.iter().zip(renewals).map(|(row, (_, renewal))| renewed(row, renewal)).collect()
+    rows.iter().zip(renewals).map(|(row, (_, renewal))| renewed(caller, row, renewal)).collect()
 }
 
 /// Calls the function once for each renewal. The server runs the branches of the union in order, because the function is not safe for
@@ -44,9 +44,11 @@ async fn call(
 ) -> Result<Vec<Row>> {
     let (name, mut sql) = (&caller.schema.name, ON_PRIMARY.to_owned());
     let mut all: Arguments<'_> = vec![Box::new(caller.schema.id), Box::new(schema::VERSION.cast_signed())];
+    let columns = renewal_columns();
+    let store = caller.store_argument("$1");
     for (at, (scope, renewal)) in renewals.iter().enumerate() {
         let union = if at == 0 { "" } else { " UNION ALL" };
-        let _ = write!(sql, "{union} SELECT * FROM \"{name}\".{function}($1,$2");
+        let _ = write!(sql, "{union} SELECT {columns} FROM \"{name}\".{function}({store},$2");
         let names: Arguments<'_> = vec![Box::new(scope.cluster.as_bytes()), Box::new(scope.scope.as_bytes())];
         for argument in names.into_iter().chain(renewal_arguments(renewal)) {
             all.push(argument);

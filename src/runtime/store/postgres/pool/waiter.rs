@@ -10,6 +10,9 @@ use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL, Renewal};
 use crate::runtime::store::{Job, Queued, ScopeName};
 
+/// A job whose cause of delay is known fails this long before its timeout, at which its node would give it up without a cause.
+const CAUSE_LEAD: Duration = PROGRESS_INTERVAL.saturating_mul(2);
+
 /// The part of a job that goes to the database.
 pub(super) struct Request {
     pub(super) scope: Arc<ScopeName>,
@@ -72,6 +75,14 @@ impl Waiter {
             self.reported_at = now;
         }
         is_waiting
+    }
+
+    /// Fails the job with the reason why it waits, if it is about to time out. Returns whether it still waits.
+    pub(super) fn fail_if_due(&mut self, cause: &StoreError, now: Instant) -> bool {
+        if now + CAUSE_LEAD >= self.progressed_at + self.timeout {
+            self.finish(Err(cause.clone()));
+        }
+        self.is_waiting()
     }
 
     /// Whether at least half of the job's remaining time would be left at `until`.

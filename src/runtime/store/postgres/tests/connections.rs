@@ -156,6 +156,22 @@ async fn the_host_that_accepts_writes_is_chosen() {
     check(&format!("{hosts} connect_timeout=3 password=wrong-password"), "Authentication").await;
 }
 
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn the_error_of_a_login_has_the_cause_for_each_host() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let silent = listener.local_addr().unwrap().port();
+    let standby = port(STANDBY);
+    let hosts =
+        format!("host=DIR,127.0.0.1,db hostaddr=,127.0.0.1,127.0.0.1 port=1,{silent},{standby} connect_timeout=3");
+    let error = Store::connect(with(&hosts)).await.unwrap_err().to_string();
+    let causes = format!(
+        "port 1: No such file or directory (os error 2); 127.0.0.1 port {silent}: no answer within connect_timeout; \
+         db port {standby} at 127.0.0.1: it is a standby, or read-only): connect to the primary, or start or promote one"
+    );
+    assert!(error.ends_with(&causes), "{error}");
+}
+
 /// Method: the grants are taken from the manual.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]

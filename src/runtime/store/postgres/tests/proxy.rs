@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,6 +14,8 @@ use tokio::time::sleep;
 #[derive(Default)]
 pub(super) struct Proxy {
     pub(super) port: u16,
+    /// The port to which new connections lead.
+    target: AtomicU16,
     /// How many connections it has accepted, which is the number of the next one.
     pub(super) accepted: AtomicU64,
     /// Connections with a lower number carry nothing, and neither side learns that the other has closed.
@@ -30,18 +32,23 @@ pub(super) struct Proxy {
 
 impl Proxy {
     pub(super) fn to(server: &str) -> Arc<Proxy> {
-        let (socket, server) = (TcpSocket::new_v4().unwrap(), super::port(server));
+        let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(64 << 10).unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let listener = socket.listen(64).unwrap();
         let proxy = Arc::new(Proxy { port: listener.local_addr().unwrap().port(), ..Proxy::default() });
+        proxy.point_to(server);
         let own = proxy.clone();
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
-                tokio::spawn(own.clone().serve(own.accepted.fetch_add(1, Relaxed), near, server));
+                tokio::spawn(own.clone().serve(own.accepted.fetch_add(1, Relaxed), near, own.target.load(Relaxed)));
             }
         });
         proxy
+    }
+
+    pub(super) fn point_to(&self, server: &str) {
+        self.target.store(super::port(server), Relaxed);
     }
 
     /// Kills all connections, also those that are opened before [`Proxy::end_outage`].

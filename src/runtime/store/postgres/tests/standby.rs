@@ -1,5 +1,7 @@
 //! Commits that wait for a synchronous standby which is away.
 
+use std::ops::RangeFrom;
+
 use super::*;
 
 const WAITING: &str = "wait_event = 'SyncRep'";
@@ -75,4 +77,49 @@ async fn check_waiting_backends_are_limited(server: &str, parameters: &str) {
 async fn abandoned_backends_count_until_they_are_gone() {
     check_waiting_backends_are_limited(NO_STANDBY, "").await;
     check_waiting_backends_are_limited(PGBOUNCER, "dbname=no_standby").await;
+}
+
+/// Repeats a renewal, which waits for the standby, until its error is the expected one.
+async fn await_error(
+    store: &Watched,
+    session: u64,
+    numbers: &mut RangeFrom<u64>,
+    is_expected: impl Fn(&StoreError) -> bool,
+) {
+    let mut last = None;
+    for number in numbers.take(200) {
+        let job = submit(&store.scope, Operation::Renew(renewal(session, number)), Duration::from_millis(700));
+        let error = job.result().await.unwrap_err();
+        if is_expected(&error) {
+            return;
+        }
+        last = Some(error);
+        sleep(Duration::from_millis(100)).await;
+    }
+    panic!("the last error is {last:?}");
+}
+
+/// Method: the name moves to a server with the same system identifier and timeline, which has a copy of the store.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_server_that_waits_for_its_standby_is_named_and_not_left_for_a_copy() {
+    let proxy = Proxy::to(NO_STANDBY);
+    let store = Watched::connect(NO_STANDBY, unique_name(), &format!("port={}", proxy.port)).await;
+    let session = store.scope.open().await;
+    let id = store.value("SELECT id FROM @.store").await;
+    let copy = Store::schema_sql(&store.name).unwrap() + &format!("; UPDATE {}.store SET id = {id}", store.name);
+    admin().await.batch_execute(&copy).await.unwrap();
+    let mut numbers = 1..;
+
+    set_waiting(&store, true).await;
+    await_error(&store, session, &mut numbers, |error| *error == StoreError::NoStandby).await;
+    proxy.point_to(PRIMARY);
+    // The copy lacks the session, so it would answer a renewal at once.
+    let accepted = proxy.accepted.load(Relaxed);
+    await_error(&store, session, &mut numbers, |_| proxy.accepted.load(Relaxed) >= accepted + 3).await;
+
+    set_waiting(&store, false).await;
+    cancel_waits(&store).await;
+    let answer = until_it_works(&store.scope, || Operation::Renew(renewal(session, numbers.next().unwrap()))).await;
+    assert!(matches!(answer, Answer::Renewed(_)), "{answer:?}");
 }

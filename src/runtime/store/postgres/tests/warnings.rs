@@ -84,3 +84,14 @@ async fn a_store_warns_at_its_start_of_an_encoding_that_cannot_hold_every_row() 
         }
     }
 }
+
+/// Method: the grant is what a function has by default, and so after a restore with `--no-acl`.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_store_warns_if_every_role_may_send() {
+    const WARNING: &str = "every role that may use the schema can send";
+    let place = Place::postgres(PRIMARY);
+    assert!(!output_with(&place.url()).contains(WARNING));
+    place.sql("GRANT EXECUTE ON FUNCTION @send TO PUBLIC").await;
+    assert_eq!(output_with(&place.url()).matches(WARNING).count(), 1);
+}

@@ -1,0 +1,187 @@
+//! Records the periods in which runs are ahead of the store, by comparing what they were told with its slots.
+
+use std::collections::BTreeMap;
+
+use haulout::proto::crdt::ChildKey;
+use haulout::proto::store::{Answer, Loaded, Operation, Saved, SlotPosition};
+use haulout::proto::{InstanceId, Output, RunId, ScopeId, Time};
+use haulout::{LoadError, SaveError};
+
+use super::messages::saves_of;
+use crate::NodeIdx;
+use crate::checker::store_log::{Lead, NEVER};
+use crate::cluster::Cluster;
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Confirmations {
+    /// The latest load or save of each child whose answer has reached an instance, and when that request was sent.
+    delivered: BTreeMap<(InstanceId, ScopeId, ChildKey), (SlotPosition, Time)>,
+    /// By the index of the run in the journal.
+    told: BTreeMap<usize, Told>,
+    /// When the store last carried out a request of each instance.
+    served: BTreeMap<InstanceId, Time>,
+}
+
+/// What a run knows.
+#[derive(Clone, Copy)]
+struct Told {
+    position: SlotPosition,
+    /// When it last got an error of the store, unless a request has succeeded since.
+    failed: Option<Time>,
+}
+
+/// Returns the loads and saves that an answer confirms.
+fn confirmed_by<'a>(operation: &'a Operation, answer: &Answer) -> Vec<(&'a ChildKey, SlotPosition)> {
+    let mut confirmed = Vec::new();
+    if let (Operation::Load { loads, .. }, Answer::Loaded(results)) = (operation, answer) {
+        for (load, loaded) in loads.iter().zip(results) {
+            if let Loaded::State(token, _) = loaded {
+                confirmed.push((&load.key, SlotPosition { token: *token, number: 0 }));
+            }
+        }
+    }
+    let verdicts = match answer {
+        Answer::Saved(verdicts) => verdicts.clone(),
+        Answer::Committed { results, .. } => results.iter().map(|result| result.saved).collect(),
+        _ => Vec::new(),
+    };
+    for (save, verdict) in saves_of(operation).into_iter().zip(verdicts) {
+        if verdict == Saved::Done {
+            confirmed.push((&save.key, SlotPosition { token: save.token, number: save.number }));
+        }
+    }
+    confirmed
+}
+
+impl Cluster {
+    /// Notes an answer that reaches its node.
+    pub(super) fn note_delivery(
+        &mut self,
+        sender: (InstanceId, Time),
+        scope: ScopeId,
+        operation: &Operation,
+        answer: &Answer,
+    ) {
+        let (instance, sent) = sender;
+        for (key, position) in confirmed_by(operation, answer) {
+            let latest =
+                self.stores.confirmations.delivered.entry((instance, scope, key.clone())).or_insert((position, sent));
+            let is_later = if latest.0.token == position.token { position > latest.0 } else { sent >= latest.1 };
+            if is_later {
+                *latest = (position, sent);
+            }
+        }
+    }
+
+    /// Notes the result of a load or save that a node passes to a run.
+    pub(in crate::cluster) fn note_result(&mut self, at: NodeIdx, output: &Output) {
+        match output {
+            Output::Loaded { run, result: Ok(_) }
+            | Output::Saved { run, result: Ok(()) }
+            | Output::Committed { run, result: Ok(_) } => self.note_success(at, *run),
+            Output::Loaded { run, result: Err(LoadError::Store(_)) } => self.note_failure(at, *run),
+            Output::Saved { run, result: Err(error) } | Output::Committed { run, result: Err(error) } => {
+                if matches!(error, SaveError::Store { .. } | SaveError::Superseded { .. }) {
+                    self.note_failure(at, *run);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn note_success(&mut self, at: NodeIdx, run: RunId) {
+        let Some(entry) = self.entry_of(at, run) else { return };
+        let run = &self.journal.runs()[entry];
+        let child = (run.instance, run.scope, ChildKey::new(run.id.clone()));
+        let Some(&(position, sent)) = self.stores.confirmations.delivered.get(&child) else { return };
+        if self.lease_of(run.instance).is_none() {
+            return;
+        }
+        self.stores.confirmations.told.insert(entry, Told { position, failed: None });
+        // The answer may have been on its way during a restore.
+        if self.stores.log.may_be_lost(sent, self.now) {
+            self.begin_lead(entry, position, None);
+        }
+    }
+
+    fn note_failure(&mut self, at: NodeIdx, run: RunId) {
+        let Some(entry) = self.entry_of(at, run) else { return };
+        if let Some(told) = self.stores.confirmations.told.get_mut(&entry) {
+            told.failed = Some(self.now);
+        }
+        for lead in self.stores.log.leads.iter_mut().filter(|lead| lead.run == entry && lead.is_evident) {
+            lead.failed.get_or_insert(self.now);
+        }
+    }
+
+    fn slot_of(&mut self, entry: usize) -> Option<SlotPosition> {
+        let run = &self.journal.runs()[entry];
+        let (scope, key) = (run.scope, ChildKey::new(run.id.clone()));
+        let (slot, _) = self.main_tables_of(scope).slots.get(&key)?;
+        Some(SlotPosition { token: slot.token, number: slot.number })
+    }
+
+    /// Records that a run is ahead of the store, if it is.
+    fn begin_lead(&mut self, entry: usize, position: SlotPosition, failed: Option<Time>) {
+        let slot = self.slot_of(entry);
+        if slot < Some(position) {
+            let is_evident = slot.is_some();
+            let lead =
+                Lead { run: entry, position, from: self.now, to: NEVER, failed, is_evident, is_hidden: !is_evident };
+            self.stores.log.leads.push(lead);
+        }
+    }
+
+    /// Finds the runs that a restore has just put ahead of the store.
+    pub(super) fn note_restore(&mut self) {
+        for lead in &mut self.stores.log.leads {
+            lead.to = lead.to.min(self.now);
+            lead.is_hidden = true;
+            lead.is_evident = false;
+        }
+        for (entry, told) in self.stores.confirmations.told.clone() {
+            let run = &self.journal.runs()[entry];
+            // A run that has ended still counts if its node could not ask the store since it failed.
+            let served = self.stores.confirmations.served.get(&run.instance).copied();
+            let failed = told.failed.filter(|failed| Some(*failed) > served);
+            if run.is_alive() || failed.is_some() {
+                self.begin_lead(entry, told.position, failed);
+            }
+        }
+    }
+
+    /// Ends the leads that a request has made up for, and notes the states that it may have deleted.
+    pub(super) fn note_served(&mut self, sender: (InstanceId, Time), scope: ScopeId, operation: &Operation) {
+        let (instance, sent) = sender;
+        self.stores.confirmations.served.insert(instance, self.now);
+        let deleted = match operation {
+            Operation::Erase { slots, .. } | Operation::Forget(slots) => slots.iter().map(|(key, _)| key).collect(),
+            Operation::Renew(renewal) => renewal.release.iter().collect(),
+            _ => Vec::new(),
+        };
+        for key in deleted {
+            if !self.main_tables_of(scope).slots.contains_key(key) {
+                self.stores.log.deleted_slots.insert((scope, key.id().clone()));
+            }
+        }
+        for index in 0..self.stores.log.leads.len() {
+            let Lead { run, position, to, failed, is_evident, .. } = self.stores.log.leads[index];
+            if to != NEVER && !is_evident {
+                continue;
+            }
+            let slot = self.slot_of(run);
+            let is_own = self.journal.runs()[run].instance == instance;
+            let lead = &mut self.stores.log.leads[index];
+            if slot >= Some(position) {
+                lead.to = lead.to.min(self.now);
+            }
+            if is_evident && slot.is_none_or(|slot| slot >= position) {
+                let is_later_load =
+                    matches!(operation, Operation::Load { .. }) && failed.is_some_and(|failed| sent >= failed);
+                lead.is_evident = false;
+                lead.is_hidden = !(is_own && is_later_load);
+            }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Finds the runs that are ahead of the store, because the database has lost commits that it had confirmed (V1 to V3).
+//!
+//! A run that only reads sends the store nothing that it could refuse. So when the database has changed, the node compares the last
+//! confirmed commit of each run with the run's slot. A refusal does not say why, so a run that has met one is compared too.
+
+use super::{BATCH_MAX, Findings, Pending, Saves, User};
+use crate::error::StoreError;
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::store_client::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::proto::scope::table::Table;
+use crate::proto::store::{Answer, Operation, SlotPosition};
+use crate::proto::{Rule, RunId, ScopeId, Time};
+
+/// What the store has confirmed to a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Confirmed {
+    run: RunId,
+    position: SlotPosition,
+    /// When the answer arrived.
+    at: Time,
+    /// Whether the slot has a state that this node has no reason to think deleted.
+    has_state: bool,
+    /// Whether it may be among the commits that a change of the database has lost. Otherwise a missing slot was deleted.
+    is_at_risk: bool,
+}
+
+/// The runs whose slots one request reads.
+pub(super) type Batch = Vec<(ChildKey, Confirmed)>;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Verification {
+    pub(super) channel: Channel,
+    /// An entry stays until its answer has arrived, also if its run ends.
+    unverified: OrdMap<ChildKey, Confirmed>,
+    sent: Batch,
+    /// The [generation](crate::proto::store::Renewed::generation) in the last renewal.
+    generation: Option<u64>,
+    /// When this node last learned that the database has changed.
+    changed_at: Option<Time>,
+}
+
+impl Verification {
+    pub(super) fn deadline(&self) -> Option<Time> {
+        let due = if self.unverified.is_empty() { None } else { Some(Time::ZERO) };
+        self.channel.deadline(due)
+    }
+
+    /// Sends the next batch. Only one is in flight, so that a database that has just started is not overwhelmed.
+    pub(super) fn send(&mut self, cx: &mut Context, scope: ScopeId) {
+        if self.unverified.is_empty() || !self.channel.is_ready(cx.now()) {
+            return;
+        }
+        let first = self.unverified.iter().take(BATCH_MAX);
+        self.sent = first.map(|(key, confirmed)| (key.clone(), *confirmed)).collect();
+        let timeout = self.channel.stretched(REQUEST_TIMEOUT);
+        self.channel.send(cx, scope, timeout, operation(&self.sent));
+    }
+
+    /// Returns what has to be verified before these loads, which would replace the tokens and numbers that show a loss (V3).
+    pub(super) fn before(&self, loads: &[Pending]) -> Batch {
+        let mut batch = Batch::new();
+        for load in loads {
+            if let Some(confirmed) = self.unverified.get(&load.key) {
+                batch.push((load.key.clone(), *confirmed));
+            }
+        }
+        batch
+    }
+
+    /// Whether a request that was sent at this time may have been answered by the database from before the last change.
+    pub(super) fn may_predate_change(&self, sent: Time) -> bool {
+        self.changed_at.is_some_and(|changed_at| sent <= changed_at)
+    }
+
+    /// Queues a run, unless it has not loaded or is known to be outdated.
+    fn add(&mut self, key: &ChildKey, run: RunId, user: &User, is_at_risk: bool) {
+        let Some(token) = user.token else { return };
+        if !user.is_loaded || user.is_outdated {
+            return;
+        }
+        let was_at_risk = self.unverified.get(key).is_some_and(|earlier| earlier.is_at_risk);
+        let confirmed = Confirmed {
+            run,
+            position: SlotPosition { token, number: user.confirmed },
+            at: user.confirmed_at,
+            has_state: user.has_state,
+            is_at_risk: is_at_risk || was_at_risk,
+        };
+        self.unverified.insert(key.clone(), confirmed);
+    }
+}
+
+/// Returns the request for a batch.
+pub(super) fn operation(batch: &Batch) -> Operation {
+    Operation::ReadSlots(batch.iter().map(|(key, _)| key.clone()).collect())
+}
+
+/// Whether an answer belongs to a batch.
+pub(super) fn fits(batch: &Batch, answer: &Answer) -> bool {
+    matches!(answer, Answer::Slots { slots, .. } if slots.len() == batch.len())
+}
+
+impl Saves {
+    /// Verifies all runs if a renewal comes from another generation of the database than the last one (V1).
+    ///
+    /// The store is known to have every commit that it had confirmed before `intact_until`.
+    pub(crate) fn note_generation(&mut self, cx: &Context, table: &Table, generation: u64, intact_until: Time) {
+        match self.verification.generation.replace(generation) {
+            Some(last) if last == generation => {}
+            Some(_) => self.verify_all(cx, table, intact_until),
+            // Loads do not wait for the first renewal, so it is unknown which generation has answered them.
+            None => self.verify_all(cx, table, cx.now()),
+        }
+    }
+
+    /// Verifies all runs that have loaded. See [`note_generation`](Self::note_generation).
+    pub(crate) fn verify_all(&mut self, cx: &Context, table: &Table, intact_until: Time) {
+        if cx.lacks(Rule::RunsAreVerified) {
+            return;
+        }
+        let verification = &mut self.verification;
+        verification.changed_at = Some(cx.now());
+        for confirmed in verification.unverified.values_mut() {
+            confirmed.is_at_risk |= confirmed.at >= intact_until;
+        }
+        for (key, run) in table.runs() {
+            if let Some(user) = self.users.get(&run.id()) {
+                verification.add(key, run.id(), user, user.confirmed_at >= intact_until);
+            }
+        }
+    }
+
+    /// Verifies a run whose answer may come from the database as it was before the last change (V1).
+    pub(super) fn verify_late(&mut self, key: &ChildKey, run: RunId) {
+        if let Some(user) = self.users.get(&run) {
+            self.verification.add(key, run, user, true);
+        }
+    }
+
+    /// Verifies a run whose request has failed. It will probably end or load again, and its last commit would then be forgotten (V2).
+    pub(crate) fn verify_failed(&mut self, key: &ChildKey, run: RunId) {
+        if let Some(user) = self.users.get(&run) {
+            self.verification.add(key, run, user, false);
+        }
+    }
+
+    /// Finds out whether the store has refused a run because it has lost commits (V2). The caller stops the run.
+    pub(crate) fn verify_refused(&mut self, key: &ChildKey, run: RunId) {
+        self.verify_failed(key, run);
+        if let Some(user) = self.users.get_mut(&run) {
+            user.is_outdated = true;
+        }
+    }
+
+    /// Keeps the last commit of a run that ends while the store fails, because a failover may be the cause (V2).
+    pub(super) fn verify_ended(&mut self, table: &Table, key: &ChildKey, run: RunId) {
+        let is_unverified = self.verification.unverified.get(key).is_some_and(|confirmed| confirmed.run == run);
+        if is_unverified || self.health.has_failure() {
+            self.verify_failed(key, run);
+        }
+        // A delete terminates the child before it erases the state.
+        if table.live(key).is_none()
+            && let Some(confirmed) = self.verification.unverified.get_mut(key)
+        {
+            confirmed.has_state = false;
+        }
+    }
+
+    /// Handles the result of the verification's own request.
+    pub(super) fn handle_verified(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        result: Result<Answer, StoreError>,
+    ) -> Findings {
+        let batch = std::mem::take(&mut self.verification.sent);
+        let result = result.and_then(|answer| if fits(&batch, &answer) { Ok(answer) } else { Err(unexpected()) });
+        let mut findings = Findings::default();
+        if let Some((sent, Answer::Slots { generation, slots })) = self.verification.channel.finish(cx, result) {
+            self.compare(cx, table, batch, &Slots { sent, generation, slots }, &mut findings);
+        }
+        findings
+    }
+
+    /// Compares a batch with its slots.
+    pub(super) fn compare(&mut self, cx: &Context, table: &Table, batch: Batch, read: &Slots, findings: &mut Findings) {
+        let has_changed = self.verification.generation.is_some_and(|known| known != read.generation);
+        if has_changed && self.verification.may_predate_change(read.sent) {
+            // The answer comes from the database that has been replaced, so the batch is sent again.
+            return;
+        }
+        for ((key, confirmed), slot) in batch.into_iter().zip(&read.slots) {
+            if self.verification.unverified.get(&key) != Some(&confirmed) {
+                continue;
+            }
+            self.verification.unverified.remove(&key);
+            let is_intact =
+                slot.is_some_and(|slot| slot.token == confirmed.position.token && slot >= confirmed.position);
+            if is_intact {
+                continue;
+            }
+            let user = self.users.get_mut(&confirmed.run);
+            let is_terminated = user.is_some() && table.live(&key).is_none();
+            let is_lost = match slot {
+                Some(slot) => *slot < confirmed.position || cx.lacks(Rule::NewerTokensAreNoLoss),
+                None => confirmed.has_state && !is_terminated && (confirmed.is_at_risk || has_changed),
+            };
+            if let Some(user) = user {
+                user.is_outdated = true;
+                findings.superseded.push(key.clone());
+            }
+            if is_lost {
+                findings.lost.push(key);
+            }
+        }
+    }
+}
+
+/// The answer to a batch, and when its request was sent.
+pub(super) struct Slots {
+    pub(super) sent: Time,
+    pub(super) generation: u64,
+    pub(super) slots: Vec<Option<SlotPosition>>,
+}

@@ -1,0 +1,124 @@
+//! Which server a connection leads to, and whether a store may move there from the one that it uses.
+//!
+//! A promotion keeps the system identifier of a database and raises its timeline. So these two tell a promoted standby from a copy, and
+//! from the former primary.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio_postgres::Client;
+
+use super::ON_PRIMARY;
+use crate::error::StoreError;
+use crate::proto::store::transactions::Result;
+
+/// One run of a server.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Server {
+    /// In microseconds on its own clock. It identifies the run.
+    pub(crate) started_at: i64,
+    /// How long it had been running at the login.
+    pub(crate) uptime: Duration,
+    /// `None` if the server does not tell, as some hosted ones don't.
+    pub(crate) lineage: Option<Lineage>,
+}
+
+/// Where the data of a server comes from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lineage {
+    pub(crate) system: i64,
+    pub(crate) timeline: u32,
+}
+
+impl Server {
+    pub(crate) fn is(&self, other: &Server) -> bool {
+        self.started_at == other.started_at
+    }
+
+    /// Returns the timelines of this server and the other, if both have their data from the same `initdb`.
+    fn timelines(&self, other: &Server) -> Option<(u32, u32)> {
+        let own = self.lineage?;
+        let other = other.lineage?;
+        (own.system == other.system).then_some((own.timeline, other.timeline))
+    }
+}
+
+impl Lineage {
+    /// The timeline is taken from the name of the current WAL file, because the control file has it only after the next checkpoint.
+    pub(super) async fn read(client: &Client) -> Option<Lineage> {
+        let sql = format!(
+            "{ON_PRIMARY} SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8) \
+             FROM pg_catalog.pg_control_system() WHERE NOT pg_is_in_recovery()"
+        );
+        let row = client.query_typed(&sql, &[]).await.ok()?.pop()?;
+        let system = row.try_get(0).ok()?;
+        let timeline = u32::from_str_radix(row.try_get(1).ok()?, 16).ok()?;
+        Some(Lineage { system, timeline })
+    }
+}
+
+/// The server that a store uses.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Current {
+    pub(crate) server: Server,
+    /// When it last answered, or `None` if it is taken for dead.
+    pub(crate) heard_at: Option<Instant>,
+}
+
+impl Current {
+    /// Fails unless the store may use a server at which it has just logged in.
+    pub(crate) fn admit(&self, other: &Server) -> Result<()> {
+        if other.is(&self.server) {
+            return Ok(());
+        }
+        match self.server.timelines(other) {
+            Some((own, found)) if found > own => return Ok(()),
+            Some((own, found)) if found < own => {
+                return Err(refusal(&format!(
+                    "it is a former primary, with timeline {found} after {own}; restart this process if you have gone back to it"
+                )));
+            }
+            _ => {}
+        }
+        // A server that has started since the last answer may be the same one, restarted or on another machine with its disk.
+        if self.heard_at.is_some_and(|heard_at| heard_at.elapsed() < other.uptime) {
+            return Err(refusal("it is not a promoted standby of the server in use, which may still be running"));
+        }
+        Ok(())
+    }
+}
+
+fn refusal(reason: &str) -> StoreError {
+    StoreError::Unreachable(reason.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    fn server(started_at: i64, uptime: Duration, lineage: Option<(i64, u32)>) -> Server {
+        Server { started_at, uptime, lineage: lineage.map(|(system, timeline)| Lineage { system, timeline }) }
+    }
+
+    /// Method: each other server is offered while the current one answers, and when it is taken for dead.
+    #[test]
+    fn a_server_that_answers_is_left_only_for_its_successor_and_no_former_primary_is_used() {
+        let own = server(1, HOUR, Some((7, 2)));
+        let answering = Current { server: own, heard_at: Some(Instant::now() - Duration::from_secs(1)) };
+        let dead = Current { server: own, heard_at: None };
+        for (what, other, expected) in [
+            ("the same", own, [true, true]),
+            ("a promoted standby", server(2, HOUR, Some((7, 3))), [true, true]),
+            ("the former primary", server(2, HOUR, Some((7, 1))), [false, false]),
+            ("the former primary, restarted", server(2, Duration::ZERO, Some((7, 1))), [false, false]),
+            ("the same, restarted", server(2, Duration::ZERO, Some((7, 2))), [true, true]),
+            ("a copy", server(2, HOUR, Some((7, 2))), [false, true]),
+            ("a logical replica", server(2, HOUR, Some((8, 9))), [false, true]),
+            ("one that hides its lineage", server(2, HOUR, None), [false, true]),
+        ] {
+            assert_eq!([answering, dead].map(|current| current.admit(&other).is_ok()), expected, "{what}");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! What the pool knows of a time in which nothing is committed.
+//!
+//! A primary whose synchronous standby has been promoted still answers, and its connections stay open, so nothing but a new login leads
+//! away from it. A primary that is slow or has lost its standby looks the same, and must not be left for a copy.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A node commits a renewal at least once a second.
+const STALLED_AFTER: Duration = Duration::from_millis(1_500);
+
+/// The interval of the pings and of the logins in a stall.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// A check that has found commits waiting for a standby explains timeouts for this long.
+const STANDBY_KNOWN_FOR: Duration = Duration::from_secs(5);
+
+/// A server whose connections are open is taken for dead after this much silence, unless it has answered during the stall.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// It begins anew with each commit.
+pub(super) struct Stall {
+    began: Instant,
+    ping_at: Instant,
+    search_at: Instant,
+    /// When the server last answered a check while its jobs hung.
+    answered_at: Option<Instant>,
+    lacks_standby_until: Instant,
+}
+
+impl Stall {
+    pub(super) fn new(now: Instant) -> Stall {
+        Stall { began: now, ping_at: now, search_at: now, answered_at: None, lacks_standby_until: now }
+    }
+
+    pub(super) fn has_lasted(&self, now: Instant) -> bool {
+        now >= self.began + STALLED_AFTER
+    }
+
+    pub(super) fn is_ping_due(&self, now: Instant) -> bool {
+        now >= self.ping_at
+    }
+
+    pub(super) fn note_ping(&mut self, now: Instant) {
+        self.ping_at = now + INTERVAL;
+    }
+
+    pub(super) fn is_search_due(&self, now: Instant) -> bool {
+        now >= self.search_at
+    }
+
+    pub(super) fn note_search(&mut self, now: Instant) {
+        self.search_at = now + INTERVAL;
+    }
+
+    /// Notes that the server has answered a ping or an inspection.
+    pub(super) fn note_check(&mut self, is_stalled: bool, lacks_standby: bool, now: Instant) {
+        if is_stalled {
+            self.answered_at = Some(now);
+        }
+        self.lacks_standby_until = if lacks_standby { now + STANDBY_KNOWN_FOR } else { now };
+    }
+
+    pub(super) fn lacks_standby(&self, now: Instant) -> bool {
+        now < self.lacks_standby_until
+    }
+
+    /// Returns when the server last answered, or `None` if it is taken for dead. `heard_at` is the last byte on its open connections.
+    ///
+    /// One that has answered in this stall is known to be slow. It may have no free connection left over which to answer again.
+    pub(super) fn last_answer(&self, heard_at: Instant, now: Instant) -> Option<Instant> {
+        match self.answered_at {
+            Some(answered_at) => Some(answered_at.max(heard_at)),
+            None => (now < heard_at + SILENCE_MAX).then_some(heard_at),
+        }
+    }
+}
