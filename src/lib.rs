@@ -77,6 +77,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! [tables]: actor::Table
 //! [outside]: actor::ActorRef::send
 //! [call-keys]: CallChild::key
+//! [after-a-loss]: manual::failovers#after-a-loss
 //! [failing-store]: StoreStatus
 //! [standing]: Standing
 //! [lost-state]: StateStatus

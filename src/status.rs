@@ -628,11 +628,14 @@ pub enum Event {
     /// The status of the scope's store has changed on this node.
     Store(StoreStatus),
     /// The database has lost commits that it had confirmed to this node, because an asynchronous replica was promoted or a backup was
-    /// restored. One loss may cause several of these events. See [failovers](crate::manual::failovers).
+    /// restored. The runs of the named children are replaced. See [failovers](crate::manual::failovers).
+    ///
+    /// One loss causes several of these events, each with up to 100 children. One without any says that renewals of the lease are lost.
     CommitsLost {
-        /// Up to 100 children whose saved state is now older than what their runs on this node had loaded or saved. Those runs are
-        /// replaced. It is empty if only the lease shows the loss.
-        children: Vec<ChildId>,
+        /// Children whose runs on this node had saved changes that are gone.
+        affected: Vec<ChildId>,
+        /// Children that were loaded in the lost time, and have lost no change since. An earlier run may have made some that are gone.
+        maybe_affected: Vec<ChildId>,
     },
 }
 

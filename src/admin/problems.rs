@@ -87,8 +87,8 @@ fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&s
 }
 
 impl ScopeStatus {
-    /// Returns what needs attention, causes first: the store and its effects, lost commits, members, refused hosts, children, handlers, tasks, inboxes
-    /// and messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
+    /// Returns what needs attention, causes first: the store and its effects, lost commits, members, refused hosts, children, handlers,
+    /// tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
         let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
         let mut problems = Vec::from_iter(self.store_problem());
@@ -139,9 +139,9 @@ impl ScopeStatus {
         let named = Vec::from_iter(losses.iter().flat_map(|loss| &loss.children).take(NAMED_MAX));
         let names = Vec::from_iter(named.iter().map(ToString::to_string)).join(", ");
         let affected = match count.saturating_sub(named.len()) {
-            _ if named.is_empty() => "no running child is known to be affected".to_owned(),
+            _ if named.is_empty() => "see the logs of the nodes for children that may be affected".to_owned(),
             0 => format!("the latest changes of {names} are gone"),
-            more => format!("the latest changes of {names} and {more} more are gone, and the log names them all"),
+            more => format!("the latest changes of {names} and {more} more are gone: see the logs of the nodes"),
         };
         let text = format!("the database has lost commits in a failover or a restore: {affected}");
         let child = named.first().map(|id| (*id).clone());

@@ -48,7 +48,9 @@ pub enum StoreError {
         supported: u32,
     },
     /// The tables that this process connected to were dropped, or the URL now leads to another store.
-    #[error("the store's tables were dropped or replaced: restore them, or restart all nodes to use the new ones")]
+    #[error(
+        "the store's tables were dropped or replaced: wait for their restore, or restart all nodes to use another store"
+    )]
     Replaced,
     /// The other members of the scope use a different store.
     #[error("the other members of the scope use a different store: give this node the same database and schema")]
@@ -80,7 +82,7 @@ pub enum StoreError {
     NoStandby,
     /// A table of the store lacks this index. A restore creates the indexes last, so rows may be missing too. Nothing was read or changed.
     #[error(
-        "the store is incomplete, because the index {0} is missing: wait for the restore to end, or create the index"
+        "the store is incomplete, because the index {0} is missing: wait for the restore to end, or create it as Store::schema_sql does"
     )]
     Incomplete(Arc<str>),
 }

@@ -227,7 +227,7 @@ metrics_table! {
     states_saved,
     /// Runs that were stopped because a newer run had loaded their saved state, or the database had lost their commits.
     runs_superseded,
-    /// Children on this node of which the database has lost confirmed commits, in a failover or a restore. The log names them.
+    /// Children on this node of which the database has lost confirmed changes, in a failover or a restore. The log names them.
     children_with_lost_commits,
     /// Children that calls on this node or from its clients have started on demand.
     starts_on_demand,

@@ -19,10 +19,12 @@ use crate::database::{Database, connect, run_shell, url};
 use crate::folder::Folder;
 use crate::waiting::until;
 use bank::Bank;
-use ledger::{Ledger, Transfer};
+use ledger::{Ledger, Statement, Transfer};
 use route::Route;
 
 const LEASE: Duration = Duration::from_secs(10);
+/// That of an account which the callers do not use.
+const ONLY_TRANSFER: Transfer = Transfer { number: 1_000_001, to: 0, cents: 1 };
 const MANUAL: &str = include_str!("../../docs/failovers.md");
 
 /// Returns the block of the manual that has this text.
@@ -113,6 +115,21 @@ async fn a_promoted_standby_is_found_among_the_hosts_while_the_former_primary_an
     bank.assert_exact(&connect(database.servers()[1]).await.expect("it runs")).await;
 }
 
+/// Method: a lock holds up all renewals for longer than it takes to find a promoted standby.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs .ci/postgres"]
+async fn a_primary_that_is_only_slow_is_not_left_for_a_replica_that_was_promoted_by_mistake() {
+    let folder = Folder::new("stray-promotion");
+    let database = Database::start(&folder).await;
+    let mut bank = Bank::open(&url(&database.servers()), LEASE).await;
+    database.stop_replication().await;
+    database.promote_standby().await;
+    let client = connect(database.servers()[0]).await.expect("it runs");
+    client.batch_execute("BEGIN; LOCK haulout.sessions; SELECT pg_sleep(4); COMMIT").await.expect("it answers");
+    bank.await_transfers().await;
+    bank.assert_exact(&client).await;
+}
+
 /// Method: the transfers end before the crash, so the actors send nothing afterwards that the store could refuse.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs .ci/postgres"]
@@ -120,13 +137,18 @@ async fn actors_that_only_read_are_reloaded_after_an_asynchronous_loss() {
     let folder = Folder::new("asynchronous");
     let mut database = Database::start(&folder).await;
     let mut bank = Bank::open(&url(&database.servers()), LEASE).await;
+    bank.nodes[0].actor::<Ledger>(1_000).call(ONLY_TRANSFER).await.expect("it is committed");
+    bank.await_transfers().await;
     database.stop_replication().await;
     bank.await_transfers().await;
     bank.await_transfers().await;
     bank.stop_transfers().await;
+    bank.nodes[0].restart_child("ledger/1000").await.expect("it restarts");
+    bank.nodes[0].actor::<Ledger>(1_000).call(Statement {}).await.expect("it answers");
     database.crash_primary().await;
     database.promote_standby().await;
     bank.assert_losses_are_reported(&database.client().await).await;
+    assert!(!bank.is_reported("ledger/1000"), "only its load is lost");
 }
 
 /// Method: the outage outlasts the lease, so the runs that have lost commits fail and end before the promotion.
@@ -200,7 +222,6 @@ async fn a_store_moves_to_another_server_by_logical_replication() {
     client.batch_execute(from_manual("setval")).await.expect("the sequences are set");
     route.point_to(new_addr);
     println!("after a major upgrade: {:?}", bank.await_transfers().await);
-    let first = Transfer { number: u64::from(u32::MAX), to: 0, cents: 1 };
-    bank.nodes[0].actor::<Ledger>(1_000).call(first).await.expect("a new actor writes a row");
+    bank.nodes[0].actor::<Ledger>(1_000).call(ONLY_TRANSFER).await.expect("a new actor writes a row");
     bank.assert_exact(&client).await;
 }

@@ -97,8 +97,8 @@ event_lines! { in scope:
         warn!(scope, member = %node, %addr, "a node in the store can't be reached, so this one runs nothing; check that address"),
     Event::Store(StoreStatus::OtherStore { node }) =>
         error!(scope, member = %node, "a member uses a different store; give all nodes the same one, and restart this node"),
-    Event::CommitsLost { children } => error!(
-        scope, count = children.len(), children = ?children.iter().map(ChildId::to_string).collect::<Vec<_>>(),
+    Event::CommitsLost { affected, maybe_affected } => error!(
+        scope, affected = ?texts(affected), maybe_affected = ?texts(maybe_affected),
         "the database has lost committed transactions, so saves may be lost; use synchronous replication"
     ),
     Event::Settled => info!(scope, "settled"),
@@ -153,6 +153,11 @@ event_lines! { in scope:
     Event::LeaveUnderWay { left, of, waits_for: Some(id) } =>
         info!(scope, left, of, child = %Escaped(id), "leaving: a child was told to stop and has not ended"),
     Event::SerialConflict => error!(scope, "another process uses this node's instance id; stop one of them"),
+}
+
+/// `Debug` of a text quotes and escapes it, which that of an id does not.
+fn texts(ids: &[ChildId]) -> Vec<String> {
+    ids.iter().map(ChildId::to_string).collect()
 }
 
 fn names(members: &[SilentMember]) -> Vec<&str> {

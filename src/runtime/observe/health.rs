@@ -42,7 +42,7 @@ impl Health {
             Event::MemberUp(member) => self.losses.note_up(wall(), member, members),
             Event::Store(StoreStatus::Failing(_)) => _ = self.store_failing_since.get_or_insert_with(wall),
             Event::Store(_) => self.store_failing_since = None,
-            Event::CommitsLost { children } => self.lost_commits.note(wall(), children),
+            Event::CommitsLost { affected, .. } => self.lost_commits.note(wall(), affected),
             _ => {}
         }
     }

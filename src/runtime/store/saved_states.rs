@@ -134,8 +134,9 @@ impl SavedStates {
     pub async fn delete_with_keys(&self, id: &ChildId) -> Result<bool, DeleteStateError> {
         let messages = PendingMessages { store: self.store.clone(), scope: self.scope.clone() };
         let has_keys = messages.keys_from(id).await?.first().is_some_and(|key| key.to() == id);
-        if !has_keys {
-            return self.delete(id.as_bytes()).await;
+        // An actor that has a state may record its first key at any moment, so only one that has neither is left alone.
+        if !has_keys && self.get(id.as_bytes()).await?.is_none() {
+            return Ok(false);
         }
         let key = ChildKey::new(id.clone());
         let erased = self.with_token(&key, async |token| {

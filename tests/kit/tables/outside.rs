@@ -170,3 +170,25 @@ fn each_send_counts_once_under_chaos() {
 fn each_send_counts_once_for_many_seeds() {
     Test::new().run(3..500, sends_under_chaos);
 }
+
+#[test]
+fn a_send_that_the_store_fails_blames_the_store_and_not_its_node() {
+    seeds(2, async |cluster| {
+        let through_node = start(&cluster, 1).await?;
+        let through_client = cluster.client("s").await?.actor::<Clerk>('a');
+        for is_silent in [false, true] {
+            cluster.store().up();
+            if is_silent {
+                cluster.store().slow(secs(60));
+            } else {
+                cluster.store().down();
+            }
+            for clerk in [&through_node, &through_client] {
+                let error = clerk.send(note(1)).await.expect_err("nothing can be stored").to_string();
+                assert!(error.contains("database") && !error.contains("node did not answer"), "{error}");
+            }
+        }
+        cluster.store().up();
+        Ok(())
+    });
+}

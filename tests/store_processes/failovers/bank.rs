@@ -112,6 +112,11 @@ impl Bank {
         assert_eq!(self.shared.reports.load(Ordering::Relaxed), 0, "{:?}", self.shared.reported);
     }
 
+    /// Whether a node has said that this child has lost changes.
+    pub(super) fn is_reported(&self, id: &str) -> bool {
+        self.shared.reported.lock().unwrap().contains(id)
+    }
+
     /// Checks that transfers are lost, and that the nodes have named the account of each.
     pub(super) async fn assert_losses_are_reported(&mut self, database: &Client) {
         let affected = self.audit(database).await;
@@ -188,9 +193,9 @@ async fn make_transfers(node: Supervisor, account: u64, shared: Arc<Shared>, is_
 async fn watch_events(mut events: broadcast::Receiver<Event>, shared: Arc<Shared>) {
     loop {
         match events.recv().await {
-            Ok(Event::CommitsLost { children }) => {
+            Ok(Event::CommitsLost { affected, .. }) => {
                 shared.reports.fetch_add(1, Ordering::Relaxed);
-                shared.reported.lock().unwrap().extend(children.iter().map(ToString::to_string));
+                shared.reported.lock().unwrap().extend(affected.iter().map(ToString::to_string));
             }
             Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => {}
             Err(broadcast::error::RecvError::Closed) => return,

@@ -117,7 +117,8 @@ impl Cluster {
 
     fn slot_of(&mut self, entry: usize) -> Option<SlotPosition> {
         let run = &self.journal.runs()[entry];
-        let (scope, key) = (run.scope, ChildKey::new(run.id.clone()));
+        let scope = run.scope;
+        let key = ChildKey::new(run.id.clone());
         let (slot, _) = self.main_tables_of(scope).slots.get(&key)?;
         Some(SlotPosition { token: slot.token, number: slot.number })
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use haulout::Event;
 use haulout::proto::Time;
+use haulout::{ChildId, Event};
 
 use super::life_of;
 use crate::NodeIdx;
@@ -29,6 +29,12 @@ fn deadline(view: &View<'_>, node: NodeIdx, mut from: Time) -> Time {
         }
     }
     NEVER
+}
+
+/// Returns the children in a report of lost commits.
+fn named_by(event: &Event) -> Option<Vec<&ChildId>> {
+    let Event::CommitsLost { affected, maybe_affected } = event else { return None };
+    Some(affected.iter().chain(maybe_affected).collect())
 }
 
 fn leads<'a>(view: &'a View<'_>) -> impl Iterator<Item = &'a Lead> {
@@ -61,7 +67,7 @@ pub(in crate::invariants) fn losses_are_reported(evidence: &Evidence<'_>) -> Che
         let due = deadline(view, run.node, lead.from.max(failed));
         let alive_until = life_of(view, run.instance).and_then(|life| life.to).unwrap_or(view.cluster.now());
         let was_stopped = run.signalled.is_some_and(|signalled| signalled < lead.from.min(failed));
-        let names_it = |event: &Event| matches!(event, Event::CommitsLost { children } if children.contains(&run.id));
+        let names_it = |event: &Event| named_by(event).is_some_and(|children| children.contains(&&run.id));
         let is_reported =
             view.events(run.node).any(|(_, at, event)| (lead.from..=due).contains(&at) && names_it(event));
         if cases.judges(lead.is_hidden || was_stopped || due > alive_until) && !is_reported {
@@ -79,9 +85,9 @@ pub(in crate::invariants) fn reported_losses_are_real(evidence: &Evidence<'_>) -
     let mut cases = Cases::default();
     for node in view.cluster.nodes() {
         for (_, at, event) in view.events(node) {
-            let Event::CommitsLost { children } = event else { continue };
+            let Some(children) = named_by(event) else { continue };
             let is_real = log.restores.iter().any(|restore| restore.at <= at);
-            let are_deleted = children.iter().all(|id| log.deleted_slots.contains(&(view.scope, id.clone())));
+            let are_deleted = children.iter().all(|id| log.deleted_slots.contains(&(view.scope, (*id).clone())));
             let has_restarted = log.restarts.iter().any(|restart| *restart <= at);
             if cases.judges(!is_real && has_restarted && !children.is_empty() && are_deleted) && !is_real {
                 let detail = format!("a node reports lost commits of {children:?}, although the store has lost none");

@@ -145,14 +145,18 @@ impl Durability<'_> {
                 self.extend_lease(cx, (sent, 0), sessions);
             }
             Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(cx, &renewed) => {
-                cx.event(self.table.scope(), Event::CommitsLost { children: Vec::new() });
+                cx.event(self.table.scope(), Event::CommitsLost { affected: Vec::new(), maybe_affected: Vec::new() });
                 self.note_generation(cx, &renewed);
                 self.store.saves.verify_all(cx, self.table, Time::ZERO);
                 self.store.lease.shared = self.store.lease.id().filter(|_| self.store.lease.is_taken(cx, &renewed));
                 self.abandon_session(cx);
             }
             Some((sent, Answer::Renewed(renewed))) => return self.handle_renewed(cx, sent, renewed),
-            Some((_, Answer::SessionGone)) => self.abandon_session(cx),
+            Some((_, Answer::SessionGone)) => {
+                // It has probably expired. But a backup from before it was opened lacks it too.
+                self.store.saves.verify_all(cx, self.table, cx.now());
+                self.abandon_session(cx);
+            }
             Some(_) if self.store.lease.shared.take().is_some() => {}
             Some(_) => self.state.closing.iter_mut().for_each(|closing| closing.step = CloseStep::Done),
             None => {}

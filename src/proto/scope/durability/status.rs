@@ -42,6 +42,8 @@ pub(super) struct Status {
     loading: Option<u64>,
     reported: StoreStatus,
     reported_at: Time,
+    /// Whether the last event has named a timeout, whose cause may be found later.
+    lacks_cause: bool,
 }
 
 impl Status {
@@ -60,6 +62,7 @@ impl Status {
             loading: None,
             reported,
             reported_at,
+            lacks_cause: false,
         }
     }
 
@@ -206,14 +209,20 @@ impl Durability<'_> {
         }
     }
 
-    /// Publishes whether loads and saves work, updates the status, and emits an event if it is of another kind than before.
+    /// Publishes whether loads and saves work, updates the status, and emits an event if it is of another kind than before, or has the
+    /// cause of a timeout.
     pub(super) fn report_status(&mut self, cx: &mut Context) {
         let is_failing = self.store.saves.health.failing().is_some() || self.runner.is_unfit_for_store();
         self.roster.change_store(cx, self.table, |store| store.is_failing = is_failing);
         let new = self.current_status(cx);
         let status = &mut self.state.status;
-        if discriminant(&new) != discriminant(&status.reported) {
+        let is_other_kind = discriminant(&new) != discriminant(&status.reported);
+        let is_timeout = new == StoreStatus::Failing(StoreError::Timeout);
+        if is_other_kind {
             status.reported_at = cx.now();
+        }
+        if is_other_kind || (status.lacks_cause && !is_timeout) {
+            status.lacks_cause = is_timeout;
             cx.event(self.table.scope(), Event::Store(new.clone()));
         }
         status.reported = new;

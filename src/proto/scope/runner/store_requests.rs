@@ -134,7 +134,7 @@ impl Runner<'_> {
             findings.over.iter().for_each(|key| store.journal.mark(key, None));
         }
         findings.saves_ended.into_iter().for_each(|(run, is_committed)| self.stops().save_ended(cx, run, is_committed));
-        self.report_lost_commits(cx, &findings.lost);
+        self.report_lost_commits(cx, &findings.lost, &findings.maybe_lost);
         findings.superseded.iter().for_each(|key| self.supersede(cx, key));
         findings.other_kind.iter().for_each(|key| self.remove_other_kind(cx, key));
         self.review_store(cx);
@@ -142,15 +142,18 @@ impl Runner<'_> {
     }
 
     /// Reports the children of which the database has lost commits.
-    fn report_lost_commits(&self, cx: &mut Context, lost: &[ChildKey]) {
+    fn report_lost_commits(&self, cx: &mut Context, lost: &[ChildKey], maybe_lost: &[ChildKey]) {
         let scope = self.table.scope();
         cx.count().children_with_lost_commits += lost.len() as u64;
         for key in lost {
             cx.note_loss(scope, key.id(), Loss::State("the database has lost its latest commits"));
         }
+        let ids = |keys: &[ChildKey]| Vec::from_iter(keys.iter().map(|key| key.id().clone()));
         for keys in lost.chunks(REPORTED_MAX) {
-            let children = keys.iter().map(|key| key.id().clone()).collect();
-            cx.event(scope, Event::CommitsLost { children });
+            cx.event(scope, Event::CommitsLost { affected: ids(keys), maybe_affected: Vec::new() });
+        }
+        for keys in maybe_lost.chunks(REPORTED_MAX) {
+            cx.event(scope, Event::CommitsLost { affected: Vec::new(), maybe_affected: ids(keys) });
         }
     }
 

@@ -133,6 +133,8 @@ struct User {
     confirmed: u64,
     /// When the store's answer with that number arrived.
     confirmed_at: Time,
+    /// The number of its last confirmed save that did more than fetch messages, or 0.
+    changed: u64,
     /// Whether the store has refused the run, or has been found to lack its token or its last commit.
     is_outdated: bool,
     /// Whether the slot is known to have a state.
@@ -179,8 +181,10 @@ const LARGE: usize = 1;
 pub(crate) struct Findings {
     /// The children whose run has an outdated token.
     pub(crate) superseded: Vec<ChildKey>,
-    /// The children of which the store has lost a commit that it had confirmed.
+    /// The children of which the store has lost a change that it had confirmed.
     pub(crate) lost: Vec<ChildKey>,
+    /// Those of which it has lost only a load or a fetch. It may have lost changes of the run before, which this node can't know.
+    pub(crate) maybe_lost: Vec<ChildKey>,
     /// The children whose version the store regards as ended.
     pub(crate) over: Vec<ChildKey>,
     /// The children whose state another kind has saved.
@@ -400,7 +404,7 @@ impl Saves {
         self.tiers[tier].turn += 1;
         let is_probe_due = || self.health.probe_due(self.tried()).is_some_and(|due| due <= cx.now());
         let (class, operation) = match self.tiers[tier].turn % 4 {
-            0 => (Some(Class::Load), self.next_loads(cx, at, table, floor)),
+            0 => (Some(Class::Load), self.next_loads(cx, tier, lane, table, floor)),
             1 => (Some(Class::Save), self.next_saves(at, table, wakes)),
             _ if tier == LARGE => return,
             2 => (None, self.next_unused(lane)),
@@ -416,13 +420,7 @@ impl Saves {
         lane.channel.send(cx, table.scope(), timeout, operation);
     }
 
-    fn next_loads(
-        &mut self,
-        cx: &Context,
-        (tier, lane): (usize, usize),
-        table: &Table,
-        floor: u64,
-    ) -> Option<Operation> {
+    fn next_loads(&mut self, cx: &Context, tier: usize, lane: usize, table: &Table, floor: u64) -> Option<Operation> {
         let (Tier { loads: queue, lanes, .. }, mut loads, mut bytes) = (&mut self.tiers[tier], Vec::new(), 0);
         while loads.len() < BATCH_MAX
             && bytes < LOAD_BYTES_TARGET

@@ -69,13 +69,14 @@ pub(super) struct Plan {
     pub(super) repeat_after: Option<Duration>,
     /// The server that the store uses, which rules some others out.
     pub(super) current: Option<Current>,
-    /// Whether it tries all hosts before it settles for that server, because that commits nothing.
+    /// Whether it tries all hosts before it settles for that server, if that can't commit.
     pub(super) is_search: bool,
 }
 
 impl Plan {
     fn is_first_choice(&self, connection: &Connection) -> bool {
-        !self.is_search || self.current.is_none_or(|current| !current.server.is(&connection.server))
+        let is_stuck = |current: Current| current.cannot_commit && current.server.is(&connection.server);
+        !(self.is_search && self.current.is_some_and(is_stuck))
     }
 }
 

@@ -9,7 +9,8 @@ use tokio_postgres::error::DbError;
 use crate::error::StoreError;
 use crate::runtime::store::columns::{check_version, corrupt};
 
-const LOGIN_RETRY_ADVICE: &str = "PgBouncer waits server_login_retry before it tries again, so set that to 1";
+const LOGIN_RETRY_ADVICE: &str =
+    "PgBouncer can't reach the server, and waits server_login_retry before it tries again, which should be 1";
 
 pub(super) fn classify(error: Error) -> StoreError {
     if let Some(error) = error.as_db_error() {

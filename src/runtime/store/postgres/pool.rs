@@ -166,6 +166,7 @@ impl Pool {
 
     fn dispatch(&mut self, now: Instant) {
         self.connections.retire(now);
+        self.connections.set_saving_room(self.stall.lacks_standby(now));
         if !self.queues.is_empty() {
             for connection in self.connections.take_unproven(now) {
                 self.check(connection, Vec::new(), now);
@@ -185,7 +186,8 @@ impl Pool {
             }
         }
         let may_log_in = self.logins.count() == 0 && self.logins.is_due(now) && !self.connections.expects_one(now);
-        if may_log_in && is_stalled && self.stall.is_search_due(now) {
+        let is_working = || self.current(now).is_some_and(|current| current.is_working());
+        if may_log_in && is_stalled && self.stall.is_search_due(now) && !is_working() {
             self.search(now);
         } else if may_log_in && wants_inspector && self.connections.make_room_for_inspector(now) {
             self.start_login(Reason::Inspection, None, now);
@@ -228,7 +230,8 @@ impl Pool {
     fn current(&self, now: Instant) -> Option<Current> {
         let server = self.connections.server()?;
         let heard_at = self.connections.heard_at().and_then(|heard_at| self.stall.last_answer(heard_at, now));
-        Some(Current { server, heard_at })
+        let cannot_commit = self.stall.cannot_commit(now) && self.connections.has_stuck_job(now);
+        Some(Current { server, heard_at, cannot_commit })
     }
 
     fn next_need(&self, lane: Lane, now: Instant) -> Need {
@@ -347,7 +350,7 @@ impl Pool {
         if self.connections.apply(&findings, busy.began) {
             self.inspect_at = now + PROGRESS_INTERVAL / 2;
         }
-        self.stall.note_check(self.is_stalled(now), lacks_standby, now);
+        self.stall.note_check(lacks_standby, now);
     }
 
     /// Checks a login once more, because another one may have found a promoted standby since it began.
@@ -468,8 +471,14 @@ async fn run_once(
         sets_isolation: connection.has_other_isolation,
         repeats_max: REPEATS_MAX,
     };
-    match requests.len() {
-        1 => execute(&caller, &first.operation).await.map(|answer| vec![answer]),
-        _ => renewals::renew_all(&caller, requests).await,
+    let answers = match requests.len() {
+        1 => vec![execute(&caller, &first.operation).await?],
+        _ => renewals::renew_all(&caller, requests).await?,
+    };
+    if let Some(Answer::Renewed(renewed)) = answers.first()
+        && renewed.generation != caller.generation_of(connection.server.started_at)
+    {
+        connection.note_rerouted();
     }
+    Ok(answers)
 }

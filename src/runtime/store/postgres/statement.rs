@@ -81,14 +81,18 @@ impl Caller<'_> {
     ///
     /// If the table `store` has been created again, it names no store, and the function fails. A restore may still be filling the others.
     pub(super) fn store_argument(&self, id: &str) -> String {
-        let (name, oid) = (&self.schema.name, self.store_table);
+        let name = &self.schema.name;
+        let oid = self.store_table;
         format!("CASE WHEN '\"{name}\".store'::regclass::oid = '{oid}' THEN {id} ELSE 0 END")
     }
 
     /// Returns the [generation](crate::proto::store::Renewed::generation) from a column that has [`server_start`].
     pub(super) fn generation(&self, row: &Row, column: usize) -> Result<u64> {
-        let started_at: i64 = get(row, column)?;
-        Ok(started_at.cast_unsigned() ^ u64::from(self.store_table).rotate_right(32))
+        Ok(self.generation_of(get(row, column)?))
+    }
+
+    pub(super) fn generation_of(&self, server_started_at: i64) -> u64 {
+        server_started_at.cast_unsigned() ^ u64::from(self.store_table).rotate_right(32)
     }
 
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {

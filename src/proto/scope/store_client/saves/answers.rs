@@ -239,6 +239,9 @@ impl Saves {
             Saved::Done => {
                 user.confirmed = pending.number;
                 user.confirmed_at = cx.now();
+                if !pending.action.is_bookkeeping() {
+                    user.changed = pending.number;
+                }
                 if !pending.action.keeps_state() {
                     (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
                     cx.count().states_saved += 1;

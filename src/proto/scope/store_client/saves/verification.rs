@@ -18,6 +18,8 @@ use crate::proto::{Rule, RunId, ScopeId, Time};
 pub(super) struct Confirmed {
     run: RunId,
     position: SlotPosition,
+    /// See [`User::changed`].
+    changed: u64,
     /// When the answer arrived.
     at: Time,
     /// Whether the slot has a state that this node has no reason to think deleted.
@@ -85,6 +87,7 @@ impl Verification {
         let confirmed = Confirmed {
             run,
             position: SlotPosition { token, number: user.confirmed },
+            changed: user.changed,
             at: user.confirmed_at,
             has_state: user.has_state,
             is_at_risk: is_at_risk || was_at_risk,
@@ -212,8 +215,11 @@ impl Saves {
                 user.is_outdated = true;
                 findings.superseded.push(key.clone());
             }
-            if is_lost {
+            let last_change = SlotPosition { number: confirmed.changed, ..confirmed.position };
+            if is_lost && confirmed.changed > 0 && *slot < Some(last_change) {
                 findings.lost.push(key);
+            } else if is_lost {
+                findings.maybe_lost.push(key);
             }
         }
     }

@@ -42,6 +42,7 @@ pub(crate) struct Connection {
     /// Whether its transactions are not READ COMMITTED by default, and haulout can't change that.
     pub(crate) has_other_isolation: bool,
     is_unreplicated: Arc<AtomicBool>,
+    is_rerouted: AtomicBool,
     /// The task that reads and writes the socket. Dropping the set aborts it, or it would wait for the answer to a statement that was
     /// given up.
     task: JoinSet<()>,
@@ -86,6 +87,7 @@ impl Connection {
             hides_warnings: false,
             has_other_isolation: false,
             is_unreplicated,
+            is_rerouted: AtomicBool::new(false),
             task,
         };
         match connection.check(current).await {
@@ -122,6 +124,15 @@ impl Connection {
         let uptime = u64::try_from(backend.seen_at.saturating_sub(backend.server_started_at)).unwrap_or(0);
         self.server = Server { started_at: backend.server_started_at, uptime: Duration::from_micros(uptime), lineage };
         current.map_or(Ok(()), |current| current.admit(&self.server))
+    }
+
+    /// Notes that a pooler has led a statement to another server than the login.
+    pub(crate) fn note_rerouted(&self) {
+        self.is_rerouted.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_rerouted(&self) -> bool {
+        self.is_rerouted.load(Ordering::Relaxed)
     }
 
     /// Turns a success into an error if the server has stopped waiting for its standbys since the last call.

@@ -131,7 +131,7 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
             biased;
             Some(ended) = candidates.running.join_next_with_id() => {
                 let (task, result) = ended.unwrap_or_else(|error| (error.id(), Err(thread_ended())));
-                let may_retry = result.as_ref().is_err_and(may_pass_soon);
+                let may_retry = result.as_ref().is_err_and(is_worth_retrying);
                 candidates.note_end(task, if may_retry { Phase::Waiting } else { Phase::Over });
                 match result {
                     Ok(winner) if race.is_first_choice(&winner) => return Ok(winner),
@@ -154,6 +154,11 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
         }
     }
     second_choice.ok_or_else(|| failure.unwrap_or_else(|| StoreError::Unreachable("it has no address".into())))
+}
+
+/// A promoted standby may be full for a moment, because all clients reconnect at once. Other refusals would meet every attempt.
+fn is_worth_retrying(error: &StoreError) -> bool {
+    may_pass_soon(error) || matches!(error, StoreError::TooManyConnections(_))
 }
 
 /// Whether a login has failed because its server is down or a standby. Any other refusal needs an operator, or costs the server much.
@@ -246,6 +251,7 @@ mod tests {
         Silent(u8),
         /// A standby until this time.
         PromotedAt(Duration),
+        FullUntil(Duration),
         WrongPassword,
         SecondChoice,
     }
@@ -272,8 +278,9 @@ mod tests {
                         Err(StoreError::Unreachable("silent".into()))
                     }
                     Host::PromotedAt(time) if elapsed < time => Err(StoreError::ReadOnly("standby".into())),
+                    Host::FullUntil(time) if elapsed < time => Err(StoreError::TooManyConnections("full".into())),
                     Host::WrongPassword => Err(StoreError::Authentication("wrong".into())),
-                    Host::PromotedAt(_) | Host::SecondChoice => Ok(host),
+                    Host::PromotedAt(_) | Host::FullUntil(_) | Host::SecondChoice => Ok(host),
                 }
             }
         }
@@ -304,6 +311,8 @@ mod tests {
         let standby = Host::PromotedAt(Duration::from_millis(2_900));
         assert_eq!(run(&[Host::Silent(0), standby], &[]).await, (Some(standby), 3_000, 8));
         assert_eq!(run(&[Host::Silent(0)], &[standby]).await, (Some(standby), 3_000, 2));
+        let full = Host::FullUntil(Duration::from_millis(2_900));
+        assert_eq!(run(&[Host::Silent(0), full], &[]).await, (Some(full), 3_000, 8));
         let primary = Host::PromotedAt(Duration::ZERO);
         let many = Vec::from_iter((0..9).map(Host::Silent).chain([primary]));
         assert_eq!(run(&many, &[]).await, (Some(primary), 500, 10));

@@ -12,6 +12,9 @@ use super::ON_PRIMARY;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 
+/// A server that works answers a renewal or a ping every second.
+const SILENT_AFTER: Duration = Duration::from_millis(1_500);
+
 /// One run of a server.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Server {
@@ -63,15 +66,25 @@ pub(crate) struct Current {
     pub(crate) server: Server,
     /// When it last answered, or `None` if it is taken for dead.
     pub(crate) heard_at: Option<Instant>,
+    /// Whether its commits wait for a standby, or have hung for longer than slowness explains.
+    pub(crate) cannot_commit: bool,
 }
 
 impl Current {
+    /// Whether it answers, and is at most slow. A replica with a higher timeline was then promoted by mistake, or for a test.
+    pub(crate) fn is_working(&self) -> bool {
+        !self.cannot_commit && self.heard_at.is_some_and(|heard_at| heard_at.elapsed() < SILENT_AFTER)
+    }
+
     /// Fails unless the store may use a server at which it has just logged in.
     pub(crate) fn admit(&self, other: &Server) -> Result<()> {
         if other.is(&self.server) {
             return Ok(());
         }
         match self.server.timelines(other) {
+            Some((own, found)) if found > own && self.is_working() => {
+                return Err(refusal("it is a promoted standby, but the server in use still works"));
+            }
             Some((own, found)) if found > own => return Ok(()),
             Some((own, found)) if found < own => {
                 return Err(refusal(&format!(
@@ -102,23 +115,29 @@ mod tests {
         Server { started_at, uptime, lineage: lineage.map(|(system, timeline)| Lineage { system, timeline }) }
     }
 
-    /// Method: each other server is offered while the current one answers, and when it is taken for dead.
-    #[test]
-    fn a_server_that_answers_is_left_only_for_its_successor_and_no_former_primary_is_used() {
+    /// Method: each other server is offered while the current one works, can't commit, has just fallen silent, and is taken for dead.
+    #[tokio::test(start_paused = true)]
+    async fn a_server_that_fails_is_left_for_its_successor_and_no_former_primary_is_used() {
         let own = server(1, HOUR, Some((7, 2)));
-        let answering = Current { server: own, heard_at: Some(Instant::now() - Duration::from_secs(1)) };
-        let dead = Current { server: own, heard_at: None };
+        let ago = |secs| Some(Instant::now() - Duration::from_secs(secs));
+        let working = Current { server: own, heard_at: ago(1), cannot_commit: false };
+        let states = [
+            working,
+            Current { cannot_commit: true, ..working },
+            Current { heard_at: ago(2), ..working },
+            Current { heard_at: None, ..working },
+        ];
         for (what, other, expected) in [
-            ("the same", own, [true, true]),
-            ("a promoted standby", server(2, HOUR, Some((7, 3))), [true, true]),
-            ("the former primary", server(2, HOUR, Some((7, 1))), [false, false]),
-            ("the former primary, restarted", server(2, Duration::ZERO, Some((7, 1))), [false, false]),
-            ("the same, restarted", server(2, Duration::ZERO, Some((7, 2))), [true, true]),
-            ("a copy", server(2, HOUR, Some((7, 2))), [false, true]),
-            ("a logical replica", server(2, HOUR, Some((8, 9))), [false, true]),
-            ("one that hides its lineage", server(2, HOUR, None), [false, true]),
+            ("the same", own, [true; 4]),
+            ("a promoted standby", server(2, HOUR, Some((7, 3))), [false, true, true, true]),
+            ("the former primary", server(2, HOUR, Some((7, 1))), [false; 4]),
+            ("the former primary, restarted", server(2, Duration::ZERO, Some((7, 1))), [false; 4]),
+            ("the same, restarted", server(2, Duration::ZERO, Some((7, 2))), [true; 4]),
+            ("a copy", server(2, HOUR, Some((7, 2))), [false, false, false, true]),
+            ("a logical replica", server(2, HOUR, Some((8, 9))), [false, false, false, true]),
+            ("one that hides its lineage", server(2, HOUR, None), [false, false, false, true]),
         ] {
-            assert_eq!([answering, dead].map(|current| current.admit(&other).is_ok()), expected, "{what}");
+            assert_eq!(states.map(|current| current.admit(&other).is_ok()), expected, "{what}");
         }
     }
 }

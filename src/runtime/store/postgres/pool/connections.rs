@@ -121,6 +121,8 @@ pub(super) struct Connections {
     idle: Vec<Arc<Connection>>,
     busy: Vec<Busy>,
     lost: Vec<Lost>,
+    /// How many backends jobs leave free.
+    free_min: usize,
     serial: u64,
     /// When a connection last broke.
     broke_at: Option<Instant>,
@@ -134,7 +136,17 @@ impl Connections {
     pub(super) fn new(now: Instant) -> Connections {
         let (idle, busy, lost) = Default::default();
         let round_trip = Duration::ZERO;
-        Connections { server: None, idle, busy, lost, serial: 0, broke_at: None, served_at: [now; 3], round_trip }
+        Connections {
+            server: None,
+            idle,
+            busy,
+            lost,
+            free_min: 1,
+            serial: 0,
+            broke_at: None,
+            served_at: [now; 3],
+            round_trip,
+        }
     }
 
     pub(super) fn server(&self) -> Option<Server> {
@@ -146,11 +158,20 @@ impl Connections {
         let has_moved = self.server.replace(server).is_some_and(|former| !former.is(&server));
         if has_moved {
             self.lost.clear();
-            for connection in self.idle.drain(..) {
-                close_soon(connection);
-            }
+            self.close_all_idle();
         }
         has_moved
+    }
+
+    fn close_all_idle(&mut self) {
+        for connection in self.idle.drain(..) {
+            close_soon(connection);
+        }
+    }
+
+    /// Sets whether jobs leave two backends free: one to ask the server, and one to search for another. More commits would only wait too.
+    pub(super) fn set_saving_room(&mut self, is_saving_room: bool) {
+        self.free_min = if is_saving_room { 2 } else { 1 };
     }
 
     fn is_former(&self, connection: &Connection) -> bool {
@@ -199,7 +220,7 @@ impl Connections {
             Class::Counter if groups().filter(|it| it.class() == Class::Counter).count() >= COUNTER_MAX => false,
             Class::Plain | Class::Counter => in_lane().filter(|it| !it.is_routine()).count() < LANE_MAX - 1,
         };
-        has_own && in_lane().count() < LANE_MAX && self.busy.len() + self.lost.len() < BACKENDS_MAX - 1
+        has_own && in_lane().count() < LANE_MAX && self.busy.len() + self.lost.len() < BACKENDS_MAX - self.free_min
     }
 
     pub(super) fn may_log_in(&self, logins: usize) -> bool {
@@ -320,6 +341,11 @@ impl Connections {
     pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Busy> {
         let busy = self.busy.remove(self.busy.iter().position(|busy| busy.task.id() == task)?);
         if self.is_former(&busy.connection) {
+            return Some(busy);
+        }
+        // The idle connections lead to the new server too. Only a login finds out whether the store may use it.
+        if busy.connection.is_rerouted() {
+            self.close_all_idle();
             return Some(busy);
         }
         match error {

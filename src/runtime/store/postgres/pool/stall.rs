@@ -10,13 +10,16 @@ use tokio::time::Instant;
 /// A node commits a renewal at least once a second.
 const STALLED_AFTER: Duration = Duration::from_millis(1_500);
 
+/// A server that has committed nothing for this long is more than slow, whatever the cause.
+const HOPELESS_AFTER: Duration = Duration::from_secs(10);
+
 /// The interval of the pings and of the logins in a stall.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// A check that has found commits waiting for a standby explains timeouts for this long.
 const STANDBY_KNOWN_FOR: Duration = Duration::from_secs(5);
 
-/// A server whose connections are open is taken for dead after this much silence, unless it has answered during the stall.
+/// A server whose connections are open is taken for dead after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// It begins anew with each commit.
@@ -24,14 +27,14 @@ pub(super) struct Stall {
     began: Instant,
     ping_at: Instant,
     search_at: Instant,
-    /// When the server last answered a check while its jobs hung.
-    answered_at: Option<Instant>,
+    /// When the server last answered a check. A search may have closed that connection since.
+    checked_at: Option<Instant>,
     lacks_standby_until: Instant,
 }
 
 impl Stall {
     pub(super) fn new(now: Instant) -> Stall {
-        Stall { began: now, ping_at: now, search_at: now, answered_at: None, lacks_standby_until: now }
+        Stall { began: now, ping_at: now, search_at: now, checked_at: None, lacks_standby_until: now }
     }
 
     pub(super) fn has_lasted(&self, now: Instant) -> bool {
@@ -55,10 +58,8 @@ impl Stall {
     }
 
     /// Notes that the server has answered a ping or an inspection.
-    pub(super) fn note_check(&mut self, is_stalled: bool, lacks_standby: bool, now: Instant) {
-        if is_stalled {
-            self.answered_at = Some(now);
-        }
+    pub(super) fn note_check(&mut self, lacks_standby: bool, now: Instant) {
+        self.checked_at = Some(now);
         self.lacks_standby_until = if lacks_standby { now + STANDBY_KNOWN_FOR } else { now };
     }
 
@@ -66,13 +67,13 @@ impl Stall {
         now < self.lacks_standby_until
     }
 
+    pub(super) fn cannot_commit(&self, now: Instant) -> bool {
+        self.lacks_standby(now) || now >= self.began + HOPELESS_AFTER
+    }
+
     /// Returns when the server last answered, or `None` if it is taken for dead. `heard_at` is the last byte on its open connections.
-    ///
-    /// One that has answered in this stall is known to be slow. It may have no free connection left over which to answer again.
     pub(super) fn last_answer(&self, heard_at: Instant, now: Instant) -> Option<Instant> {
-        match self.answered_at {
-            Some(answered_at) => Some(answered_at.max(heard_at)),
-            None => (now < heard_at + SILENCE_MAX).then_some(heard_at),
-        }
+        let last = self.checked_at.map_or(heard_at, |checked_at| checked_at.max(heard_at));
+        (now < last + SILENCE_MAX).then_some(last)
     }
 }
