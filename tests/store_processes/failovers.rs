@@ -115,6 +115,25 @@ async fn a_promoted_standby_is_found_among_the_hosts_while_the_former_primary_an
     bank.assert_exact(&connect(database.servers()[1]).await.expect("it runs")).await;
 }
 
+/// Method: a trigger fails every renewal at once, as a full disk would.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs .ci/postgres"]
+async fn a_primary_whose_commits_keep_failing_is_left_for_the_promoted_standby() {
+    let folder = Folder::new("failing-primary");
+    let database = Database::start(&folder).await;
+    let mut bank = Bank::open(&url(&database.servers()), LEASE).await;
+    bank.stop_transfers().await;
+    database.stop_replication().await;
+    let fill_disk = "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$; \
+                     CREATE TRIGGER fail BEFORE UPDATE ON haulout.sessions EXECUTE FUNCTION fail(); \
+                     CREATE TRIGGER fail BEFORE UPDATE ON haulout.slots EXECUTE FUNCTION fail()";
+    database.client().await.batch_execute(fill_disk).await.expect("it answers");
+    database.promote_standby().await;
+    bank.start_transfers();
+    bank.await_transfers().await;
+    assert_eq!(bank.audit(&connect(database.servers()[1]).await.expect("it runs")).await.len(), 0);
+}
+
 /// Method: a lock holds up all renewals for longer than it takes to find a promoted standby.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs .ci/postgres"]

@@ -136,7 +136,7 @@ impl Bank {
 
     /// Checks that each transfer is booked once on both sides or not at all, and that each actor has the state that its rows add up to.
     /// Returns the accounts that have acknowledged a transfer which is not booked.
-    async fn audit(&mut self, database: &Client) -> BTreeSet<String> {
+    pub(super) async fn audit(&mut self, database: &Client) -> BTreeSet<String> {
         self.stop_transfers().await;
         until("all messages and tasks are done", async || {
             let sql = "SELECT (SELECT count(*) FROM haulout.durable_messages WHERE due >= 0) \

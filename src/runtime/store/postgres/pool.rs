@@ -10,11 +10,14 @@
 //! | [`waiter`] | when a job reports progress or times out |
 //! | [`connections`] | whether there is room for them, and on which connection |
 //! | [`logins`] | when a login may begin |
-//! | [`stall`] | when nothing is committed, why, and whether the server still answers |
+//! | [`stall`], [`failover`] | why nothing is committed, and when to move to another server |
 //! | [`inspection`] | which backends are waiting, unused or gone |
+//! | [`execution`] | when the tables are checked, and a job is sent again |
 //! | [`renewals`] | how several renewals share a statement |
 
 mod connections;
+mod execution;
+mod failover;
 mod inspection;
 mod logins;
 mod queues;
@@ -25,26 +28,22 @@ mod waiter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
+use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use super::connect::{Connection, Connector, Current};
+use super::connect::{Connection, Connector};
 use super::install::Schema;
-use super::operations::execute;
-use super::restores::TableId;
-use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
-use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
 use crate::runtime::store::worker::Jobs;
 use crate::runtime::store::{Queued, thread_ended};
-use connections::{Busy, Connections, Purpose, close_soon};
+use connections::{Connections, Purpose, close_soon};
 use inspection::{Checked, Suspect};
 use logins::{Login, Logins, Reason};
 use queues::{Lane, Queues};
 use stall::Stall;
-use waiter::{Request, Waiter};
+use waiter::Waiter;
 
 /// The server is asked about silent connections at most this often.
 const INSPECTION_INTERVAL: Duration = Duration::from_secs(1);
@@ -186,52 +185,16 @@ impl Pool {
             }
         }
         let may_log_in = self.logins.count() == 0 && self.logins.is_due(now) && !self.connections.expects_one(now);
-        let is_working = || self.current(now).is_some_and(|current| current.is_working());
-        if may_log_in && is_stalled && self.stall.is_search_due(now) && !is_working() {
+        if may_log_in && is_stalled && self.wants_search(now) {
             self.search(now);
         } else if may_log_in && wants_inspector && self.connections.make_room_for_inspector(now) {
             self.start_login(Reason::Inspection, None, now);
         }
     }
 
-    /// Whether jobs hang and nothing is committed. A primary whose standby has been promoted behaves like that, and may do so for ever.
-    fn is_stalled(&self, now: Instant) -> bool {
-        self.stall.has_lasted(now) && self.connections.has_stuck_job(now) && self.has_jobs()
-    }
-
-    /// Finds out whether the server still answers, and whether it waits for a standby.
-    fn ping_in_stall(&mut self, now: Instant) {
-        if self.stall.is_ping_due(now)
-            && let Some(connection) = self.connections.take_idle(self.connections.is_far())
-        {
-            self.stall.note_ping(now);
-            self.check(connection, Vec::new(), now);
-        }
-    }
-
-    /// Begins a login that looks for a promoted standby. If the budget is used up, it takes the place of a connection that has no job.
-    fn search(&mut self, now: Instant) {
-        let mut replaces = None;
-        if !self.connections.may_log_in(0) {
-            replaces = self.connections.give_up_spare(now);
-            if replaces.is_none() && !self.connections.make_room_for_inspector(now) {
-                return;
-            }
-        }
-        self.stall.note_search(now);
-        self.start_login(Reason::Search, replaces, now);
-    }
-
     fn start_login(&mut self, reason: Reason, replaces: Option<Connection>, now: Instant) {
         let login = Login { reason, current: self.current(now), schema: self.schema.clone(), replaces };
         self.logins.start(&mut self.tasks, login, now);
-    }
-
-    fn current(&self, now: Instant) -> Option<Current> {
-        let server = self.connections.server()?;
-        let heard_at = self.connections.heard_at().and_then(|heard_at| self.stall.last_answer(heard_at, now));
-        let cannot_commit = self.stall.cannot_commit(now) && self.connections.has_stuck_job(now);
-        Some(Current { server, heard_at, cannot_commit })
     }
 
     fn next_need(&self, lane: Lane, now: Instant) -> Need {
@@ -260,7 +223,7 @@ impl Pool {
                 continue;
             }
             let requests = waiters.iter().map(|waiter| waiter.request.clone()).collect();
-            let task = self.tasks.spawn(run(connection.clone(), schema, requests));
+            let task = self.tasks.spawn(execution::run(connection.clone(), schema, requests));
             self.connections.note_busy(connection, task, Purpose::Jobs(group), waiters, now);
         }
     }
@@ -337,10 +300,6 @@ impl Pool {
         }
     }
 
-    fn is_on_current_server(&self, busy: &Busy) -> bool {
-        self.connections.server().is_some_and(|server| server.is(busy.server()))
-    }
-
     fn handle_check(&mut self, task: Id, result: Result<Checked>, now: Instant) {
         let Some(busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
         let Ok(Checked { findings, lacks_standby }) = result else { return };
@@ -351,27 +310,6 @@ impl Pool {
             self.inspect_at = now + PROGRESS_INTERVAL / 2;
         }
         self.stall.note_check(lacks_standby, now);
-    }
-
-    /// Checks a login once more, because another one may have found a promoted standby since it began.
-    fn admit(&self, connection: Arc<Connection>, now: Instant) -> Result<Arc<Connection>> {
-        let admitted = self.current(now).map_or(Ok(()), |current| current.admit(&connection.server));
-        if let Err(error) = admitted {
-            close_soon(connection);
-            return Err(error);
-        }
-        Ok(connection)
-    }
-
-    /// Forgets what was known of the server that the store has left.
-    fn leave_server(&mut self, schema: &Schema, connection: &Connection, now: Instant) {
-        self.stall = Stall::new(now);
-        schema.forget_store_table();
-        let timeline = connection.server.lineage.map(|lineage| lineage.timeline);
-        // The subscriber may block.
-        spawn_blocking(move || {
-            line!(NODE, [], info!(timeline, "the database has restarted or failed over, and the store follows it"));
-        });
     }
 
     fn handle_login(&mut self, task: Id, result: Result<(Arc<Connection>, Arc<Schema>)>, now: Instant) {
@@ -415,6 +353,8 @@ impl Pool {
         let is_commit = |answer: &Answer| matches!(answer, Answer::Opened { .. } | Answer::Renewed(_));
         if self.is_on_current_server(&busy) && result.iter().flatten().any(is_commit) {
             self.stall = Stall::new(now);
+        } else if busy.is_in(Lane::Sessions) && result.is_err() {
+            self.stall.note_failure();
         }
         match result {
             Ok(answers) => busy.waiters.iter_mut().zip(answers).for_each(|(waiter, answer)| waiter.finish(Ok(answer))),
@@ -430,55 +370,4 @@ impl Pool {
             }
         }
     }
-}
-
-/// Carries out one job, or several renewals.
-async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
-    let result = run_on_whole_store(&connection, &schema, &requests).await;
-    Outcome::Executed(connection.confirm(result))
-}
-
-/// Every statement fails on tables that were restored since they were checked. If the restore is complete, the jobs are sent again.
-async fn run_on_whole_store(
-    connection: &Connection,
-    schema: &Schema,
-    requests: &[Arc<Request>],
-) -> Result<Vec<Answer>> {
-    let checked = match schema.store_table() {
-        Some(store_table) => store_table,
-        None => schema.check_again(&connection.client).await?,
-    };
-    let result = run_once(connection, schema, checked, requests).await;
-    if !matches!(result, Err(StoreError::Replaced)) {
-        return result;
-    }
-    let restored = schema.check_again(&connection.client).await?;
-    if restored == checked { result } else { run_once(connection, schema, restored, requests).await }
-}
-
-async fn run_once(
-    connection: &Connection,
-    schema: &Schema,
-    store_table: TableId,
-    requests: &[Arc<Request>],
-) -> Result<Vec<Answer>> {
-    let first = &requests[0];
-    let caller = Caller {
-        client: &connection.client,
-        schema,
-        store_table,
-        scope: &first.scope,
-        sets_isolation: connection.has_other_isolation,
-        repeats_max: REPEATS_MAX,
-    };
-    let answers = match requests.len() {
-        1 => vec![execute(&caller, &first.operation).await?],
-        _ => renewals::renew_all(&caller, requests).await?,
-    };
-    if let Some(Answer::Renewed(renewed)) = answers.first()
-        && renewed.generation != caller.generation_of(connection.server.started_at)
-    {
-        connection.note_rerouted();
-    }
-    Ok(answers)
 }

@@ -25,6 +25,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// It begins anew with each commit.
 pub(super) struct Stall {
     began: Instant,
+    /// Whether a request of a session has failed.
+    has_failed: bool,
     ping_at: Instant,
     search_at: Instant,
     /// When the server last answered a check. A search may have closed that connection since.
@@ -34,11 +36,26 @@ pub(super) struct Stall {
 
 impl Stall {
     pub(super) fn new(now: Instant) -> Stall {
-        Stall { began: now, ping_at: now, search_at: now, checked_at: None, lacks_standby_until: now }
+        Stall {
+            began: now,
+            has_failed: false,
+            ping_at: now,
+            search_at: now,
+            checked_at: None,
+            lacks_standby_until: now,
+        }
     }
 
     pub(super) fn has_lasted(&self, now: Instant) -> bool {
         now >= self.began + STALLED_AFTER
+    }
+
+    pub(super) fn note_failure(&mut self) {
+        self.has_failed = true;
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
     }
 
     pub(super) fn is_ping_due(&self, now: Instant) -> bool {

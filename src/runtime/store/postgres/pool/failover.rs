@@ -1,0 +1,87 @@
+//! Follows a failover: notices that nothing is committed, searches for a promoted standby, and moves the pool there.
+
+use std::sync::Arc;
+
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+
+use super::Pool;
+use super::connections::{Busy, close_soon};
+use super::logins::Reason;
+use super::stall::Stall;
+use crate::logging::line;
+use crate::proto::store::transactions::Result;
+use crate::runtime::store::postgres::connect::{Connection, Current};
+use crate::runtime::store::postgres::install::Schema;
+
+impl Pool {
+    /// Whether jobs hang or fail, and nothing is committed. A primary whose standby has been promoted behaves like that, and may do so for ever.
+    pub(super) fn is_stalled(&self, now: Instant) -> bool {
+        self.stall.has_lasted(now) && self.has_trouble(now) && self.has_jobs()
+    }
+
+    /// A store without a node commits no renewals, so the time since the last one alone says nothing.
+    fn has_trouble(&self, now: Instant) -> bool {
+        self.stall.has_failed() || self.connections.has_stuck_job(now)
+    }
+
+    /// Whether to look for another server in a stall. One that works is not left.
+    pub(super) fn wants_search(&self, now: Instant) -> bool {
+        self.stall.is_search_due(now) && !self.current(now).is_some_and(|current| current.is_working())
+    }
+
+    /// Finds out whether the server still answers, and whether it waits for a standby.
+    pub(super) fn ping_in_stall(&mut self, now: Instant) {
+        if self.stall.is_ping_due(now)
+            && let Some(connection) = self.connections.take_idle(self.connections.is_far())
+        {
+            self.stall.note_ping(now);
+            self.check(connection, Vec::new(), now);
+        }
+    }
+
+    /// Begins a login that looks for a promoted standby. If the budget is used up, it takes the place of a connection that has no job.
+    pub(super) fn search(&mut self, now: Instant) {
+        let mut replaces = None;
+        if !self.connections.may_log_in(0) {
+            replaces = self.connections.give_up_spare(now);
+            if replaces.is_none() && !self.connections.make_room_for_inspector(now) {
+                return;
+            }
+        }
+        self.stall.note_search(now);
+        self.start_login(Reason::Search, replaces, now);
+    }
+
+    pub(super) fn current(&self, now: Instant) -> Option<Current> {
+        let server = self.connections.server()?;
+        let heard_at = self.connections.heard_at().and_then(|heard_at| self.stall.last_answer(heard_at, now));
+        let cannot_commit = self.stall.cannot_commit(now) && self.has_trouble(now);
+        Some(Current { server, heard_at, cannot_commit })
+    }
+
+    pub(super) fn is_on_current_server(&self, busy: &Busy) -> bool {
+        self.connections.server().is_some_and(|server| server.is(busy.server()))
+    }
+
+    /// Checks a login once more, because another one may have found a promoted standby since it began.
+    pub(super) fn admit(&self, connection: Arc<Connection>, now: Instant) -> Result<Arc<Connection>> {
+        let admitted = self.current(now).map_or(Ok(()), |current| current.admit(&connection.server));
+        if let Err(error) = admitted {
+            close_soon(connection);
+            return Err(error);
+        }
+        Ok(connection)
+    }
+
+    /// Forgets what was known of the server that the store has left.
+    pub(super) fn leave_server(&mut self, schema: &Schema, connection: &Connection, now: Instant) {
+        self.stall = Stall::new(now);
+        schema.forget_store_table();
+        let timeline = connection.server.lineage.map(|lineage| lineage.timeline);
+        // The subscriber may block.
+        spawn_blocking(move || {
+            line!(NODE, [], info!(timeline, "the database has restarted or failed over, and the store follows it"));
+        });
+    }
+}
