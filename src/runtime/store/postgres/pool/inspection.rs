@@ -60,7 +60,7 @@ struct Activity {
 #[derive(Default)]
 pub(super) struct Checked {
     pub(super) findings: Vec<Finding>,
-    /// Whether a commit of this user has waited a second for a synchronous standby.
+    /// Whether a commit of this user has waited half a second for a synchronous standby.
     pub(super) lacks_standby: bool,
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn check(client: &Client, schema: &str, suspects: &[Suspect]) -
 async fn lacks_standby(client: &Client) -> Result<bool> {
     let sql = format!(
         "{ON_PRIMARY} SELECT FROM pg_catalog.pg_stat_activity WHERE usename = session_user AND datname = current_database() \
-         AND wait_event = 'SyncRep' AND query_start < clock_timestamp() - interval '1s' LIMIT 1"
+         AND wait_event = 'SyncRep' AND query_start < clock_timestamp() - interval '0.5s' LIMIT 1"
     );
     let rows = client.query_typed(&sql, &[]).await.map_err(classify)?;
     Ok(!rows.is_empty())

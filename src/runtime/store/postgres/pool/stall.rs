@@ -76,6 +76,10 @@ impl Stall {
 
     /// Notes that the server has answered a ping or an inspection.
     pub(super) fn note_check(&mut self, lacks_standby: bool, now: Instant) {
+        // The last search has settled for this server, which was not yet known to be stuck.
+        if lacks_standby && !self.lacks_standby(now) {
+            self.search_at = now;
+        }
         self.checked_at = Some(now);
         self.lacks_standby_until = if lacks_standby { now + STANDBY_KNOWN_FOR } else { now };
     }
