@@ -15,7 +15,7 @@ use crate::runtime::store::postgres::connect::{Connection, Current};
 use crate::runtime::store::postgres::install::Schema;
 
 impl Pool {
-    /// Whether jobs hang or fail, and nothing is committed. A primary whose standby has been promoted behaves like that, and may do so for ever.
+    /// Whether jobs hang or fail, and nothing is committed. A primary whose standby has been promoted may stay like that for ever.
     pub(super) fn is_stalled(&self, now: Instant) -> bool {
         self.stall.has_lasted(now) && self.has_trouble(now) && self.has_jobs()
     }
