@@ -45,6 +45,8 @@ pub(super) struct Commits {
     tables: Arc<Tables>,
     /// `None` if the actor has no types of task. It is here because its rows are committed while a handler awaits (K9).
     pub(super) tasks: Option<Box<TaskTable>>,
+    /// Whether the last handler was that of a task's outcome, so that a request goes next.
+    is_requests_turn: bool,
 }
 
 /// What an actor handles next.
@@ -62,7 +64,17 @@ impl Commits {
         tasks: Option<Box<TaskTable>>,
     ) -> Self {
         let subscribers = Subscribers::new(ctx.clone());
-        Commits { ctx, batches: VecDeque::new(), unchecked: None, actor, rewind: None, subscribers, tables, tasks }
+        Commits {
+            ctx,
+            batches: VecDeque::new(),
+            unchecked: None,
+            actor,
+            rewind: None,
+            subscribers,
+            tables,
+            tasks,
+            is_requests_turn: false,
+        }
     }
 
     /// Adds the result of a handler.
@@ -134,17 +146,31 @@ impl Commits {
 
     /// Awaits a request or the outcome of a task, and commits meanwhile. A commit begins only when there is neither, so that queued
     /// requests share it.
+    ///
+    /// If there are both, they take turns. An outcome often starts the next task, so outcomes may never run out.
     pub(super) async fn next(&mut self, inbox: &mut Inbox) -> Result<Next, SaveError> {
         let mut request = pin!(inbox.next());
-        let finished = |it: &mut Commits| it.tasks.as_mut()?.next_finished().map(Next::Finished);
-        if let Some(finished) = finished(self) {
+        if std::mem::take(&mut self.is_requests_turn)
+            && let Poll::Ready(received) = poll_fn(|cx| Poll::Ready(request.as_mut().poll(cx))).await
+        {
+            // An actor that has to stop first handles the outcomes that it has.
+            let finished = if received.is_none() { self.next_finished() } else { None };
+            return Ok(finished.unwrap_or(Next::Request(received)));
+        }
+        if let Some(finished) = self.next_finished() {
             return Ok(finished);
         }
         poll_fn(|cx| match self.poll_during(cx, request.as_mut()) {
-            Poll::Pending => finished(self).map_or(Poll::Pending, |it| Poll::Ready(Ok(it))),
+            Poll::Pending => self.next_finished().map_or(Poll::Pending, |finished| Poll::Ready(Ok(finished))),
             ready => ready.map_ok(Next::Request),
         })
         .await
+    }
+
+    fn next_finished(&mut self) -> Option<Next> {
+        let finished = self.tasks.as_mut()?.next_finished()?;
+        self.is_requests_turn = true;
+        Some(Next::Finished(finished))
     }
 
     /// Drops the work of all tasks, and adds what the next run has to know of them.

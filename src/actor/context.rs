@@ -76,7 +76,8 @@ impl<A: Actor> ActorContext<A> {
     }
 
     /// Delivers a request to this actor at `due`, or at once if that has passed, and starts the actor for it. It replaces an alarm with
-    /// the same name, of 1 to 255 bytes. An actor can have any number of alarms.
+    /// the same name, of 1 to 255 bytes. An actor can have any number of alarms. The handler fails if the name begins with `haulout:task:`,
+    /// `haulout:task-input:` or `haulout:task-progress:`, under which tasks are stored.
     #[doc(alias = "reminder", alias = "timer", alias = "schedule", alias = "cron")]
     pub fn alarm<R: Request, I>(&self, name: &str, due: SystemTime, request: R)
     where
@@ -85,14 +86,18 @@ impl<A: Actor> ActorContext<A> {
         self.run.set_alarm(name, Message::alarm(name, due, request));
     }
 
-    /// Cancels the alarm with this name, if there is one. No later handler gets it, even if it is already due.
+    /// Cancels the alarm with this name, if there is one. No later handler gets it, even if it is already due. The handler fails
+    /// if the name is one that [`alarm`](Self::alarm) refuses.
     pub fn cancel_alarm(&self, name: &str) {
-        self.run.effects().set_alarm(name, Ok(None));
+        self.run.cancel_alarm(name);
     }
 
     /// Starts a [`Task`] once this handler is committed. It replaces a task with the same name, of 1 to 200 bytes, as if that was
     /// [cancelled](Self::cancel_task). An actor can have any number of tasks. The handler fails if the input exceeds 64 KiB or has more than
     /// 127 levels.
+    ///
+    /// One handler can start 2,000 tasks with 15 MiB of input together, less its messages and alarms. It may fail with more, so start the
+    /// rest from an alarm.
     #[doc(alias = "spawn")]
     pub fn start_task<T: Task<A>, I>(&self, name: &str, task: T)
     where

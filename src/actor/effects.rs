@@ -8,6 +8,9 @@ use super::tasks::NewTask;
 use crate::for_actors::rows::{COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, RowChanges};
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
+const TOO_MANY_TASKS: &str =
+    "a handler can start 2,000 tasks with 15 MiB of input: start a part, and set an alarm for the rest";
+
 /// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails. It gets a reason if its
 /// handler was [undone](Effects::undo) after it had returned.
 pub(super) type AfterCommit = Box<dyn FnOnce(&mut Subscribers, Option<&str>) + Send>;
@@ -24,6 +27,8 @@ pub(super) struct Effects {
     pub(super) error: Option<String>,
     /// The tasks that it starts, or ends with `None`. They become rows before the effects are committed.
     pub(super) tasks: BTreeMap<Arc<str>, Option<NewTask>>,
+    /// The size of the inputs of those that it starts.
+    task_bytes: usize,
     /// The changes to tables and the recorded calls, for each handler that has any, and the sum of their sizes.
     pub(super) rows: Vec<Arc<RowChanges>>,
     row_size: (usize, usize),
@@ -42,6 +47,18 @@ impl Effects {
     pub(super) fn set_alarm(&mut self, name: &str, alarm: Result<Option<Message>, MessageError>) {
         let alarm = self.admit(alarm);
         self.alarms.extend(alarm.map(|alarm| (name.to_owned(), alarm)));
+    }
+
+    /// Starts or ends a task. One beyond the limits of a commit is dropped at once, so that a handler can't fill the memory with them.
+    pub(super) fn set_task(&mut self, name: &str, task: Option<NewTask>) {
+        let size = |task: &Option<NewTask>| task.as_ref().map_or(0, |task| task.input.len());
+        let task_bytes = self.task_bytes + size(&task) - self.tasks.get(name).map_or(0, size);
+        if fits(self.count + self.tasks.len() + 1, self.bytes + task_bytes) {
+            self.task_bytes = task_bytes;
+            self.tasks.insert(name.into(), task);
+        } else {
+            self.error.get_or_insert_with(|| TOO_MANY_TASKS.into());
+        }
     }
 
     /// Counts a message or a cancellation, and returns it unless it is invalid or beyond the limits.

@@ -87,7 +87,19 @@ impl RunContext {
 
     pub(super) fn set_alarm(&self, name: &str, alarm: Result<Message, MessageError>) {
         let alarm = self.attach(alarm);
-        self.effects().set_alarm(name, alarm.map(Some));
+        self.change_alarm(name, alarm.map(Some));
+    }
+
+    pub(super) fn cancel_alarm(&self, name: &str) {
+        self.change_alarm(name, Ok(None));
+    }
+
+    fn change_alarm(&self, name: &str, alarm: Result<Option<Message>, MessageError>) {
+        if task_rows::Part::reserves(name) {
+            self.fail(format!("the name {name:?} is reserved for tasks: give the alarm a name that does not begin with \"haulout:task\""));
+        } else {
+            self.effects().set_alarm(name, alarm);
+        }
     }
 
     pub(super) fn start_task(&self, name: &str, task_type: &'static str, input: Result<Bytes, String>) {
@@ -101,14 +113,14 @@ impl RunContext {
             Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
             Ok(input) => {
                 let new = NewTask { task_type, input, metadata: self.attached().clone() };
-                self.effects().tasks.insert(name.into(), Some(new));
+                self.effects().set_task(name, Some(new));
             }
         }
     }
 
     pub(super) fn cancel_task(&self, name: &str) {
         if (1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) {
-            self.effects().tasks.insert(name.into(), None);
+            self.effects().set_task(name, None);
         }
     }
 

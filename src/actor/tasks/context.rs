@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::checked_depth;
-use super::job::{Job, Note};
+use super::job::{Job, Note, UNREADABLE_CHECKPOINT};
 use crate::actor::{Actor, ActorRef, HandleStream};
 use crate::for_actors::Metadata;
 use crate::for_actors::task_rows::{self, Row, Value};
@@ -110,11 +110,13 @@ impl<A: Actor> TaskContext<A> {
     /// Returns the last checkpoint of this task, or `None` if it has none. It costs no statement.
     ///
     /// # Errors
-    /// If the checkpoint is not a `C`.
+    /// If the checkpoint is not a `C`, as after a rollback. An attempt that fails with this error does not count: the task waits until its
+    /// actor runs on a version that can read the checkpoint.
     pub fn load_checkpoint<C: DeserializeOwned>(&self) -> Result<Option<C>, BoxError> {
         let encoded = self.job.progress().checkpoint.clone();
         let checkpoint = encoded.map(|encoded| task_rows::decode(&encoded)).transpose();
-        Ok(checkpoint.map_err(|why| format!("cannot deserialize the checkpoint: {why}"))?)
+        self.job.progress().is_checkpoint_unreadable = checkpoint.is_err();
+        Ok(checkpoint.map_err(|why| format!("{UNREADABLE_CHECKPOINT}: {why}"))?)
     }
 
     /// Returns the names and values that were [stored](crate::actor::ActorContext::set_metadata) with the task.

@@ -15,6 +15,9 @@ use crate::for_actors::task_rows::{self, Head, Row, StoredTask, Value};
 use crate::for_actors::{Metadata, TaskMonitor, depth};
 use crate::{BoxError, ChildContext};
 
+/// How the error of `load_checkpoint` begins.
+pub(super) const UNREADABLE_CHECKPOINT: &str = "cannot deserialize the checkpoint";
+
 /// The encoded output of a task, or why it has none.
 pub(in crate::actor) type Outcome = Result<Bytes, TaskError>;
 
@@ -97,6 +100,8 @@ pub(super) struct Progress {
     pub(super) outcome: Option<Outcome>,
     /// Whether the head counts a first attempt that has not begun.
     pub(super) is_first_pending: bool,
+    /// Whether the current attempt has failed to deserialize the checkpoint.
+    pub(super) is_checkpoint_unreadable: bool,
 }
 
 impl Job {

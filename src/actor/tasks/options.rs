@@ -51,6 +51,8 @@ impl TaskOptions {
     }
 
     /// Sets the wait after the first failed attempt, which doubles after each further one, and the longest wait. Default: 1 s and 1 minute.
+    /// Jitter lengthens each wait by up to half, but not beyond the longest.
+    ///
     /// The actor stays in memory meanwhile, so wait for hours with an alarm instead.
     pub fn backoff(self, first: Duration, longest: Duration) -> Self {
         TaskOptions { backoff: (first.min(TIME_MAX), longest.max(first).min(TIME_MAX)), ..self }

@@ -207,7 +207,7 @@ impl TaskTable {
             Some(Value::Input(_)) | None => (None, None),
         };
         head.crashes = head.crashes.saturating_add(std::mem::take(&mut head.is_open).into());
-        let progress = Progress { head, checkpoint, outcome, is_first_pending: false };
+        let progress = Progress { head, checkpoint, outcome, ..Progress::default() };
         let Some(known) = self.task_type(task_type) else {
             self.kind.report_unknown_task(self.owner.child.id(), task_type);
             return None;
@@ -292,7 +292,7 @@ impl TaskTable {
 
 impl Progress {
     /// Ends the attempt that the head has open, without a backoff. Returns whether it had one.
-    fn close(&mut self) -> bool {
+    pub(super) fn close(&mut self) -> bool {
         let was_open = std::mem::take(&mut self.head.is_open);
         if was_open {
             self.head.attempts -= u32::from(std::mem::take(&mut self.is_first_pending));

@@ -3,6 +3,7 @@
 //! The table aborts it when the end of the job is committed, or when the run ends.
 
 use std::future::{pending, poll_fn};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::{SemaphorePermit, oneshot};
 use tracing::Span;
 
-use super::job::{Attempt, Job, Note, Outcome};
+use super::job::{Attempt, Job, Note, Outcome, UNREADABLE_CHECKPOINT};
 use super::{TaskError, TaskOptions};
 use crate::actor::panics::{catch, guarded};
 use crate::actor::trace;
@@ -47,19 +48,20 @@ pub(super) async fn work(job: Arc<Job>, created: Option<oneshot::Receiver<()>>, 
     match job.attempt_until_done().await {
         Ok(working) => job.finish(Some(working)).await,
         // K8: another version of the service may be able to read it.
-        Err(why) => job.monitor.wait_after(&abridged(&format!("cannot deserialize its input, so it waits: {why}"))),
+        Err(why) => job.monitor.wait_after(&abridged(&why)),
     }
 }
 
 impl Job {
-    /// Gives the job its outcome, or returns why its input can't be read.
+    /// Gives the job its outcome, or returns why it waits: its input or its checkpoint can't be read.
     async fn attempt_until_done(self: &Arc<Self>) -> Result<Working, String> {
         loop {
             self.await_backoff().await;
             let (permit, mut working) = self.await_turn().await;
             let span = trace::task_span(self.task_type.kind, &self.owner.key, (self.task_type.name, &self.name));
             let attached = trace::inherit(&self.owner.options, &span, self.metadata.iter());
-            let attempt = guarded(|| (self.task_type.begin)(self, attached))??;
+            let attempt = guarded(|| (self.task_type.begin)(self, attached)).and_then(|attempt| attempt);
+            let attempt = attempt.map_err(|why| format!("cannot deserialize its input, so it waits: {why}"))?;
             if !std::mem::take(&mut self.progress().is_first_pending) {
                 self.open(1).await;
             }
@@ -68,6 +70,12 @@ impl Job {
             self.monitor.begin(number);
             let outcome = match self.run(attempt, span, &mut working).await {
                 Ok(outcome) => Some(outcome),
+                Err(error) if self.is_for_checkpoint(&error) => {
+                    drop(permit);
+                    self.progress().close();
+                    self.commit(self.head_row()).await;
+                    return Err(format!("it waits for a version that can read its checkpoint: {error}"));
+                }
                 Err(error) => self.note_failure(&error).then_some(Err(error)),
             };
             drop(permit);
@@ -111,13 +119,28 @@ impl Job {
         self.commit(self.head_row()).await;
     }
 
+    /// Whether an attempt has failed because it can't read the checkpoint. The task may have wrapped that error, or turned it into text.
+    fn is_for_checkpoint(&self, error: &TaskError) -> bool {
+        let is_unreadable = std::mem::take(&mut self.progress().is_checkpoint_unreadable);
+        is_unreadable && error.to_string().contains(UNREADABLE_CHECKPOINT)
+    }
+
+    /// Returns the wait after a failure. It adds up to half, so that tasks which have failed together are not retried together.
+    fn backoff(&self, earlier_failures: u32) -> Duration {
+        let backoff @ (_, longest) = self.task_type.options.backoff;
+        let mut hasher = DefaultHasher::new();
+        (&self.id, earlier_failures).hash(&mut hasher);
+        let jitter = (hasher.finish() % 1_000) as f64 / 2_000.0;
+        delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
+    }
+
     /// Returns whether that was the last attempt.
     fn note_failure(&self, error: &TaskError) -> bool {
         let text = error.to_string();
         let is_last = self.progress().head.failures.saturating_add(1) >= self.task_type.options.attempts_max;
         self.monitor.fail(&text.as_str().into(), is_last);
         let head = &mut self.progress().head;
-        head.not_before = self.time_after(delay(self.task_type.options.backoff, head.failures));
+        head.not_before = self.time_after(self.backoff(head.failures));
         head.error = Some(text.chars().take(ERROR_CHARS_MAX).collect::<String>().into());
         (head.failures, head.is_open, head.crashes) = (head.failures.saturating_add(1), false, 0);
         is_last

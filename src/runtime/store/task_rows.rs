@@ -57,6 +57,11 @@ impl Part {
         [self.prefix(), task].concat()
     }
 
+    /// Whether the row of a task could have this name, so that an alarm with it would replace that row.
+    pub(crate) fn reserves(alarm: &str) -> bool {
+        Part::ALL.into_iter().any(|part| alarm.starts_with(part.prefix()))
+    }
+
     /// Returns what a row is, and the name of its task.
     pub(crate) fn of(due: u64, content: &Content) -> Option<(Part, &str)> {
         let (alarm, parts) = (content.alarm.as_deref()?, Part::ALL.into_iter());

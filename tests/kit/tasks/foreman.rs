@@ -18,6 +18,10 @@ pub(super) struct Outside {
     events: Arc<Mutex<Vec<String>>>,
     pub(super) ids: Arc<Mutex<Vec<String>>>,
     pub(super) breaks_finish: Arc<AtomicBool>,
+    /// Whether `finish` takes 10 ms, and starts its task again.
+    pub(super) repeats_tasks: Arc<AtomicBool>,
+    /// Whether tasks take their checkpoints for text, as another version might.
+    pub(super) misreads_checkpoints: Arc<AtomicBool>,
 }
 
 impl Outside {
@@ -87,6 +91,9 @@ pub(super) enum Order {
     Send(char, Do),
     Alarm(Do),
     Call(char, Do),
+    CancelAlarm(String),
+    /// Starts this many tasks with an input of this size.
+    StartMany(usize, usize),
     Wait(u64),
     Fail,
     Delete,
@@ -125,6 +132,12 @@ impl Handle<Do> for Foreman {
                 Order::Send(to, request) => ctx.actor::<Self>(to).send(request),
                 Order::Alarm(request) => ctx.alarm("alarm", ctx.now() + millis(100), request),
                 Order::Call(to, request) => _ = ctx.actor::<Self>(to).call(request).await?,
+                Order::CancelAlarm(name) => ctx.cancel_alarm(&name),
+                Order::StartMany(count, bytes) => {
+                    for number in 0..count {
+                        ctx.start_task(&number.to_string(), Job { steps: vec![Step::Ballast("x".repeat(bytes))] });
+                    }
+                }
                 Order::Wait(time) => tokio::time::sleep(millis(time)).await,
                 Order::Fail => Err("as ordered")?,
                 Order::Delete => ctx.delete(),
@@ -203,6 +216,9 @@ impl Task<Foreman> for Job {
                 Step::FailBefore(_) => {}
                 Step::Panic => panic!("as scripted"),
                 Step::Count(last) => {
+                    if attempt.0.misreads_checkpoints.load(Ordering::Relaxed) {
+                        task.load_checkpoint::<String>().map_err(|error| format!("counting: {error}"))?;
+                    }
                     let first = task.load_checkpoint()?.unwrap_or(0);
                     output = format!("from {first}");
                     for number in first..last {
@@ -232,6 +248,11 @@ impl Finish<Job> for Foreman {
     ) -> Result<(), BoxError> {
         let (name, outside) = (ctx.task_name().ok_or("no name")?, ctx.resource::<Outside>()?);
         assert!(outside.ids.lock().unwrap().iter().any(|id| Some(&**id) == ctx.task_id()));
+        if outside.repeats_tasks.load(Ordering::Relaxed) {
+            tokio::time::sleep(millis(10)).await;
+            ctx.start_task(name, Job { steps: Vec::new() });
+            return Ok(());
+        }
         self.notes.push(format!("{name}: {}", result.unwrap_or_else(|error| error.to_string())));
         if outside.breaks_finish.load(Ordering::Relaxed) { Err("a bug".into()) } else { Ok(()) }
     }

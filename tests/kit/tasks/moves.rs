@@ -1,5 +1,7 @@
 //! Tasks through deploys, rollbacks, crashes and full stops.
 
+use std::sync::atomic::Ordering;
+
 use haulout::actor::{Actor, ActorContext, Handle, TaskOptions};
 use haulout::admin::TaskState;
 use haulout::testing::{Host, seeds};
@@ -198,6 +200,30 @@ fn a_rollback_to_a_version_without_the_task_leaves_it_waiting() {
         cluster.deploy(outside.service(TaskOptions::default())).await?;
         cluster.advance(secs(35)).await;
         assert_eq!((saved(&cluster, 'f'), rows(&cluster).await), (vec!["a: done".into()], 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_rollback_to_a_version_that_cannot_read_the_checkpoint_leaves_the_task_waiting() {
+    seeds(1, async |cluster| {
+        let options = TaskOptions::default().grace_period(secs(0)).attempts_max(1);
+        let (f, outside) = start(&cluster, 1, options).await?;
+        f.call(orders([task('a', [Count(30)])])).await?;
+        cluster.advance(millis(5_500)).await;
+        outside.misreads_checkpoints.store(true, Ordering::Relaxed);
+        cluster.deploy(outside.service(options)).await?;
+        cluster.advance(millis(300)).await;
+        let problems = cluster.client("s").await?.status().await?.problems();
+        assert!(problems[0].text.contains("waits for a version that can read its checkpoint"), "{problems:?}");
+        cluster.advance(secs(10)).await;
+        assert_eq!((outside.count("begins"), saved(&cluster, 'f')), (2, vec![]));
+
+        outside.misreads_checkpoints.store(false, Ordering::Relaxed);
+        cluster.deploy(outside.service(options)).await?;
+        cluster.advance(secs(40)).await;
+        let [note] = &saved(&cluster, 'f')[..] else { panic!("not one result") };
+        assert!(note.starts_with("a: from ") && note != "a: from 0", "{note}");
         Ok(())
     });
 }

@@ -98,12 +98,13 @@ fn failed_attempts_back_off_with_one_id_and_need_attention() {
     seeds(1, async |cluster| {
         let (f, outside) = start(&cluster, 1, TaskOptions::default()).await?;
         f.call(orders([task('a', [FailBefore(4)])])).await?;
+        // The third attempt begins after 3 to 4.5 s, and the fourth after 7 to 10.5 s.
         cluster.advance(millis(6_500)).await;
         let text = "foreman/f has a failing task: \"a\" (job) is waiting, attempt 3, 6s old; last error: as scripted";
         assert_eq!(problems(&cluster).await?, [(ProblemKind::Task, text.into())]);
         let stats = cluster.nodes()[0].supervisor().node().stats().await?;
         assert_eq!((stats.task_attempts_failed, stats.scopes.tasks_waiting, stats.scopes.tasks_failing), (3, 1, 1));
-        cluster.advance(secs(1)).await;
+        cluster.advance(millis(4_200)).await;
         assert_eq!((saved(&cluster, 'f'), problems(&cluster).await?), (vec!["a: done".into()], vec![]));
         let ids = outside.ids.lock().unwrap().clone();
         assert!(ids.len() == 4 && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
@@ -192,6 +193,71 @@ fn a_node_runs_only_as_many_as_its_limit_and_a_task_can_call_its_actor() {
         cluster.advance(secs(4)).await;
         assert!("uvwxyz".chars().all(|key| saved(&cluster, key) == ["asked", "a: asked"]));
         assert_eq!(outside.count("begins"), 6);
+        Ok(())
+    });
+}
+
+#[test]
+fn tasks_that_fail_together_are_retried_apart_and_within_the_longest_wait() {
+    for (longest, expected) in [(secs(60), 3..18), (secs(10), 20..21)] {
+        seeds(1, async |cluster| {
+            let (f, outside) = start(&cluster, 1, TaskOptions::default().backoff(secs(10), longest)).await?;
+            f.call(orders(('a'..='t').map(|name| task(name, [FailBefore(2)])))).await?;
+            cluster.advance(millis(9_900)).await;
+            assert_eq!(outside.count("ends"), 0);
+            cluster.advance(millis(2_600)).await;
+            assert!(expected.contains(&outside.count("ends")), "{:?}", outside.events());
+            cluster.advance(millis(2_700)).await;
+            assert_eq!(outside.count("ends"), 20);
+            Ok(())
+        });
+    }
+}
+
+/// Method: each result starts its task again, and they come faster than they are handled.
+#[test]
+fn results_that_never_run_out_starve_neither_calls_nor_messages() {
+    seeds(1, async |cluster| {
+        let (f, outside) = start(&cluster, 1, TaskOptions::default()).await?;
+        outside.repeats_tasks.store(true, Ordering::Relaxed);
+        f.call(orders([StartMany(50, 0)])).await?;
+        cluster.advance(secs(1)).await;
+        let before = outside.count("ends");
+        f.call(orders([Alarm(orders([Note("alarm".into())]))])).within(millis(100)).await?;
+        cluster.advance(millis(500)).await;
+        assert_eq!(saved(&cluster, 'f'), ["alarm"]);
+        assert!(outside.count("ends") > before + 30);
+        outside.repeats_tasks.store(false, Ordering::Relaxed);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_alarm_cannot_take_the_place_of_a_task() {
+    seeds(1, async |cluster| {
+        let (f, _) = start(&cluster, 1, TaskOptions::default()).await?;
+        f.call(orders([task('a', [Ballast("x".repeat(1_000)), LargeCheckpoint(1), Sleep(5_000)])])).await?;
+        cluster.advance(millis(100)).await;
+        for name in ["haulout:task:a", "haulout:task-input:a", "haulout:task-progress:a"] {
+            let error = f.call(orders([CancelAlarm(name.into())])).await.unwrap_err().to_string();
+            assert!(error.contains("reserved for tasks"), "{error}");
+        }
+        f.call(orders([CancelAlarm("a".into()), CancelAlarm("haulout:tasks".into())])).await?;
+        assert_eq!(rows(&cluster).await, 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_handler_can_start_as_many_tasks_as_the_manual_says_and_not_many_more() {
+    seeds(1, async |cluster| {
+        let (f, _) = start(&cluster, 1, TaskOptions::default().running_max(1)).await?;
+        for (count, bytes) in [(300, 60_000), (11_000, 0)] {
+            let error = f.call(orders([StartMany(count, bytes)])).await.unwrap_err().to_string();
+            assert!(error.contains("a handler can start 2,000 tasks"), "{error}");
+        }
+        f.call(orders([StartMany(2_000, (15 << 20) / 2_000 - 30)])).await?;
+        f.call(orders([Delete])).await?;
         Ok(())
     });
 }
