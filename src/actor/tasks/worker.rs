@@ -3,7 +3,6 @@
 //! The table aborts it when the end of the job is committed, or when the run ends.
 
 use std::future::{pending, poll_fn};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,6 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::{SemaphorePermit, oneshot};
 use tracing::Span;
+use twox_hash::XxHash3_64;
 
 use super::job::{Attempt, Job, Note, Outcome, UNREADABLE_CHECKPOINT};
 use super::{TaskError, TaskOptions};
@@ -128,9 +128,8 @@ impl Job {
     /// Returns the wait after a failure. It adds up to half, so that tasks which have failed together are not retried together.
     fn backoff(&self, earlier_failures: u32) -> Duration {
         let backoff @ (_, longest) = self.task_type.options.backoff;
-        let mut hasher = DefaultHasher::new();
-        (&self.id, earlier_failures).hash(&mut hasher);
-        let jitter = (hasher.finish() % 1_000) as f64 / 2_000.0;
+        let hash = XxHash3_64::oneshot_with_seed(earlier_failures.into(), self.id.as_bytes());
+        let jitter = (hash % 1_000) as f64 / 2_000.0;
         delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
     }
 
