@@ -56,7 +56,6 @@ step_store() {
   cargo build --workspace --example billing
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
-  timeout 600 cargo test --workspace --test chat -- --ignored --skip faults::
 }
 
 step_released() {

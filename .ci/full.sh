@@ -181,6 +181,7 @@ step_store_faults() {
   cargo test --workspace --test store_processes --no-run
   cargo build --workspace --example assistant --example bank
   .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored --skip failovers::
+  timeout 600 cargo test --workspace --test chat -- --ignored --skip faults::
 }
 
 step_failovers() {
