@@ -204,8 +204,8 @@ impl Database {
         .await;
     }
 
+    /// It does not call `pg_promote`, whose own snapshot can conflict with the last records that the standby replays.
     pub(crate) async fn promote_standby(&self) {
-        let client = connect(self.standby.addr).await.expect("the standby runs");
-        assert!(client.query_one("SELECT pg_promote()", &[]).await.expect("it answers").get::<_, bool>(0));
+        run(program("pg_ctl").args(["promote", "--wait", "-D"]).arg(&self.standby.data)).await;
     }
 }
