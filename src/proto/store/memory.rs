@@ -20,7 +20,7 @@ pub use rows::MemoryRows;
 pub struct MemoryStore {
     /// The answer to [`Operation::Identify`].
     pub id: u64,
-    /// See [`Renewed::generation`](super::Renewed::generation). Whoever restarts or restores this store changes it.
+    /// See [`Renewed::generation`](super::Renewed::generation). The simulator changes it with each restart and restore.
     pub generation: u64,
     /// The last token or session id.
     counter: u64,
