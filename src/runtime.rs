@@ -48,7 +48,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::child::inbox::Conditions;
     pub(crate) use super::child::state_codec::StateType;
     pub(crate) use super::child::task_monitor::TaskMonitor;
-    pub(crate) use super::child::work::{Awake, Working};
+    pub(crate) use super::child::work::{Awake, Urgency, Working};
     #[cfg(feature = "json")]
     pub(crate) use super::codec::jsonb;
     pub(crate) use super::codec::values::read as read_request;

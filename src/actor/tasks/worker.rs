@@ -16,7 +16,7 @@ use super::job::{Attempt, Job, Note, Outcome, UNREADABLE_CHECKPOINT};
 use super::{TaskError, TaskOptions};
 use crate::actor::panics::{catch, guarded};
 use crate::actor::trace;
-use crate::for_actors::{Awake, Working, abridged, to_system_time, with_sources};
+use crate::for_actors::{Awake, Urgency, Working, abridged, to_system_time, with_sources};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The backoffs after a crash, and after a failure of `finish`.
@@ -97,12 +97,12 @@ impl Job {
     /// Waits for room within the limit of the type. A job that waits for the next node takes none.
     async fn await_turn(&self) -> (Option<SemaphorePermit<'_>>, Working) {
         loop {
-            self.owner.child.until_work_may_begin().await;
+            self.owner.child.until_work_may_begin(Urgency::Ordinary).await;
             let permit = match &self.task_type.limit {
                 Some(limit) => limit.acquire().await.ok(),
                 None => None,
             };
-            if let Some(working) = self.owner.child.begin_work() {
+            if let Some(working) = self.owner.child.begin_work(Urgency::Ordinary) {
                 return (permit, working);
             }
         }

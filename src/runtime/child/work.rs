@@ -27,6 +27,22 @@ impl Work {
     }
 }
 
+/// Decides whether work may begin in a grace period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// It can wait for the next run.
+    Ordinary,
+    /// Work that is running, here or on another node, has asked for it and may be waiting for it.
+    Awaited,
+}
+
+impl Counts {
+    fn admits(&self, urgency: Urgency) -> bool {
+        // A run whose work has ended has reported that, and may be stopped at any moment.
+        !self.is_in_grace || urgency == Urgency::Awaited && self.working > 0
+    }
+}
+
 /// Keeps a run from being idle.
 pub(crate) struct Awake(ChildContext);
 
@@ -54,19 +70,24 @@ impl ChildContext {
     }
 
     /// Returns `None` if the run is about to be stopped, or has been.
-    pub(crate) fn begin_work(&self) -> Option<Working> {
+    pub(crate) fn begin_work(&self, urgency: Urgency) -> Option<Working> {
         let has_begun = self.work()?.update_quietly(|counts| {
-            let may_begin = !counts.is_in_grace && !self.is_stopping();
+            let may_begin = counts.admits(urgency) && !self.is_stopping();
             counts.working += usize::from(may_begin);
             may_begin
         });
         has_begun.then(|| Working { ctx: self.clone(), is_counted: true })
     }
 
+    /// Whether [`begin_work`](Self::begin_work) would succeed now.
+    pub(crate) fn may_begin_work(&self, urgency: Urgency) -> bool {
+        !self.is_stopping() && self.work().is_some_and(|work| work.read(|counts| counts.admits(urgency)))
+    }
+
     /// Waits until [`begin_work`](Self::begin_work) is worth trying.
-    pub(crate) async fn until_work_may_begin(&self) {
+    pub(crate) async fn until_work_may_begin(&self, urgency: Urgency) {
         match self.work() {
-            Some(work) => work.wait_for(|counts| !counts.is_in_grace && !self.is_stopping()).await,
+            Some(work) => work.wait_for(|counts| counts.admits(urgency) && !self.is_stopping()).await,
             None => std::future::pending().await,
         }
     }
