@@ -86,7 +86,7 @@ pub use resources::ResourceType;
 pub use sql_message::SqlMessage;
 pub use streams::Subscriber;
 pub use tables::{DeletedRows, Rows, Table, TableError, TableKey, TableReader, TableRef};
-pub use tasks::{Finish, Task, TaskContext, TaskError, TaskOptions};
+pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 
 /// The saved state of an actor, and the list of its requests. The [module](self) has an example.
 ///

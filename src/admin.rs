@@ -30,7 +30,7 @@ pub use problems::{Problem, ProblemKind};
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
 pub(crate) use status::{LostCommits, Observations, RefusedHost};
-pub use tasks::{TaskInfo, TaskState};
+pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]
 pub use crate::runtime::admin::{ChildDescription, History};

@@ -1,8 +1,9 @@
 //! The tokio side: handles, sockets, timers and child tasks. All protocol decisions are made in `proto`.
 //!
-//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `observe`, `rpc`, `child`, `driver`, `admin`, `api`,
-//! `client`, `admin_methods`, `doctor`, `testing`.
+//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `actor_tasks`, `observe`, `rpc`, `child`, `driver`,
+//! `admin`, `api`, `client`, `admin_methods`, `doctor`, `testing`.
 
+mod actor_tasks;
 pub(crate) mod admin;
 mod admin_methods;
 pub(crate) mod api;
@@ -43,7 +44,7 @@ pub use store::{OutsideMessage, PendingMessage, PendingMessages, StoredKey, Stor
 
 /// What actors use beyond the public interface.
 pub(crate) mod for_actors {
-    pub(crate) use super::api::actors::{StartActor, TaskKind};
+    pub(crate) use super::actor_tasks::{LOOKAHEAD, Start, SuspectTurn, TaskKind, Timer, Timetable};
     pub(crate) use super::child::handler_monitor::{abridged, with_sources};
     pub(crate) use super::child::inbox::Conditions;
     pub(crate) use super::child::state_codec::StateType;
@@ -53,16 +54,19 @@ pub(crate) mod for_actors {
     pub(crate) use super::codec::jsonb;
     pub(crate) use super::codec::values::read as read_request;
     pub(crate) use super::codec::{bodies, depth, json, outline};
+    pub(crate) use super::observe::tasks::{QueueWait, Wait};
+    pub(crate) use super::rpc::actor_requests::{ChangeTasks, StartActor, TaskChange, WaitForTask};
     pub(crate) use super::rpc::request::write as write_reply;
     pub(crate) use super::store::task_rows;
     #[cfg(feature = "json")]
     pub(crate) use super::store::{
         check_schema_name, outside::JSON_BYTES_MAX, outside::checked_key, outside::json_body,
     };
+    pub(crate) use super::sync::BoxCall;
     pub use super::{SendToActor, StoredRow, StoredRows};
     pub(crate) use crate::error::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL};
     pub(crate) use crate::proto::rpc::Metadata;
-    pub(crate) use crate::proto::store::messages::{from_system_time, to_system_time};
+    pub(crate) use crate::proto::store::messages::{from_system_time, micros, to_system_time};
     pub(crate) use crate::proto::store::outside::AcceptedKind;
     pub(crate) use crate::proto::store::{request_keys, row_keys, rows};
 }

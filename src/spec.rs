@@ -258,6 +258,11 @@ impl Kind {
     }
 }
 
+/// Whether an id has the form of the ids of this kind of actor.
+pub(crate) fn is_actor_of(kind: &Kind, id: &ChildId) -> bool {
+    id.as_bytes().strip_prefix(kind.as_str().as_bytes()).is_some_and(|key| key.starts_with(b"/"))
+}
+
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

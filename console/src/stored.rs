@@ -37,8 +37,7 @@ impl Database {
             })
         });
         let pending = part(async {
-            let mut page = store.messages(cluster, scope).page(Some(id), None).await?;
-            page.retain(|message| message.task().is_none());
+            let page = store.messages(cluster, scope).page_without_tasks(Some(id), None).await?;
             let first: Value = page.iter().take(MESSAGES_MAX).map(message).collect();
             Ok(json!({"first": first, "more": page.len() > MESSAGES_MAX}))
         });

@@ -2,12 +2,15 @@
 
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
+use std::time::Duration;
 
 use super::actor_type::spec;
-use super::{Actor, Lists, SendToActor, Streamed};
+use super::{Actor, Lists, SendToActor, Streamed, trace};
 use crate::for_actors::Metadata;
 use crate::messages::Message;
-use crate::{AdminError, CallChild, ChildContext, ChildRef, ChildSpec, Client, Request, Subscribe, Supervisor};
+use crate::{
+    AdminError, CallChild, CallError, ChildContext, ChildRef, ChildSpec, Client, Request, Subscribe, Supervisor,
+};
 
 /// A handle to an actor, wherever it runs. Its requests start the actor. Cheap to clone.
 ///
@@ -30,6 +33,8 @@ pub struct ActorRef<A> {
     child: ChildRef,
     /// What a handler or a task attaches to its calls.
     metadata: Metadata,
+    /// Whether a running attempt waits for its calls.
+    is_for_attempt: bool,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -42,11 +47,19 @@ impl<A: Actor> ActorRef<A> {
     ) -> Self {
         let id = format!("{}/{key}", A::KIND);
         let child = spec(id.as_bytes(), A::KIND, A::EXCLUSIVE).map_or_else(|_| plain(&id), on_demand);
-        ActorRef { child, metadata: Metadata::default(), actor: PhantomData }
+        ActorRef { child, metadata: Metadata::default(), is_for_attempt: false, actor: PhantomData }
     }
 
     pub(super) fn with_metadata(self, metadata: Metadata) -> Self {
         ActorRef { metadata, ..self }
+    }
+
+    pub(super) fn for_attempt(self, is_for_attempt: bool) -> Self {
+        ActorRef { is_for_attempt, ..self }
+    }
+
+    fn call_metadata(&self) -> Metadata {
+        if self.is_for_attempt { trace::with_attempt_mark(&self.metadata) } else { self.metadata.clone() }
     }
 
     /// Returns a handle whose requests are only for an actor that exists: one with a saved state. They never create one.
@@ -89,7 +102,7 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, R, I>,
     {
-        self.child.call(request).with_all_metadata(&self.metadata)
+        self.child.call(request).with_all_metadata(&self.call_metadata())
     }
 
     /// Sends the actor a durable message from outside, of up to 64 KiB and 127 levels. It is in the store when this returns `Ok`, and then
@@ -133,7 +146,40 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, Streamed<R>, I>,
     {
-        self.metadata.iter().fold(self.child.subscribe(request), |call, (name, value)| call.metadata(name, value))
+        self.call_metadata()
+            .iter()
+            .fold(self.child.subscribe(request), |call, (name, value)| call.metadata(name, value))
+    }
+
+    /// Waits until the actor has no [task](super::Task) with this name: its `finish` is committed, or it was cancelled. Then read the
+    /// result from the state.
+    ///
+    /// The actor goes on answering meanwhile, and stays in memory. The wait outlasts moves and crashes. It returns at once if there is no
+    /// such task, so start that with a call, and not with [`send`](Self::send). If `finish` starts another task with this name, it waits
+    /// for that too.
+    ///
+    /// # Errors
+    /// [`InDoubt::TimeUp`](crate::InDoubt::TimeUp) if the task has not ended `within` this time, and otherwise as for [`call`](Self::call).
+    /// The task goes on in any case, and it is always safe to wait again. A node of 0.1.4 does not know the request.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use haulout::actor::{Actor, ActorRef};
+    /// async fn has_payment_ended<Order: Actor>(order: &ActorRef<Order>) -> bool {
+    ///     order.wait_for_task("payment", Duration::from_secs(20)).await.is_ok()
+    /// }
+    /// ```
+    #[doc(alias = "join", alias = "await_result")]
+    pub fn wait_for_task(
+        &self,
+        name: &str,
+        within: Duration,
+    ) -> impl Future<Output = Result<(), CallError>> + Send + use<A> {
+        let child = self.child.clone();
+        let metadata = self.call_metadata();
+        let name = name.to_owned();
+        async move { child.wait_for_task(&name, &metadata, within).await }
     }
 
     /// Returns the handle without its type, for example for its [id](ChildRef::id) or for a [commit](crate::messages::Commit::send).
@@ -205,7 +251,12 @@ impl ChildContext {
 
 impl<A> Clone for ActorRef<A> {
     fn clone(&self) -> Self {
-        ActorRef { child: self.child.clone(), metadata: self.metadata.clone(), actor: PhantomData }
+        ActorRef {
+            child: self.child.clone(),
+            metadata: self.metadata.clone(),
+            is_for_attempt: self.is_for_attempt,
+            actor: PhantomData,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use super::commits::Next;
 use super::kind::KindState;
 use super::requests::are_names_unique;
 use super::run::Run;
-use super::tasks::TaskType;
+use super::tasks::{TaskRequest, TaskType};
 use super::{Actor, ActorOptions};
 use crate::for_actors::{AcceptedKind, StartActor, TaskKind};
 use crate::{BoxError, ChildContext, ChildSpec, JoinScopeError, Kind, ScopeBuilder, Spec, SpecError, StopReason};
@@ -37,15 +37,17 @@ impl ScopeBuilder {
             scope.fail(JoinScopeError::MissingResource { kind: actor.kind.into(), resource: (missing.name)().into() });
         }
         let task_types = task_types(actor, &options).map_err(|error| scope.fail(error)).unwrap_or_default();
-        if let Some(kind) = Kind::new(actor.kind).ok().filter(|_| !task_types.is_empty()) {
-            let types = task_types.iter().map(|it| (it.name, it.options.grace_period)).collect();
-            scope = scope.task_kind(TaskKind { kind, types, spec });
+        let kind = Arc::new(KindState::new(actor, task_types));
+        if let Ok(name) = Kind::new(actor.kind) {
+            let types =
+                kind.task_types.iter().map(|task_type| (task_type.name, task_type.options.grace_period)).collect();
+            scope = scope.task_kind(TaskKind { kind: name, types, spec, timetable: kind.timetable.clone() });
         }
         let specs = Specs::new(actor, &options).map_err(|error| scope.fail(error.into())).ok().flatten();
         if let Some(specs) = &specs {
             scope = scope.actor_spec(specs.with_options.clone());
         }
-        let (options, kind) = (Arc::new(options), Arc::new(KindState::new(actor, task_types)));
+        let options = Arc::new(options);
         let scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, options.clone(), kind.clone(), specs.clone()));
         let scope = scope.check_states(actor.kind, actor.check_saved);
         let scope = match spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
@@ -68,7 +70,7 @@ fn task_types(actor: &ActorType, options: &ActorOptions) -> Result<Vec<Arc<TaskT
     let options_of = |id| options.tasks.iter().rfind(|it| it.0 == id).map(|it| it.2).unwrap_or_default();
     Ok(actor
         .tasks()
-        .map(|(name, id, begin)| Arc::new(TaskType::new((actor.kind, name), options_of(id), begin)))
+        .map(|(name, id, begin)| Arc::new(TaskType::new(actor.kind, name, options_of(id), begin)))
         .collect())
 }
 
@@ -113,7 +115,9 @@ async fn run(
         match run.commits.next(&mut inbox).await? {
             Next::Request(None) => break,
             Next::Request(Some(mut received)) => {
-                if received.read::<StartActor>().is_none() {
+                if let Some(request) = TaskRequest::read(&mut received) {
+                    run.handle_task_request(request);
+                } else if received.read::<StartActor>().is_none() {
                     Box::pin(run.route(received)).await?;
                 }
             }

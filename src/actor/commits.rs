@@ -13,7 +13,7 @@ use super::effects::Effects;
 use super::state::{Snapshot, Write};
 use super::streams::Subscribers;
 use super::tables::Tables;
-use super::tasks::{Finished, TaskTable};
+use super::tasks::{Finished, TaskRequest, TaskTable};
 use crate::messages::Commit;
 use crate::{BoxError, ChildContext, Inbox, Received, SaveError};
 
@@ -43,7 +43,7 @@ pub(super) struct Commits {
     rewind: Option<Snapshot>,
     subscribers: Subscribers,
     tables: Arc<Tables>,
-    /// `None` if the actor has no types of task. It is here because its rows are committed while a handler awaits (K9).
+    /// `None` unless the actor has types of task, or was asked about tasks. It is here because its rows are committed while a handler awaits (K9).
     pub(super) tasks: Option<Box<TaskTable>>,
     /// Whether the last handler was that of a task's outcome, so that a request goes next.
     is_requests_turn: bool,
@@ -57,12 +57,7 @@ pub(super) enum Next {
 }
 
 impl Commits {
-    pub(super) fn new(
-        ctx: ChildContext,
-        actor: &'static ActorType,
-        tables: Arc<Tables>,
-        tasks: Option<Box<TaskTable>>,
-    ) -> Self {
+    pub(super) fn new(ctx: ChildContext, actor: &'static ActorType, tables: Arc<Tables>) -> Self {
         let subscribers = Subscribers::new(ctx.clone());
         Commits {
             ctx,
@@ -72,7 +67,7 @@ impl Commits {
             rewind: None,
             subscribers,
             tables,
-            tasks,
+            tasks: None,
             is_requests_turn: false,
         }
     }
@@ -175,8 +170,15 @@ impl Commits {
 
     /// Drops the work of all tasks, and adds what the next run has to know of them.
     pub(super) fn stop_tasks(&mut self) {
-        for effects in self.tasks.take().into_iter().flat_map(|tasks| tasks.stop()) {
-            self.push_checked(Write::Keep, effects, 1);
+        if let Some(tasks) = self.tasks.take() {
+            self.push_of_tasks(tasks.stop());
+        }
+    }
+
+    pub(super) fn handle_task_request(&mut self, request: TaskRequest) {
+        if let Some(tasks) = &mut self.tasks {
+            let to_commit = tasks.handle(request);
+            self.push_of_tasks(to_commit);
         }
     }
 
@@ -212,15 +214,24 @@ impl Commits {
     }
 
     /// No handler that changes tasks is unchecked, so their rows may go ahead of those that are.
-    fn take_notes(&mut self, cx: &mut Context<'_>) {
-        for _ in 0..NOTES_MAX {
-            let Some(Poll::Ready(effects)) = self.tasks.as_mut().map(|it| it.poll_note(cx, &mut self.subscribers))
-            else {
-                return;
-            };
-            effects.into_iter().for_each(|effects| self.push_checked(Write::Keep, effects, 1));
+    fn push_of_tasks(&mut self, to_commit: Vec<Effects>) {
+        for effects in to_commit {
+            self.push_checked(Write::Keep, effects, 1);
         }
-        cx.waker().wake_by_ref();
+    }
+
+    fn take_notes(&mut self, cx: &mut Context<'_>) {
+        for taken in 1..=NOTES_MAX {
+            let Some(tasks) = &mut self.tasks else { return };
+            let Poll::Ready(to_commit) = tasks.poll_note(cx, &mut self.subscribers) else { break };
+            self.push_of_tasks(to_commit);
+            if taken == NOTES_MAX {
+                cx.waker().wake_by_ref();
+            }
+        }
+        if let Some(tasks) = &mut self.tasks {
+            tasks.begin_attempts(cx);
+        }
     }
 
     fn poll_during<F: Future>(

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use super::run_context::RunContext;
 use super::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
 use crate::for_actors::request_keys::KeyDeletion;
-use crate::for_actors::task_rows;
+use crate::for_actors::{from_system_time, task_rows};
 use crate::messages::{Delivery, Message};
 use crate::{BoxError, ChildContext, ChildSpec, Request};
 
@@ -103,7 +103,20 @@ impl<A: Actor> ActorContext<A> {
     where
         A::Requests: Lists<A, Background<T>, I>,
     {
-        self.run.start_task(name, T::NAME, task_rows::encode(&task));
+        self.run.start_task(name, 0, T::NAME, task_rows::encode(&task));
+    }
+
+    /// Like [`start_task`](Self::start_task), but the first attempt does not begin before `time` by the store's clock. A time that has
+    /// passed means now.
+    ///
+    /// Until then the task costs no memory, because the actor can become idle. It is started again on time.
+    /// [`manual::tasks`](crate::manual::tasks) has an example.
+    #[doc(alias = "schedule", alias = "delay", alias = "enqueue_at")]
+    pub fn start_task_at<T: Task<A>, I>(&self, name: &str, time: SystemTime, task: T)
+    where
+        A::Requests: Lists<A, Background<T>, I>,
+    {
+        self.run.start_task(name, from_system_time(time), T::NAME, task_rows::encode(&task));
     }
 
     /// Cancels the task with this name, if there is one. Its work is dropped where it waits as soon as this handler is committed, and no

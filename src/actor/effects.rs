@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::streams::Subscribers;
 use super::tasks::NewTask;
 use crate::for_actors::rows::{COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, RowChanges};
+use crate::for_actors::task_rows::{Part, Row, RowKey};
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
 const TOO_MANY_TASKS: &str =
@@ -21,12 +22,15 @@ pub(super) struct Effects {
     messages: Vec<Message>,
     /// `None` cancels an alarm.
     alarms: BTreeMap<String, Option<Message>>,
+    /// `None` removes a row.
+    task_rows: BTreeMap<RowKey, Option<Row>>,
     count: usize,
     bytes: usize,
     /// H2: why the handler fails, whatever it returns.
     pub(super) error: Option<String>,
-    /// The tasks that it starts, or ends with `None`. They become rows before the effects are committed.
-    pub(super) tasks: BTreeMap<Arc<str>, Option<NewTask>>,
+    /// The tasks that it starts, or ends with `None`, each with the number of its change. They become rows before they are committed.
+    tasks: BTreeMap<Arc<str>, (usize, Option<NewTask>)>,
+    task_changes: usize,
     /// The size of the inputs of those that it starts.
     task_bytes: usize,
     /// The changes to tables and the recorded calls, for each handler that has any, and the sum of their sizes.
@@ -52,10 +56,40 @@ impl Effects {
     /// Starts or ends a task. One beyond the limits of a commit is dropped at once, so that a handler can't fill the memory with them.
     pub(super) fn set_task(&mut self, name: &str, task: Option<NewTask>) {
         let size = |task: &Option<NewTask>| task.as_ref().map_or(0, |task| task.input.len());
-        let task_bytes = self.task_bytes + size(&task) - self.tasks.get(name).map_or(0, size);
+        let task_bytes = self.task_bytes + size(&task) - self.tasks.get(name).map_or(0, |(_, old)| size(old));
         if fits(self.count + self.tasks.len() + 1, self.bytes + task_bytes) {
             self.task_bytes = task_bytes;
-            self.tasks.insert(name.into(), task);
+            self.task_changes += 1;
+            self.tasks.insert(name.into(), (self.task_changes, task));
+        } else {
+            self.error.get_or_insert_with(|| TOO_MANY_TASKS.into());
+        }
+    }
+
+    pub(super) fn changes_tasks(&self) -> bool {
+        !self.tasks.is_empty()
+    }
+
+    /// Takes the tasks that it starts or ends, in the order in which the handler has done that.
+    pub(super) fn take_tasks(&mut self) -> Vec<(Arc<str>, Option<NewTask>)> {
+        let mut tasks = Vec::from_iter(std::mem::take(&mut self.tasks));
+        tasks.sort_by_key(|(_, (number, _))| *number);
+        tasks.into_iter().map(|(name, (_, task))| (name, task)).collect()
+    }
+
+    pub(super) fn put_task_row(&mut self, row: Row) {
+        self.change_task_row(row.key.clone(), Some(row));
+    }
+
+    pub(super) fn remove_task_row(&mut self, task: &Arc<str>, part: Part) {
+        self.change_task_row(RowKey { task: task.clone(), part }, None);
+    }
+
+    fn change_task_row(&mut self, key: RowKey, row: Option<Row>) {
+        self.count += 1;
+        self.bytes += row.as_ref().map_or(0, Row::size);
+        if fits(self.count, self.bytes) {
+            self.task_rows.insert(key, row);
         } else {
             self.error.get_or_insert_with(|| TOO_MANY_TASKS.into());
         }
@@ -79,8 +113,9 @@ impl Effects {
         self.count > 0 || self.deletes || !self.done.is_empty() || !self.rows.is_empty()
     }
 
-    pub(super) fn set_any_alarm(&self) -> bool {
-        self.alarms.values().any(Option::is_some)
+    /// Whether they store an alarm or a task. Those need a saved state, with whose delete they go.
+    pub(super) fn need_state(&self) -> bool {
+        self.alarms.values().any(Option::is_some) || self.task_rows.values().any(Option::is_some)
     }
 
     /// Whether they cancel or replace an alarm.
@@ -112,6 +147,7 @@ impl Effects {
     pub(super) fn append(&mut self, later: Effects) {
         self.messages.extend(later.messages);
         self.alarms.extend(later.alarms);
+        self.task_rows.extend(later.task_rows);
         self.done.extend(later.done);
         self.rows.extend(later.rows);
         self.row_size = (self.row_size.0 + later.row_size.0, self.row_size.1 + later.row_size.1);
@@ -119,7 +155,7 @@ impl Effects {
         (self.count, self.bytes, self.deletes) = (self.count + later.count, self.bytes + later.bytes, later.deletes);
     }
 
-    /// Moves the messages, alarms and acknowledgements into a commit, and copies the rows.
+    /// Moves the messages, alarms, tasks and acknowledgements into a commit, and copies the rows.
     pub(super) fn add_to(&mut self, commit: Commit) -> Commit {
         let commit = match &self.rows[..] {
             [] => commit,
@@ -131,7 +167,10 @@ impl Effects {
             }
         };
         let commit = self.done.drain(..).fold(commit, Commit::done);
-        let commit = self.messages.drain(..).fold(commit, Commit::push);
+        let mut commit = self.messages.drain(..).fold(commit, Commit::push);
+        for (key, row) in std::mem::take(&mut self.task_rows) {
+            commit = commit.with_task_row(&key, row);
+        }
         std::mem::take(&mut self.alarms).into_iter().fold(commit, |commit, (name, alarm)| match alarm {
             Some(alarm) => commit.push(alarm),
             None => commit.cancel_alarm(&name),

@@ -5,26 +5,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
 use tracing::warn;
 
 use super::actor_type::ActorType;
-use super::tasks::TaskType;
+use super::tasks::{Listings, TaskType};
 use crate::ChildId;
+use crate::for_actors::Timetable;
 
 /// The most fields that are reported for a kind, and the most characters of each. They may be the keys of a map.
 const FIELDS_MAX: usize = 64;
 const NAME_CHARS_MAX: usize = 64;
-/// It leaves the other connections to loads and commits.
-const LISTINGS_MAX: usize = 2;
 
 /// See the module.
 pub(super) struct KindState {
     pub(super) actor: &'static ActorType,
     pub(super) name: Arc<str>,
     pub(super) task_types: Vec<Arc<TaskType>>,
-    /// Limits the runs that read their stored tasks, each with a statement of its own.
-    pub(super) listings: Semaphore,
+    pub(super) listings: Listings,
+    pub(super) timetable: Arc<Timetable>,
     dropped_fields: Mutex<BTreeSet<String>>,
     has_had_unreadable: AtomicBool,
     has_had_unknown_task: AtomicBool,
@@ -38,7 +36,8 @@ impl KindState {
             actor,
             name: actor.kind.into(),
             task_types,
-            listings: Semaphore::new(LISTINGS_MAX),
+            listings: Listings::new(),
+            timetable: Arc::default(),
             dropped_fields: Mutex::default(),
             has_had_unreadable: AtomicBool::new(false),
             has_had_unknown_task: AtomicBool::new(false),

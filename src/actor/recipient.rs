@@ -61,7 +61,9 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
             return Err(Undelivered::Refused("an actor can't call itself: send it a message instead".into()).into());
         }
         self.ctx.earlier_commits().await;
-        let call = self.to.clone().with_metadata(self.ctx.run.attached().clone()).call(request);
+        let run = &self.ctx.run;
+        let to = self.to.clone().with_metadata(run.attached().clone());
+        let call = to.for_attempt(run.is_for_attempt()).call(request);
         if let Some(time) = self.within { call.within(time).await } else { call.await }
     }
 }

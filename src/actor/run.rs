@@ -18,13 +18,15 @@ use super::run_context::RunContext;
 use super::state::{State, Write};
 use super::streams::AnySubscriber;
 use super::tables::{Draft, Tables};
-use super::tasks::{Finished, TaskTable, remove_rows};
+use super::tasks::{Finished, TaskRequest, TaskTable};
+use crate::for_actors::task_rows::Part;
 use crate::for_actors::{Conditions, NO_SUCH_ACTOR};
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received};
 
 pub(super) struct Run {
     actor: &'static ActorType,
+    kind: Arc<KindState>,
     state: State,
     ctx: Box<dyn AnyContext>,
     monitor: HandlerMonitor,
@@ -42,15 +44,34 @@ impl Run {
         options: Arc<ActorOptions>,
         kind: Arc<KindState>,
     ) -> Result<Self, BoxError> {
-        let (actor, grace) = (kind.actor, kind.grace_period().inspect(|period| child.announce_grace(*period)));
+        let actor = kind.actor;
+        if let Some(period) = kind.grace_period() {
+            child.announce_grace(period);
+        }
         let state = State::load(child, kind.clone()).await?;
         let monitor = HandlerMonitor::new(child, actor.kind).timeout(options.handler_timeout);
         let tables = Arc::new(Tables::new(child.clone(), kind.clone(), state.is_stored()));
-        let ctx = RunContext::new(child.clone(), actor.kind, options.clone(), tables.clone());
-        let tasks =
-            grace.map(|_| Box::new(TaskTable::new((child, (*ctx.key).into()), options, kind, state.is_stored())));
-        let commits = Commits::new(child.clone(), actor, tables, tasks);
-        Ok(Run { actor, state, ctx: (actor.context)(ctx), monitor, lookups: None, commits })
+        let ctx = (actor.context)(RunContext::new(child.clone(), actor.kind, options, tables.clone()));
+        let commits = Commits::new(child.clone(), actor, tables);
+        let mut run = Run { actor, kind, state, ctx, monitor, lookups: None, commits };
+        if !run.kind.task_types.is_empty() {
+            run.open_task_table();
+        }
+        Ok(run)
+    }
+
+    fn open_task_table(&mut self) {
+        let RunContext { child, key, options, .. } = self.ctx.run();
+        let table = TaskTable::new(child, (**key).into(), options.clone(), self.kind.clone(), self.state.is_stored());
+        self.commits.tasks = Some(Box::new(table));
+    }
+
+    /// Answers a request about tasks. An actor without types of task may still have some from another version of the service.
+    pub(super) fn handle_task_request(&mut self, request: TaskRequest) {
+        if self.commits.tasks.is_none() {
+            self.open_task_table();
+        }
+        self.commits.handle_task_request(request);
     }
 
     /// Passes a request to its handler. An unknown one is dropped, which its caller or the operator learns. An error ends the run.
@@ -172,7 +193,7 @@ impl Run {
         let Some(route) = self.actor.route(job.task_type.name) else { return Ok(()) };
         let ctx = self.ctx.run();
         // The handler may start another task with that name.
-        ctx.effects().tasks.insert(job.name.clone(), None);
+        ctx.effects().set_task(&job.name, None);
         ctx.finished = Some(job);
         self.prepare()?;
         let result = self.handle(route, Box::new(outcome), None).await?;
@@ -238,7 +259,7 @@ impl Run {
 
     /// A handler that changes tasks or rows, or that deletes, is checked at once with all before it, because those can't be undone (H8).
     fn keep(&mut self, route: &Route, effects: &mut Effects, mut draft: Option<Box<Draft>>) -> Result<(), String> {
-        let changes_tasks = !effects.tasks.is_empty() || effects.deletes && self.commits.tasks.is_some();
+        let changes_tasks = effects.changes_tasks() || effects.deletes && self.commits.tasks.is_some();
         let is_final = changes_tasks || effects.deletes || draft.is_some();
         if is_final {
             self.commits.check_states();
@@ -248,7 +269,11 @@ impl Run {
         }
         let changes = self.commits.tasks.as_mut().filter(|_| changes_tasks).map(|tasks| tasks.prepare(effects));
         // Only an actor without a table has any left. Another version of it may have started them.
-        std::mem::take(&mut effects.tasks).keys().for_each(|name| remove_rows(effects, name));
+        for (name, _) in effects.take_tasks() {
+            for part in Part::ALL {
+                effects.remove_task_row(&name, part);
+            }
+        }
         if let Some(draft) = &mut draft {
             effects.error = effects.error.take().or(draft.error.take());
             // W6: rows need a state, because they go with its delete.

@@ -54,7 +54,13 @@ impl RunContext {
 
     pub(super) fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
         let of_task = self.finished.iter().flat_map(|job| job.metadata.iter());
-        self.received.iter().flat_map(Received::metadata).chain(of_task)
+        let of_request = self.received.iter().flat_map(Received::metadata);
+        of_request.filter(|(name, _)| *name != trace::ATTEMPT_MARK).chain(of_task)
+    }
+
+    /// Whether a running attempt has made the call that is being handled.
+    pub(super) fn is_for_attempt(&self) -> bool {
+        self.received.as_ref().is_some_and(trace::is_from_attempt)
     }
 
     pub(super) fn attached(&self) -> MutexGuard<'_, Metadata> {
@@ -95,14 +101,20 @@ impl RunContext {
     }
 
     fn change_alarm(&self, name: &str, alarm: Result<Option<Message>, MessageError>) {
-        if task_rows::Part::reserves(name) {
-            self.fail(format!("the name {name:?} is reserved for tasks: give the alarm a name that does not begin with \"haulout:task\""));
-        } else {
-            self.effects().set_alarm(name, alarm);
+        match task_rows::check_alarm_name(name) {
+            Ok(()) => self.effects().set_alarm(name, alarm),
+            Err(why) => self.fail(why),
         }
     }
 
-    pub(super) fn start_task(&self, name: &str, task_type: &'static str, input: Result<Bytes, String>) {
+    /// `not_before` is a time of the store's clock, or 0.
+    pub(super) fn start_task(
+        &self,
+        name: &str,
+        not_before: u64,
+        task_type: &'static str,
+        input: Result<Bytes, String>,
+    ) {
         let input = input.and_then(checked_depth);
         match input {
             _ if !(1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) => self.fail(format!(
@@ -112,7 +124,8 @@ impl RunContext {
             )),
             Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
             Ok(input) => {
-                let new = NewTask { task_type, input, metadata: self.attached().clone() };
+                let metadata = self.attached().clone();
+                let new = NewTask { task_type, input, metadata, not_before, is_awaited: self.is_for_attempt() };
                 self.effects().set_task(name, Some(new));
             }
         }

@@ -118,7 +118,7 @@ impl State {
             return self.delete();
         }
         let encoded = self.encode()?;
-        let needs_row = effects.set_any_alarm() && !self.last.is_stored;
+        let needs_row = effects.need_state() && !self.last.is_stored;
         if encoded == self.last.encoded && !needs_row && !effects.forces_save {
             return Ok(());
         }

@@ -1,10 +1,16 @@
 //! Tasks: slow work that runs beside an actor's handlers, and whose result changes its state exactly once.
 //!
-//! `table` has the tasks of a run, and is the only place that commits their rows. Each has a `job`, which a `worker` carries out.
+//! `table` has the tasks of a run, and is the only place that commits their rows. Each has a `job`, which waits in a `queue` of the run's
+//! `schedule` until its time and the `limits` give it a turn. A `worker` then carries out one attempt.
 
 mod context;
 mod job;
+mod limits;
+mod listing;
 mod options;
+mod queue;
+mod retry;
+mod schedule;
 mod table;
 mod worker;
 
@@ -18,8 +24,10 @@ use super::{Actor, ActorContext};
 use crate::BoxError;
 pub use context::TaskContext;
 pub(super) use job::{Begin, Job, Outcome, TaskType, begin, checked_depth};
+pub(super) use listing::Listings;
 pub use options::TaskOptions;
-pub(super) use table::{Finished, NewTask, TaskTable, remove_rows};
+pub use retry::Retry;
+pub(super) use table::{Finished, NewTask, TaskRequest, TaskTable};
 
 /// Slow work of the actor `A`, such as a call to a payment service or a language model. The value is its input.
 ///
@@ -83,7 +91,7 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// The name of this type in the store: 1 to 255 bytes, the same in every version of the service, and not that of a request of `A`.
     const NAME: &'static str;
 
-    /// What it returns. Make it a `Result` for an answer that a retry would not change, such as a declined card.
+    /// What it returns. Make it a `Result` for an answer that is no failure of the task, such as a declined card.
     type Output: Serialize + DeserializeOwned + Send + 'static;
 
     /// Makes one attempt. It has no access to the actor's state.
@@ -91,7 +99,8 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// The future is dropped where it waits if the task is cancelled or replaced, if it times out, or if the actor has to stop.
     ///
     /// # Errors
-    /// An error or a panic fails the attempt. After the [last one](TaskOptions::attempts_max), [`Finish`] gets the error.
+    /// An error or a panic fails the attempt. After the [last one](TaskOptions::attempts_max), [`Finish`] gets the error. With a
+    /// [`Retry`], the attempt chooses when the next one begins, or that none does.
     fn run(self, task: &TaskContext<A>) -> impl Future<Output = Result<Self::Output, BoxError>> + Send;
 }
 
@@ -118,6 +127,9 @@ pub trait Finish<T: Task<Self>>: Actor {
 #[non_exhaustive]
 pub enum TaskError {
     /// The last attempt has returned this error. The text includes its sources, and has at most 2 KiB.
+    ///
+    /// It is also the error of a task that [an operator](Self::is_cancelled) or [its crashes](Self::is_crashed) have ended. Those have no
+    /// variants of their own, because haulout 0.1.4 could not load a state that holds one.
     #[error("{0}")]
     Failed(String),
     /// The last attempt has panicked with this message.
@@ -130,4 +142,28 @@ pub enum TaskError {
     /// its key.
     #[error("the task has succeeded, but its output {0}")]
     Output(String),
+}
+
+/// The texts are stored, and so must not change.
+const CANCELLED: &str = "an operator has cancelled the task";
+const CRASHED: &str = "the task was given up, because its process has crashed too often while it ran";
+
+impl TaskError {
+    /// Whether an operator has [cancelled](crate::Supervisor::cancel_tasks) the task.
+    pub fn is_cancelled(&self) -> bool {
+        matches!(self, TaskError::Failed(text) if text == CANCELLED)
+    }
+
+    /// Whether the task has reached [`crashes_max`](TaskOptions::crashes_max).
+    pub fn is_crashed(&self) -> bool {
+        matches!(self, TaskError::Failed(text) if text == CRASHED)
+    }
+
+    fn cancelled() -> Self {
+        TaskError::Failed(CANCELLED.into())
+    }
+
+    fn crashed() -> Self {
+        TaskError::Failed(CRASHED.into())
+    }
 }

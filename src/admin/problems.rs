@@ -8,7 +8,7 @@ use super::status::RefusedHost;
 use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict};
 use crate::proto::base::sort::sort_by;
 use crate::proto::store::outside::UNMOVED_TOO_LONG;
-use crate::spec::ChildId;
+use crate::spec::{ChildId, is_actor_of};
 use crate::status::ChildState;
 
 /// How many children, members or hosts with one kind of problem are named.
@@ -57,7 +57,7 @@ pub enum ProblemKind {
     /// A handler has run for 30 s or longer.
     // serde wants `Unknown` last, and its number is released.
     Handler = 8,
-    /// A task of an actor has failed and is not done yet. A task that is only slow is no problem.
+    /// A task of an actor has failed or keeps being cut off by crashes, and is not done yet, or no node knows its type. A task that is only slow is no problem.
     Task = 9,
     /// The database has lost commits within the last hour, in a failover or a restore.
     LostCommits = 10,
@@ -96,9 +96,11 @@ impl ScopeStatus {
         problems.extend(self.lost_commits_problem());
         problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
         problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
-        problems.extend(
-            [self.state_problems(), self.handler_problems(), self.task_problems(), self.inbox_problems()].concat(),
-        );
+        problems.extend(self.state_problems());
+        problems.extend(self.handler_problems());
+        problems.extend(self.task_problems());
+        problems.extend(self.unknown_task_problems());
+        problems.extend(self.inbox_problems());
         let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
         problems
             .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
@@ -257,10 +259,10 @@ impl ScopeStatus {
         summarised(named.into_iter().map(problem), count, ["handler", "handlers"], "hung: see haulout handlers")
     }
 
-    /// It names one task of each type.
+    /// It names one task of each type: the one that crashes have cut off most often, or else the oldest.
     fn task_problems(&self) -> Vec<Problem> {
         let mut named = Vec::from_iter(self.observations().flat_map(|it| &it.failing_tasks));
-        sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then(b.age.cmp(&a.age)));
+        sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then((b.crashes, b.age).cmp(&(a.crashes, a.age))));
         named.dedup_by_key(|task| &task.task_type);
         let problem = |task: &TaskInfo| {
             let text = format!("{} has a failing task: {task}", task.child);
@@ -268,6 +270,36 @@ impl ScopeStatus {
         };
         let count = self.observations().map(|it| it.failing_task_count).fold(0, usize::saturating_add);
         summarised(named.into_iter().map(problem), count, ["task", "tasks"], "failing: see haulout tasks --failing")
+    }
+
+    /// It names one task of each type that no member knows. A member that has not said which it knows may know any.
+    fn unknown_task_problems(&self) -> Vec<Problem> {
+        let lists = Vec::from_iter(self.observations().filter_map(|seen| seen.task_types.as_ref()));
+        if lists.len() < self.members.len() {
+            return Vec::new();
+        }
+        let is_known = |task: &TaskInfo| {
+            let mut known = lists.iter().copied().flatten();
+            known.any(|(kind, name)| *name == task.task_type && is_actor_of(kind, &task.child))
+        };
+        let reported = self.observations().flat_map(|seen| &seen.unknown_tasks);
+        let mut named = Vec::from_iter(reported.filter(|task| !is_known(task)));
+        sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then(b.age.cmp(&a.age)));
+        named.dedup_by_key(|task| &task.task_type);
+        let problem = |TaskInfo { child, name, task_type, .. }: &TaskInfo| {
+            let text = format!(
+                "no node knows the type of task {task_type}, so \"{name}\" of {child} and all others of that type wait: deploy a \
+                 version that has it, or cancel them; see haulout tasks --type {task_type}"
+            );
+            Problem { child: Some(child.clone()), ..Problem::new(ProblemKind::Task, text) }
+        };
+        let count = named.len();
+        summarised(
+            named.into_iter().map(problem),
+            count,
+            ["type of task", "types of task"],
+            "unknown: see haulout tasks",
+        )
     }
 
     fn inbox_problems(&self) -> Vec<Problem> {

@@ -113,6 +113,12 @@ pub(crate) struct Observations {
     pub(crate) failing_tasks: Vec<TaskInfo>,
     #[serde(default)]
     pub(crate) failing_task_count: usize,
+    /// A stored task of each of a few types that it does not know, and the kind and the name of each type that it knows. 0.1.4 sends
+    /// neither.
+    #[serde(default)]
+    pub(crate) unknown_tasks: Vec<TaskInfo>,
+    #[serde(default)]
+    pub(crate) task_types: Option<Vec<(Kind, Arc<str>)>>,
     /// 0.1.4 sends none.
     #[serde(default)]
     pub(crate) lost_commits: Option<LostCommits>,

@@ -623,6 +623,12 @@ impl Node {
         Some(self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?.value.spec.clone())
     }
 
+    /// Whether it is up to this node to start a child that every node knows of: it has no record, and no other member would own it.
+    pub fn would_start(&self, scope: ScopeId, child: &ChildSpec) -> bool {
+        let key = ChildKey::new(child.id().clone());
+        self.settled_scope(scope).is_some_and(|scope| scope.would_start(&key, child.spec()))
+    }
+
     /// Returns one page of the children that a plan would move, or why the plan is invalid.
     pub fn plan(
         &self,

@@ -32,13 +32,13 @@ use super::stats::nanos;
 use super::store::StoreSetup;
 use super::wire::ScopeMessage;
 use super::{
-    ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
+    ChildEvent, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
 };
 use crate::admin::Explanation;
 use crate::logging::line;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::sort::sort_by;
-use crate::spec::ChildId;
+use crate::spec::{ChildId, Spec};
 use crate::status::{Event, NotRunning, StoreStatus};
 
 /// Borrows the fields of a [`Writer`] from a scope or a larger view, for the views that have them.
@@ -134,6 +134,14 @@ impl Scope {
 
     pub(crate) fn listing(&self) -> Listing<'_> {
         Listing(self.placement.owners(&self.table, &self.roster))
+    }
+
+    /// Whether a child has no record, and no other member would own it.
+    pub(crate) fn would_start(&self, key: &ChildKey, spec: &Spec) -> bool {
+        let me = self.table.me();
+        // No member has declined a version that does not exist.
+        let owner = || self.placement.owners(&self.table, &self.roster).find(key, spec, Dot { writer: me, n: 0 });
+        self.table.live(key).is_none() && owner().is_none_or(|owner| owner == me)
     }
 
     pub(crate) fn syncer(&mut self) -> Syncer<'_> {

@@ -24,7 +24,7 @@ use smallvec::SmallVec;
 use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
-use messages::{Commit, Committed, Edit, Listed, MessageId, Polled, Scan};
+use messages::{Commit, Committed, Edit, Listed, MessageQuery, Polled, Scan};
 use outside::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
 use request_keys::{KeyRow, RequestKey};
 use rows::{Found, ListedRow, RowPosition, RowRead, Swept};
@@ -162,13 +162,8 @@ pub enum Operation {
         /// Which children.
         scan: Scan,
     },
-    /// Reads a page of messages by due time and id, for an operator.
-    ListMessages {
-        /// Their receiver, or `None` for all.
-        to: Option<ChildKey>,
-        /// The due time and the id after which the page begins.
-        after: Option<(u64, MessageId)>,
-    },
+    /// Reads pages of messages, for an operator or for tasks.
+    ListMessages(MessageQuery),
     /// Changes messages, for an operator. No id appears twice.
     EditMessages(Edit),
     /// Reads a page of the ids that have a saved state, in the order of their bytes.

@@ -10,6 +10,7 @@ use crate::admin::{
     ScopeStatus,
 };
 use crate::error::{AdminError, SpecError};
+use crate::runtime::rpc::actor_requests::TaskChange;
 use crate::spec::{ChildId, ChildSpec, Kind};
 
 macro_rules! admin_methods {
@@ -209,6 +210,55 @@ macro_rules! admin_methods {
             {
                 let id = id.try_into().map_err(SpecError::from)?;
                 self.admin().restart(id).await
+            }
+
+            /// Ends the wait of an actor's [task](crate::actor::Task) with this name, for a retry or for its start time. With `None` it ends
+            /// the waits of all that are to be retried, and leaves start times alone. Returns how many were waiting.
+            ///
+            /// It starts the actor, and returns when the change is committed. Limits still apply, and the count of failures stays.
+            ///
+            /// # Errors
+            /// [`AdminError::Refused`] if no member has the actor's kind, its node is older than 0.1.5, or it does not answer in 4 s. The
+            /// text says whether tasks may have been changed. [`AdminError::Unanswered`].
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// println!("{} deliveries are tried again", scope.retry_tasks("endpoint/7", None).await?);
+            /// # Ok(()) }
+            /// ```
+            pub async fn retry_tasks<I>(&self, id: I, name: Option<&str>) -> Result<usize, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().change_tasks(id, name, TaskChange::Retry).await
+            }
+
+            /// Cancels an actor's [task](crate::actor::Task) with this name, or all its tasks with `None`. Returns how many it has
+            /// cancelled, when that is committed.
+            ///
+            /// A running attempt is dropped, and `finish` gets an error that [says so](crate::actor::TaskError::is_cancelled). A task
+            /// whose type the node does not know, or whose `finish` has failed, is removed without a handler. Any other task that has its
+            /// result is left to finish.
+            ///
+            /// # Errors
+            /// As for [`retry_tasks`](Self::retry_tasks).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// assert_eq!(scope.cancel_tasks("order/42", Some("payment")).await?, 1);
+            /// # Ok(()) }
+            /// ```
+            pub async fn cancel_tasks<I>(&self, id: I, name: Option<&str>) -> Result<usize, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().change_tasks(id, name, TaskChange::Cancel).await
             }
 
             /// Begins to move the children of all scopes off a node, which stays a member and still serves calls and commands. It gets no

@@ -7,3 +7,4 @@ pub(crate) mod or_update;
 pub(crate) mod outside;
 pub(crate) mod scope_builder;
 pub(crate) mod supervisor;
+mod task_scan;

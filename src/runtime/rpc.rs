@@ -4,6 +4,7 @@
 //! a connection pass through the protocol loop. Everything else runs on the children's tokio runtime, so callers and children are woken on
 //! the same threads.
 
+pub(crate) mod actor_requests;
 mod call_each;
 mod child_ref;
 mod client_requests;

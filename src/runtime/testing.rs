@@ -58,6 +58,7 @@ mod executor;
 mod host;
 mod node;
 mod report;
+mod skips;
 mod test;
 mod test_store;
 mod unhandled;

@@ -11,7 +11,7 @@ use super::checked_depth;
 use super::job::{Job, Note, UNREADABLE_CHECKPOINT};
 use crate::actor::{Actor, ActorRef, HandleStream};
 use crate::for_actors::Metadata;
-use crate::for_actors::task_rows::{self, Row, Value};
+use crate::for_actors::task_rows;
 use crate::{BoxError, ChildContext, Request};
 
 /// The context of one attempt at a [`Task`](super::Task) of the actor `A`.
@@ -73,8 +73,10 @@ impl<A: Actor> TaskContext<A> {
     }
 
     /// Returns a handle to an actor of this scope, whose calls carry the task's trace context. A task may call its own actor too.
+    ///
+    /// A task that such a call starts may begin during a deploy, because this attempt may be waiting for it.
     pub fn actor<B: Actor>(&self, key: impl Display) -> ActorRef<B> {
-        self.job.owner.child.actor(key).with_metadata(self.attached.clone())
+        self.job.owner.child.actor(key).with_metadata(self.attached.clone()).for_attempt(true)
     }
 
     /// Sends an item to the actor's streams of the request `R` that are [kept open](crate::actor::Subscriber::keep_open), at once and also
@@ -83,11 +85,12 @@ impl<A: Actor> TaskContext<A> {
     where
         A: HandleStream<R>,
     {
-        self.job.send(Note::Publish(self.job.clone(), Box::new(|subscribers| subscribers.publish::<R>(item))));
+        self.job.owner.send(Note::Publish(self.job.clone(), Box::new(|subscribers| subscribers.publish::<R>(item))));
     }
 
     /// Stores a value of up to 64 KiB for later attempts, in place of the last one, and returns when it is committed. It shares a commit of
-    /// the actor, does not wait for a handler, and does not write the state.
+    /// the actor, does not wait for a handler, and does not write the state. With
+    /// [`reset_on_checkpoint`](super::TaskOptions::reset_on_checkpoint), a new value restarts the timeout.
     ///
     /// If the task is cancelled or the commit fails, the attempt is dropped here. If this future is dropped, the value may still be stored.
     ///
@@ -101,8 +104,7 @@ impl<A: Actor> TaskContext<A> {
         let encoded = task_rows::encode(checkpoint).and_then(checked_depth);
         async move {
             let encoded = encoded.map_err(|why| format!("the checkpoint {why}"))?;
-            job.progress().checkpoint = Some(encoded.clone());
-            job.commit(Row::value(&job.name, &job.id, Value::Checkpoint(encoded))).await;
+            job.save_checkpoint(encoded).await;
             Ok(())
         }
     }

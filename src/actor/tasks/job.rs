@@ -1,6 +1,5 @@
 //! One task in one run of its actor: what its worker, its context and the table share.
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,11 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use super::limits::PastStarts;
 use super::{Task, TaskContext, TaskError, TaskOptions};
 use crate::actor::streams::Subscribers;
 use crate::actor::{Actor, ActorOptions};
-use crate::for_actors::task_rows::{self, Head, Row, StoredTask, Value};
-use crate::for_actors::{Metadata, TaskMonitor, depth};
+use crate::for_actors::task_rows::{self, Head, Row, Serial, StoredTasks, Value};
+use crate::for_actors::{Metadata, TaskMonitor, depth, from_system_time, micros};
 use crate::{BoxError, ChildContext};
 
 /// How the error of `load_checkpoint` begins.
@@ -45,18 +45,15 @@ pub(in crate::actor) struct TaskType {
     pub(in crate::actor) kind: &'static str,
     pub(in crate::actor) name: &'static str,
     pub(in crate::actor) options: TaskOptions,
-    pub(super) limit: Option<Semaphore>,
+    pub(super) limit: Option<Arc<Semaphore>>,
+    pub(super) past_starts: PastStarts,
     pub(super) begin: Begin,
 }
 
 impl TaskType {
-    pub(in crate::actor) fn new(
-        (kind, name): (&'static str, &'static str),
-        options: TaskOptions,
-        begin: Begin,
-    ) -> Self {
-        let limit = options.running_max.map(|max| Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
-        TaskType { kind, name, options, limit, begin }
+    pub(in crate::actor) fn new(kind: &'static str, name: &'static str, options: TaskOptions, begin: Begin) -> Self {
+        let limit = options.running_max.map(|max| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS))));
+        TaskType { kind, name, options, limit, past_starts: PastStarts::default(), begin }
     }
 }
 
@@ -70,11 +67,28 @@ pub(super) struct Owner {
     pub(super) notes: mpsc::UnboundedSender<Box<Note>>,
 }
 
+impl Owner {
+    /// Fails only if the run has ended, which aborts its workers.
+    pub(super) fn send(&self, note: Note) {
+        _ = self.notes.send(Box::new(note));
+    }
+
+    /// Returns the time of the store's clock.
+    pub(super) fn now(&self) -> u64 {
+        from_system_time(self.child.now())
+    }
+}
+
 /// What the table is told. It ignores a job that was cancelled or replaced (K2, K9).
 pub(super) enum Note {
-    Listed(BTreeMap<Arc<str>, StoredTask>),
-    /// The sender is used when the row is committed.
-    Commit(Arc<Job>, Row, oneshot::Sender<()>),
+    Listed(StoredTasks),
+    /// A job is committed, or a limit has room, so the queues have to be looked at.
+    Changed,
+    TimerFired,
+    /// The job's worker has ended, and it waits for another attempt.
+    Waits(Arc<Job>),
+    /// The sender is used when the rows are committed.
+    Commit(Arc<Job>, Vec<Row>, oneshot::Sender<()>),
     Publish(Arc<Job>, Box<dyn FnOnce(&mut Subscribers) + Send>),
     /// The job has its outcome. The sender is used if `finish` fails.
     Finished(Arc<Job>, oneshot::Sender<String>),
@@ -86,6 +100,7 @@ pub(in crate::actor) struct Job {
     pub(in crate::actor) task_type: Arc<TaskType>,
     pub(in crate::actor) name: Arc<str>,
     pub(in crate::actor) id: Arc<str>,
+    pub(super) serial: Serial,
     pub(in crate::actor) metadata: Metadata,
     pub(super) input: Bytes,
     pub(super) monitor: TaskMonitor,
@@ -98,6 +113,18 @@ pub(super) struct Progress {
     pub(super) head: Head,
     pub(super) checkpoint: Option<Bytes>,
     pub(super) outcome: Option<Outcome>,
+    /// When it was started, or a little later if the store's clock would put it before an earlier task.
+    pub(super) arrival: u64,
+    /// K1: whether the commit that creates it is done.
+    pub(super) is_committed: bool,
+    /// Whether a running attempt has asked for it, so that it may begin in a grace period.
+    pub(super) is_awaited: bool,
+    /// Whether the attempt has saved a checkpoint that restarts its timeout.
+    pub(super) has_advanced: bool,
+    /// K8: whether it waits for a version that can read it.
+    pub(super) is_unreadable: bool,
+    /// Whether `finish` has failed in this run.
+    pub(super) has_finish_failed: bool,
     /// Whether the head counts a first attempt that has not begun.
     pub(super) is_first_pending: bool,
     /// Whether the current attempt has failed to deserialize the checkpoint.
@@ -121,22 +148,47 @@ impl Job {
         Some(Row::value(&self.name, &self.id, value))
     }
 
-    /// Fails only if the run has ended, which aborts the worker.
-    pub(super) fn send(&self, note: Note) {
-        _ = self.owner.notes.send(Box::new(note));
-    }
-
-    /// Waits until a row is committed. If the job or its run ends first, it waits until it is dropped.
-    pub(super) async fn commit(self: &Arc<Self>, row: Row) {
+    /// Waits until rows are committed. If the job or its run ends first, it waits until it is dropped.
+    pub(super) async fn commit(self: &Arc<Self>, rows: Vec<Row>) {
         let (sender, committed) = oneshot::channel();
-        self.send(Note::Commit(self.clone(), row, sender));
+        self.owner.send(Note::Commit(self.clone(), rows, sender));
         if committed.await.is_err() {
             std::future::pending().await
         }
     }
 
+    pub(super) async fn commit_head(self: &Arc<Self>) {
+        self.commit(vec![self.head_row()]).await;
+    }
+
     /// Returns the time of the store's clock after a delay.
     pub(super) fn time_after(&self, delay: Duration) -> u64 {
-        crate::for_actors::from_system_time(self.owner.child.now() + delay)
+        self.owner.now() + micros(delay)
+    }
+
+    /// Shows operators what the job waits for.
+    pub(super) fn show_wait(&self) {
+        let head = self.progress().head.clone();
+        self.monitor.wait(&head, self.owner.now());
+    }
+}
+
+impl Progress {
+    /// Ends the attempt that the head has open, without a backoff. Returns whether it had one.
+    pub(super) fn close(&mut self) -> bool {
+        if !self.head.is_open {
+            return false;
+        }
+        self.head.attempts -= u32::from(std::mem::take(&mut self.is_first_pending));
+        self.head.is_open = false;
+        self.head.not_before = 0;
+        self.forget_crashes();
+        true
+    }
+
+    pub(super) fn forget_crashes(&mut self) {
+        self.head.crashes = 0;
+        self.head.lone_crashes = 0;
+        self.head.is_alone = false;
     }
 }

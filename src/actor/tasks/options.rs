@@ -22,10 +22,14 @@ pub struct TaskOptions {
     pub(super) timeout: Duration,
     pub(in crate::actor) grace_period: Duration,
     pub(super) running_max: Option<usize>,
+    pub(super) running_max_per_actor: Option<usize>,
+    pub(super) rate_max_per_actor: Option<(usize, Duration)>,
+    pub(super) crashes_max: Option<u32>,
+    pub(super) resets_on_checkpoint: bool,
 }
 
 /// Longer times are cut to this, which no timer overflows with.
-const TIME_MAX: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const TIME_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 impl Default for TaskOptions {
     fn default() -> Self {
@@ -36,6 +40,10 @@ impl Default for TaskOptions {
             timeout: 5 * minute,
             grace_period: 90 * second,
             running_max: None,
+            running_max_per_actor: None,
+            rate_max_per_actor: None,
+            crashes_max: None,
+            resets_on_checkpoint: false,
         }
     }
 }
@@ -53,7 +61,7 @@ impl TaskOptions {
     /// Sets the wait after the first failed attempt, which doubles after each further one, and the longest wait. Default: 1 s and 1 minute.
     /// Jitter lengthens each wait by up to half, but not beyond the longest.
     ///
-    /// The actor stays in memory meanwhile, so wait for hours with an alarm instead.
+    /// Both may be up to a year, because the actor can become idle meanwhile. An attempt can choose another wait with [`Retry`](super::Retry).
     pub fn backoff(self, first: Duration, longest: Duration) -> Self {
         TaskOptions { backoff: (first.min(TIME_MAX), longest.max(first).min(TIME_MAX)), ..self }
     }
@@ -73,10 +81,51 @@ impl TaskOptions {
         TaskOptions { grace_period: period.min(TIME_MAX), ..self }
     }
 
-    /// Sets how many attempts of this type run at once on the node, for all actors of the kind. Default: no limit. 0 counts as 1. The
-    /// others wait in the order of their arrival, which does not count towards their timeout.
+    /// Sets how many attempts of this type run at once on the node, for all actors of the kind. Default: no limit. 0 counts as 1.
+    ///
+    /// Actors take turns, so the backlog of one does not delay the others. The wait does not count towards the timeout.
     #[doc(alias = "concurrency")]
     pub fn running_max(self, attempts: usize) -> Self {
         TaskOptions { running_max: Some(attempts.max(1)), ..self }
+    }
+
+    /// Sets how many attempts of this type each actor runs at once. Default: no limit. 0 counts as 1.
+    ///
+    /// The others begin in the order in which they have become due. It holds for the whole cluster, except while a partition or a pause
+    /// gives an actor two runs. An [exclusive](crate::actor::Actor::EXCLUSIVE) actor never has two.
+    #[doc(alias = "concurrency", alias = "partition")]
+    pub fn running_max_per_actor(self, attempts: usize) -> Self {
+        TaskOptions { running_max_per_actor: Some(attempts.max(1)), ..self }
+    }
+
+    /// Sets how many attempts of this type each actor begins in any `period`, of up to a year. Default: no limit. 0 counts as 1.
+    ///
+    /// Retries count too. All may begin at once, so for an even pace write 1 in 100 ms instead of 10 in a second. The period is kept on the
+    /// actor's node, in 8 bytes for each attempt, and also while the actor is idle. After a move or a crash it begins anew, so a period that
+    /// spans one can have twice as many. Like [`running_max_per_actor`](Self::running_max_per_actor), it holds for each run.
+    #[doc(alias = "rate_limit", alias = "throttle")]
+    pub fn rate_max_per_actor(self, attempts: usize, period: Duration) -> Self {
+        TaskOptions { rate_max_per_actor: Some((attempts.max(1), period.min(TIME_MAX))), ..self }
+    }
+
+    /// Ends a task with an [error](super::TaskError::is_crashed) when this many crashes have cut it off while it was retried alone.
+    /// Default: never. 0 counts as 1.
+    ///
+    /// Tasks that two crashes in a row have cut off are retried in ever smaller groups. Only a crash counts in which no other such task had
+    /// begun within its turn, so a task that ends its process does so at least two times more than this. A crash for any other reason counts
+    /// too, so choose 3 or more.
+    #[doc(alias = "poison")]
+    pub fn crashes_max(self, crashes: u32) -> Self {
+        TaskOptions { crashes_max: Some(crashes.max(1)), ..self }
+    }
+
+    /// Makes each new [checkpoint](super::TaskContext::save_checkpoint) restart the [timeout](Self::timeout) and the counts of failures and
+    /// crashes. Default: it restarts neither.
+    ///
+    /// Use it for hours of work: the timeout then limits the time without progress, and [`attempts_max`](Self::attempts_max) the failures
+    /// at one point. A checkpoint that equals the last one is not new.
+    #[doc(alias = "heartbeat")]
+    pub fn reset_on_checkpoint(self) -> Self {
+        TaskOptions { resets_on_checkpoint: true, ..self }
     }
 }

@@ -1,33 +1,41 @@
 //! The tasks of one run, as its handlers have left them. It turns their changes and the notes of their workers into effects to commit.
+//!
+//! `resuming` takes over the tasks in the store, and `requests` answers callers that wait for a task, and operators.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod requests;
+mod resuming;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
 use super::job::{Job, Note, Outcome, Owner, Progress, TaskType};
-use super::{TaskError, worker};
+use super::schedule::Schedule;
+use super::worker;
 use crate::actor::ActorOptions;
 use crate::actor::effects::Effects;
 use crate::actor::kind::KindState;
 use crate::actor::streams::Subscribers;
-use crate::for_actors::task_rows::{self, Head, INLINE_BYTES_MAX, Part, Row, StoredTask, Value};
-use crate::for_actors::{Awake, Metadata, TaskMonitor, from_system_time};
-use crate::messages::Message;
+use crate::for_actors::task_rows::{Head, INLINE_BYTES_MAX, Part, Row, Serial, Value};
+use crate::for_actors::{LOOKAHEAD, Metadata, Start, TaskMonitor, micros};
 use crate::{ChildContext, StopReason};
-
-/// The wait before the stored tasks are read again, after the store has failed.
-const LISTING_PAUSE: Duration = Duration::from_secs(1);
+pub(in crate::actor) use requests::TaskRequest;
+use requests::Waiters;
+use resuming::Listing;
 
 /// A task that a handler has started.
 pub(in crate::actor) struct NewTask {
     pub(in crate::actor) task_type: &'static str,
     pub(in crate::actor) input: Bytes,
     pub(in crate::actor) metadata: Metadata,
+    /// Its start time by the store's clock, or 0.
+    pub(in crate::actor) not_before: u64,
+    /// Whether a running attempt has made the request that the handler serves.
+    pub(in crate::actor) is_awaited: bool,
 }
 
 /// A task whose outcome waits for its handler.
@@ -55,48 +63,43 @@ impl Drop for Spawned {
 
 struct Entry {
     /// K8: `None` if this node does not know the task.
-    job: Option<(Arc<Job>, Spawned)>,
+    job: Option<Arc<Job>>,
+    /// `None` while the job waits for a turn.
+    worker: Option<Spawned>,
     /// Which of its parts the store has, or is about to have.
     rows: [bool; 3],
 }
 
-/// The read of the stored tasks. Handlers do not wait for it, so it may list tasks that they have ended since.
-struct Listing {
-    ended: BTreeSet<Arc<str>>,
-    _reader: Spawned,
-    _awake: Awake,
-}
-
-/// The tasks of a handler whose rows are among its effects, with the heads of the new ones.
+/// The tasks of a handler whose rows are among its effects.
 pub(in crate::actor) struct Changes(Vec<Change>);
 
-type Change = (Arc<str>, Option<(NewTask, Head)>);
+struct Change {
+    name: Arc<str>,
+    /// The task that takes this name, if there is one.
+    new: Option<(NewTask, Head)>,
+}
 
 /// See the module.
 pub(in crate::actor) struct TaskTable {
     owner: Arc<Owner>,
     kind: Arc<KindState>,
     entries: BTreeMap<Arc<str>, Entry>,
+    schedule: Schedule,
     listing: Option<Listing>,
     notes: mpsc::UnboundedReceiver<Box<Note>>,
     finished: VecDeque<(Arc<Job>, oneshot::Sender<String>)>,
-    /// How many ids this run has given out.
-    ids: u64,
-}
-
-fn put_row(effects: &mut Effects, name: &str, row: Row) {
-    effects.set_alarm(&row.part.alarm(name), Ok(Some(Message::of_task(row))));
-}
-
-/// Removes all rows that a task with this name may have.
-pub(in crate::actor) fn remove_rows(effects: &mut Effects, name: &str) {
-    Part::ALL.into_iter().for_each(|part| effects.set_alarm(&part.alarm(name), Ok(None)));
+    waiters: Waiters,
+    /// How many tasks this run has started.
+    started: u64,
+    /// The arrival of the latest task.
+    last_arrival: u64,
 }
 
 impl TaskTable {
     /// An actor without a saved state has no stored tasks.
     pub(in crate::actor) fn new(
-        (child, key): (&ChildContext, Arc<str>),
+        child: &ChildContext,
+        key: Arc<str>,
         options: Arc<ActorOptions>,
         kind: Arc<KindState>,
         has_state: bool,
@@ -104,156 +107,223 @@ impl TaskTable {
         let grace_period = kind.grace_period().unwrap_or_default();
         let (sender, notes) = mpsc::unbounded_channel();
         let owner = Arc::new(Owner { child: child.clone(), key, options, grace_period, notes: sender });
-        let listing = has_state.then(|| {
-            let reader = Spawned::new(list(owner.clone(), kind.clone()));
-            Listing { ended: BTreeSet::new(), _reader: reader, _awake: child.keep_awake() }
-        });
-        TaskTable { owner, kind, entries: BTreeMap::new(), listing, notes, finished: VecDeque::new(), ids: 0 }
+        TaskTable {
+            schedule: Schedule::new(owner.clone(), kind.timetable.clone()),
+            listing: has_state.then(|| Listing::begin(&owner, &kind)),
+            owner,
+            kind,
+            entries: BTreeMap::new(),
+            notes,
+            finished: VecDeque::new(),
+            waiters: Waiters::default(),
+            started: 0,
+            last_arrival: 0,
+        }
     }
 
     /// Adds the rows for the tasks that a handler has started or ended to its effects. [`apply`](Self::apply) follows unless it fails.
     pub(in crate::actor) fn prepare(&mut self, effects: &mut Effects) -> Changes {
-        let (child, mut changes) = (self.owner.child.clone(), Vec::new());
-        for (name, new) in
-            std::mem::take(&mut effects.tasks).into_iter().filter(|_| !effects.deletes).collect::<Vec<_>>()
-        {
+        let asked = effects.take_tasks();
+        if effects.deletes {
+            return Changes(Vec::new());
+        }
+        let now = self.owner.now();
+        let mut rooms = BTreeMap::new();
+        let mut changes = Vec::new();
+        for (name, new) in asked {
             // The head of an unknown task is removed too. That commit fails in a replaced run, whose successor may have the task.
             let may_be_stored = self.listing.is_some();
             let rows = self.entries.get(&name).map_or([true, may_be_stored, may_be_stored], |entry| entry.rows);
-            let stored = Part::ALL.into_iter().filter(|part| rows[*part as usize]);
-            stored.for_each(|part| effects.set_alarm(&part.alarm(&name), Ok(None)));
-            let new = new.map(|new| {
-                self.ids += 1;
-                let head = Head {
-                    id: format!("task-{}-{}", child.token().unwrap_or(0), self.ids).into(),
-                    created: from_system_time(child.now()),
-                    attempts: 1,
-                    is_open: true,
-                    metadata: new.metadata.clone(),
-                    input: (new.input.len() <= INLINE_BYTES_MAX).then(|| new.input.clone()),
-                    ..Head::default()
-                };
-                put_row(effects, &name, Row::head(&name, new.task_type, &head));
-                if head.input.is_none() {
-                    put_row(effects, &name, Row::value(&name, &head.id, Value::Input(new.input.clone())));
-                }
-                (new, head)
-            });
-            changes.push((name, new));
+            for part in Part::ALL.into_iter().filter(|part| rows[*part as usize]) {
+                effects.remove_task_row(&name, part);
+            }
+            let Some(new) = new else {
+                changes.push(Change { name, new: None });
+                continue;
+            };
+            let room = rooms.entry(new.task_type).or_insert_with(|| self.room_for(new.task_type, now));
+            let begins_at_once = new.not_before <= now && *room > 0;
+            *room -= usize::from(begins_at_once);
+            let head = self.new_head(&new, now, begins_at_once);
+            effects.put_task_row(Row::head(&name, new.task_type, &head));
+            if head.input.is_none() {
+                effects.put_task_row(Row::value(&name, &head.id, Value::Input(new.input.clone())));
+            }
+            changes.push(Change { name, new: Some((new, head)) });
         }
         Changes(changes)
     }
 
+    fn room_for(&mut self, task_type: &str, now: u64) -> usize {
+        self.task_type(task_type).map_or(0, |known| self.schedule.queue(&known).room(now))
+    }
+
+    /// K4: an attempt that begins at once is opened by the same commit. A task that waits is not, or every stop would have to close it.
+    fn new_head(&mut self, new: &NewTask, now: u64, begins_at_once: bool) -> Head {
+        self.started += 1;
+        let serial = Serial { token: self.owner.child.token().unwrap_or(0), number: self.started };
+        Head {
+            id: serial.to_id(),
+            created: now,
+            attempts: begins_at_once.into(),
+            is_open: begins_at_once,
+            not_before: if new.not_before > now { new.not_before } else { 0 },
+            metadata: new.metadata.clone(),
+            input: (new.input.len() <= INLINE_BYTES_MAX).then(|| new.input.clone()),
+            ..Head::default()
+        }
+    }
+
     /// Makes the changes of a handler that is kept. Their work stops and begins when it is committed (K1, K2).
     pub(in crate::actor) fn apply(&mut self, Changes(changes): Changes, effects: &mut Effects) {
-        let (mut ended, mut created) = (Vec::new(), Vec::new());
+        let mut ended = Vec::new();
+        let mut created = Vec::new();
         if effects.deletes {
-            self.listing = None;
-            ended.extend(std::mem::take(&mut self.entries).into_values());
+            for name in Vec::from_iter(self.entries.keys().cloned()) {
+                ended.extend(self.remove(&name));
+            }
+            self.end_listing(effects);
+            self.waiters.answer_all(effects);
         }
-        for (name, new) in changes {
-            ended.extend(self.entries.remove(&name));
-            self.listing.iter_mut().for_each(|listing| _ = listing.ended.insert(name.clone()));
-            let Some(((new, head), task_type)) =
-                new.and_then(|new| self.task_type(new.0.task_type).map(|it| (new, it)))
-            else {
-                continue;
-            };
-            let (rows, (sender, committed)) = ([true, head.input.is_none(), false], oneshot::channel());
-            let progress = Progress { head, is_first_pending: true, ..Progress::default() };
-            let job = Some(self.spawn(&name, task_type, new.input, progress, Some(committed)));
-            self.entries.insert(name, Entry { job, rows });
-            created.push(sender);
+        for Change { name, new } in changes {
+            ended.extend(self.remove(&name));
+            if let Some(listing) = &mut self.listing {
+                listing.note_ended(&name);
+            }
+            match new {
+                Some((new, head)) => created.extend(self.insert_new(name, new, head)),
+                None => self.waiters.answer(&name, effects),
+            }
         }
-        effects.after_commit.push(Box::new(|_, _| {
+        let owner = self.owner.clone();
+        effects.after_commit.push(Box::new(move |_, _| {
             drop(ended);
-            created.into_iter().for_each(|sender| _ = sender.send(()));
+            for job in &created {
+                job.progress().is_committed = true;
+            }
+            owner.send(Note::Changed);
         }));
     }
 
+    fn insert_new(&mut self, name: Arc<str>, new: NewTask, head: Head) -> Option<Arc<Job>> {
+        let task_type = self.task_type(new.task_type)?;
+        let rows = [true, head.input.is_none(), false];
+        self.last_arrival = self.last_arrival.max(head.created);
+        let progress = Progress {
+            is_first_pending: head.is_open,
+            is_awaited: new.is_awaited,
+            arrival: self.last_arrival,
+            head,
+            ..Progress::default()
+        };
+        let job = self.new_job(&name, task_type, new.input, progress);
+        self.entries.insert(name, Entry { job: Some(job.clone()), worker: None, rows });
+        self.enqueue(job.clone());
+        Some(job)
+    }
+
     fn task_type(&self, name: &str) -> Option<Arc<TaskType>> {
-        self.kind.task_types.iter().find(|it| it.name == name).cloned()
+        self.kind.task_types.iter().find(|task_type| task_type.name == name).cloned()
     }
 
-    fn spawn(
-        &self,
-        name: &Arc<str>,
-        task_type: Arc<TaskType>,
-        input: Bytes,
-        progress: Progress,
-        created: Option<oneshot::Receiver<()>>,
-    ) -> (Arc<Job>, Spawned) {
-        let (child, head) = (&self.owner.child, &progress.head);
-        let monitor =
-            TaskMonitor::new(child, (name, task_type.name), head, head.attempts - u32::from(progress.is_first_pending));
-        let (owner, name, id, metadata) = (self.owner.clone(), name.clone(), head.id.clone(), head.metadata.clone());
-        let job =
-            Arc::new(Job { owner, task_type, name, id, metadata, input, monitor, progress: Mutex::new(progress) });
-        (job.clone(), Spawned::new(worker::work(job, created, child.keep_awake())))
+    fn new_job(&mut self, name: &Arc<str>, task_type: Arc<TaskType>, input: Bytes, progress: Progress) -> Arc<Job> {
+        let child = &self.owner.child;
+        let head = &progress.head;
+        let mut described = head.describe(child.id(), name, task_type.name, self.owner.now());
+        described.attempt -= u32::from(progress.is_first_pending);
+        let monitor = TaskMonitor::new(child, task_type.name, described, self.schedule.queue(&task_type).wait.clone());
+        Arc::new(Job {
+            owner: self.owner.clone(),
+            task_type,
+            name: name.clone(),
+            id: head.id.clone(),
+            serial: Serial::of_id(&head.id).unwrap_or_default(),
+            metadata: head.metadata.clone(),
+            input,
+            monitor,
+            progress: Mutex::new(progress),
+        })
     }
 
-    /// Continues a task from the store, unless this node does not know its type or its rows are not whole.
-    fn resume(&self, name: &Arc<str>, stored: &StoredTask) -> Option<(Arc<Job>, Spawned)> {
-        let (task_type, mut head) = stored.head()?;
-        let input = match (&head.input, stored.value(Part::Input, &head.id)) {
-            (Some(input), _) => input.clone(),
-            (None, Some(Value::Input(input))) => input,
-            (None, _) => return None,
-        };
-        let (checkpoint, outcome) = match stored.value(Part::Progress, &head.id) {
-            Some(Value::Checkpoint(checkpoint)) => (Some(checkpoint), None),
-            Some(Value::Output(output)) => (None, Some(Ok(output))),
-            Some(Value::Error(error)) => (None, Some(Err(task_rows::decode(&error).unwrap_or_else(TaskError::Failed)))),
-            Some(Value::Input(_)) | None => (None, None),
-        };
-        head.crashes = head.crashes.saturating_add(std::mem::take(&mut head.is_open).into());
-        let progress = Progress { head, checkpoint, outcome, ..Progress::default() };
-        let Some(known) = self.task_type(task_type) else {
-            self.kind.report_unknown_task(self.owner.child.id(), task_type);
-            return None;
-        };
-        Some(self.spawn(name, known, input, progress, None))
+    fn enqueue(&mut self, job: Arc<Job>) {
+        self.schedule.queue(&job.task_type).push(job);
+    }
+
+    /// Returns whether the job was waiting for a turn.
+    fn dequeue(&mut self, job: &Job) -> bool {
+        self.schedule.queue(&job.task_type).remove(job)
+    }
+
+    /// Takes a task out of the table. Its work goes on until the entry is dropped.
+    fn remove(&mut self, name: &str) -> Option<Entry> {
+        let entry = self.entries.remove(name)?;
+        if let Some(job) = &entry.job {
+            self.dequeue(job);
+        }
+        Some(entry)
     }
 
     fn entry_of(&mut self, job: &Arc<Job>) -> Option<&mut Entry> {
-        let is_current = |entry: &&mut Entry| entry.job.as_ref().is_some_and(|(own, _)| Arc::ptr_eq(own, job));
+        let is_current = |entry: &&mut Entry| entry.job.as_ref().is_some_and(|own| Arc::ptr_eq(own, job));
         self.entries.get_mut(&job.name).filter(is_current)
     }
 
-    /// Handles the next note, and returns its effects if it has any to commit.
+    /// Handles the next note, and returns what has to be committed for it. That must follow at once, before any handler.
     pub(in crate::actor) fn poll_note(
         &mut self,
         cx: &mut Context<'_>,
         subscribers: &mut Subscribers,
-    ) -> Poll<Option<Effects>> {
+    ) -> Poll<Vec<Effects>> {
         let Poll::Ready(Some(note)) = self.notes.poll_recv(cx) else { return Poll::Pending };
+        let mut to_commit = Vec::new();
         match *note {
-            Note::Listed(stored) => self.resume_all(&stored),
-            Note::Commit(job, row, sender) => {
-                let mut effects = self.row_effects(&job, row);
-                if let Some(effects) = &mut effects {
-                    effects.after_commit.push(Box::new(|_, _| _ = sender.send(())));
+            Note::Listed(stored) => to_commit = self.resume_all(stored),
+            Note::Changed => {}
+            Note::TimerFired => self.schedule.note_timer(),
+            Note::Waits(job) => {
+                if let Some(entry) = self.entry_of(&job) {
+                    entry.worker = None;
+                    job.show_wait();
+                    self.enqueue(job);
                 }
-                return Poll::Ready(effects);
             }
-            Note::Publish(job, publish) => self.entry_of(&job).map_or((), |_| publish(subscribers)),
+            Note::Commit(job, rows, sender) => {
+                if let Some(mut effects) = self.row_effects(&job, rows) {
+                    effects.after_commit.push(Box::new(|_, _| _ = sender.send(())));
+                    to_commit.push(effects);
+                }
+            }
+            Note::Publish(job, publish) => {
+                if self.entry_of(&job).is_some() {
+                    publish(subscribers);
+                }
+            }
             Note::Finished(job, failed) => self.finished.push_back((job, failed)),
         }
-        Poll::Ready(None)
+        Poll::Ready(to_commit)
     }
 
-    fn resume_all(&mut self, stored: &BTreeMap<Arc<str>, StoredTask>) {
-        let Some(listing) = self.listing.take() else { return };
-        for (name, task) in stored.iter().filter(|(name, _)| !listing.ended.contains(*name)) {
-            let entry = Entry { job: self.resume(name, task), rows: Part::ALL.map(|part| task.has(part)) };
-            self.entries.insert(name.clone(), entry);
+    /// Begins the attempts whose turn has come. New tasks wait for the listing, so that they don't overtake stored ones (K11).
+    pub(in crate::actor) fn begin_attempts(&mut self, cx: &mut Context<'_>) {
+        if self.listing.is_some() {
+            return;
+        }
+        for (job, turn) in self.schedule.take_turns(cx) {
+            let awake = self.owner.child.keep_awake();
+            if let Some(entry) = self.entry_of(&job) {
+                entry.worker = Some(Spawned::new(worker::work(job, turn, awake)));
+            }
         }
     }
 
-    fn row_effects(&mut self, job: &Arc<Job>, row: Row) -> Option<Effects> {
-        self.entry_of(job)?.rows[row.part as usize] = true;
+    /// Returns `None` if the table no longer holds the job.
+    fn row_effects(&mut self, job: &Arc<Job>, rows: Vec<Row>) -> Option<Effects> {
+        let entry = self.entry_of(job)?;
         let mut effects = Effects::default();
-        put_row(&mut effects, &job.name, row);
+        for row in rows {
+            entry.rows[row.key.part as usize] = true;
+            effects.put_task_row(row);
+        }
         Some(effects)
     }
 
@@ -269,47 +339,49 @@ impl TaskTable {
     }
 
     /// Drops all work, because the run stops. Returns what keeps the outcomes (K3), and tells the next run that this was no crash (K4).
-    pub(in crate::actor) fn stop(self) -> Vec<Effects> {
-        // After any other stop, the store would refuse the commit, or is about to delete the actor.
-        let is_planned = matches!(
-            self.owner.child.stop_reason(),
+    pub(in crate::actor) fn stop(mut self) -> Vec<Effects> {
+        let reason = self.owner.child.stop_reason();
+        let is_idle = reason == Some(StopReason::Idle);
+        self.leave_start(is_idle);
+        let continues = matches!(
+            reason,
             Some(StopReason::Moved { .. } | StopReason::Leaving { .. } | StopReason::Restart | StopReason::Updated)
         );
-        let mut all = Vec::new();
-        for (job, worker) in self.entries.into_values().filter_map(|entry| entry.job).filter(|_| is_planned) {
+        // After any other stop, the store would refuse the commit, or is about to delete the actor.
+        if !is_idle && !continues {
+            return Vec::new();
+        }
+        let mut to_commit = Vec::new();
+        for Entry { job, worker, .. } in std::mem::take(&mut self.entries).into_values() {
             drop(worker);
+            let Some(job) = job else { continue };
             job.monitor.stop();
-            let mut effects = Effects::default();
-            job.outcome_row().into_iter().for_each(|row| put_row(&mut effects, &job.name, row));
-            if job.progress().close() {
-                put_row(&mut effects, &job.name, job.head_row());
+            if is_idle {
+                job.monitor.outlast_run();
             }
-            all.push(effects);
+            let mut effects = Effects::default();
+            if let Some(row) = job.outcome_row() {
+                effects.put_task_row(row);
+            }
+            if job.progress().close() {
+                effects.put_task_row(job.head_row());
+            }
+            if effects.need_commit() {
+                to_commit.push(effects);
+            }
         }
-        all
+        to_commit
     }
-}
 
-impl Progress {
-    /// Ends the attempt that the head has open, without a backoff. Returns whether it had one.
-    pub(super) fn close(&mut self) -> bool {
-        let was_open = std::mem::take(&mut self.head.is_open);
-        if was_open {
-            self.head.attempts -= u32::from(std::mem::take(&mut self.is_first_pending));
-            (self.head.crashes, self.head.not_before) = (0, 0);
+    /// K10: has the node start the actor for its next task, if that is so near that the nodes may have looked past its time already.
+    fn leave_start(&mut self, is_idle: bool) {
+        let now = self.owner.now();
+        let jobs = self.entries.values().filter_map(|entry| entry.job.as_ref());
+        let times = jobs.filter(|job| !job.progress().is_unreadable).map(|job| job.progress().head.not_before);
+        // A task can become due just as its actor is stopped as idle. After any other stop, the next run or a scan finds those.
+        let next = times.filter(|time| is_idle || *time > now).min();
+        if let Some(at) = next.filter(|at| *at <= now + micros(2 * LOOKAHEAD)) {
+            self.kind.timetable.add_start(self.owner.child.id().clone(), Start { at, is_for_owner: false, misses: 0 });
         }
-        was_open
-    }
-}
-
-/// Reads the stored tasks of an actor, and tries until that works.
-async fn list(owner: Arc<Owner>, kind: Arc<KindState>) {
-    loop {
-        let turn = kind.listings.acquire().await;
-        if let Ok(stored) = owner.child.stored_tasks().await {
-            return drop(owner.notes.send(Box::new(Note::Listed(stored))));
-        }
-        drop(turn);
-        owner.child.sleep(LISTING_PAUSE).await;
     }
 }

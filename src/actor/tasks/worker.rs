@@ -1,27 +1,36 @@
-//! Carries out one job, on a tokio task of its own: its attempts with their backoffs (K4), and then the attempts at `finish` (K3).
+//! Carries out one attempt at a job, on a tokio task of its own (K4), and after the last one the attempts at `finish` (K3).
 //!
 //! The table aborts it when the end of the job is committed, or when the run ends.
 
+use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::sync::{SemaphorePermit, oneshot};
+use bytes::Bytes;
+use tokio::sync::oneshot;
 use tracing::Span;
 use twox_hash::XxHash3_64;
 
 use super::job::{Attempt, Job, Note, Outcome, UNREADABLE_CHECKPOINT};
+use super::queue::{BeginOrder, Turn};
+use super::retry::Choice;
 use super::{TaskError, TaskOptions};
 use crate::actor::panics::{catch, guarded};
 use crate::actor::trace;
-use crate::for_actors::{Awake, Urgency, Working, abridged, to_system_time, with_sources};
+use crate::for_actors::task_rows::{Row, Value};
+use crate::for_actors::{Awake, BoxCall, SuspectTurn, Working, abridged, to_system_time, with_sources};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The backoffs after a crash, and after a failure of `finish`.
 const CRASH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(3_600));
 const FINISH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(60));
+/// K12: a job is a suspect after this many crashes in a row. After one it runs again at once, because most crashes have other causes.
+const SUSPECT_CRASHES_MIN: u32 = 2;
+/// How long a suspect keeps its turn while it runs. It doubles with each crash, in case the task takes long to end its process.
+const SUSPECT_TURN: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
 /// An outcome that has waited this long for its `finish` is stored, because a handler may hang until the run is aborted.
 const STORE_AFTER: Duration = SECOND;
 /// How much of an error the head keeps.
@@ -32,91 +41,147 @@ fn delay((first, longest): (Duration, Duration), earlier: u32) -> Duration {
     first.saturating_mul(1 << earlier.min(31)).min(longest)
 }
 
-/// `created` resolves when a new job is committed (K1). It is `None` for a job from the store.
-pub(super) async fn work(job: Arc<Job>, created: Option<oneshot::Receiver<()>>, _awake: Awake) {
-    if let Some(created) = created
-        && created.await.is_err()
-    {
-        return;
-    }
-    let has_outcome = job.progress().outcome.is_some();
-    if has_outcome {
-        job.await_backoff().await;
-        job.open(0).await;
-        return job.finish(None).await;
-    }
-    match job.attempt_until_done().await {
-        Ok(working) => job.finish(Some(working)).await,
-        // K8: another version of the service may be able to read it.
-        Err(why) => job.monitor.wait_after(&abridged(&why)),
+/// Why an attempt has no output.
+struct Failure {
+    error: TaskError,
+    choice: Choice,
+}
+
+impl From<TaskError> for Failure {
+    fn from(error: TaskError) -> Self {
+        Failure { error, choice: Choice::Backoff }
     }
 }
 
+/// How a turn has ended.
+enum End {
+    /// The job has its outcome.
+    Done(Working),
+    /// It waits for another turn.
+    Again,
+    /// K8: it waits for another version of the service, for this reason.
+    Unreadable(String),
+}
+
+/// Uses a job's turn.
+pub(super) async fn work(job: Arc<Job>, turn: Turn, _awake: Awake) {
+    match job.attempt(turn).await {
+        End::Done(working) => job.finish(Some(working)).await,
+        End::Again => job.owner.send(Note::Waits(job.clone())),
+        End::Unreadable(why) => {
+            job.progress().is_unreadable = true;
+            job.monitor.wait_as_unreadable(&abridged(&why));
+        }
+    }
+}
+
+/// Has an outcome handled that no attempt of this run has produced.
+pub(super) async fn finish_stored(job: Arc<Job>, _awake: Awake) {
+    // `finish` may be what has ended the process, so it backs off like an attempt.
+    let not_before = to_system_time(job.progress().head.not_before);
+    if let Ok(left) = not_before.duration_since(job.owner.child.now()) {
+        job.owner.child.sleep(left).await;
+    }
+    job.open(0, false).await;
+    job.finish(None).await;
+}
+
 impl Job {
-    /// Gives the job its outcome, or returns why it waits: its input or its checkpoint can't be read.
-    async fn attempt_until_done(self: &Arc<Self>) -> Result<Working, String> {
-        loop {
-            self.await_backoff().await;
-            let (permit, mut working) = self.await_turn().await;
-            let span = trace::task_span(self.task_type.kind, &self.owner.key, (self.task_type.name, &self.name));
-            let attached = trace::inherit(&self.owner.options, &span, self.metadata.iter());
-            let attempt = guarded(|| (self.task_type.begin)(self, attached)).and_then(|attempt| attempt);
-            let attempt = attempt.map_err(|why| format!("cannot deserialize its input, so it waits: {why}"))?;
-            if !std::mem::take(&mut self.progress().is_first_pending) {
-                self.open(1).await;
+    async fn attempt(self: &Arc<Self>, mut turn: Turn) -> End {
+        let suspect_turn = self.await_suspect_turn(&mut turn).await;
+        let Some(mut working) = self.owner.child.begin_work(turn.urgency) else { return End::Again };
+        let span = trace::task_span(self.task_type.kind, &self.owner.key, (self.task_type.name, &self.name));
+        let attached = trace::inherit(&self.owner.options, &span, self.metadata.iter());
+        let attempt = match guarded(|| (self.task_type.begin)(self, attached)) {
+            Ok(Ok(attempt)) => attempt,
+            Ok(Err(why)) | Err(why) => {
+                return End::Unreadable(format!("cannot deserialize its input, so it waits: {why}"));
             }
-            let number = self.progress().head.attempts;
-            span.record("attempt", number);
-            self.monitor.begin(number);
-            let outcome = match self.run(attempt, span, &mut working).await {
-                Ok(outcome) => Some(outcome),
-                Err(error) if self.is_for_checkpoint(&error) => {
-                    drop(permit);
-                    self.progress().close();
-                    self.commit(self.head_row()).await;
-                    return Err(format!("it waits for a version that can read its checkpoint: {error}"));
-                }
-                Err(error) => self.note_failure(&error).then_some(Err(error)),
-            };
-            drop(permit);
-            if outcome.is_some() {
-                self.progress().outcome = outcome;
-                return Ok(working);
-            }
-            self.commit(self.head_row()).await;
+        };
+        let is_counted = self.progress().is_first_pending;
+        if !is_counted {
+            self.open(1, suspect_turn.as_ref().is_some_and(SuspectTurn::is_alone)).await;
         }
+        std::mem::take(&mut turn.order).wait().await;
+
+        self.progress().is_first_pending = false;
+        let number = self.progress().head.attempts;
+        span.record("attempt", number);
+        self.monitor.begin(number);
+        if let Some(slot) = &mut turn.slot {
+            slot.begin(self.owner.now());
+        }
+        let result = self.run(attempt, span, &mut working, suspect_turn).await;
+        drop(turn);
+        self.conclude(result, working).await
     }
 
-    async fn await_backoff(&self) {
-        let (child, not_before) = (&self.owner.child, self.progress().head.not_before);
-        if let Ok(left) = to_system_time(not_before).duration_since(child.now()) {
-            child.sleep(left).await;
+    /// K12: waits for the job's turn among the suspects of the node, if it is one.
+    async fn await_suspect_turn(&self, turn: &mut Turn) -> Option<SuspectTurn> {
+        let crashes = self.progress().head.crashes;
+        if crashes < SUSPECT_CRASHES_MIN {
+            return None;
         }
+        // The actor's other tasks do not wait with it.
+        turn.order = BeginOrder::default();
+        self.monitor.wait_as_suspect();
+        let wants_to_be_alone = self.task_type.options.crashes_max.is_some();
+        Some(self.owner.child.take_suspect_turn(crashes, wants_to_be_alone).await)
     }
 
-    /// Waits for room within the limit of the type. A job that waits for the next node takes none.
-    async fn await_turn(&self) -> (Option<SemaphorePermit<'_>>, Working) {
-        loop {
-            self.owner.child.until_work_may_begin(Urgency::Ordinary).await;
-            let permit = match &self.task_type.limit {
-                Some(limit) => limit.acquire().await.ok(),
-                None => None,
-            };
-            if let Some(working) = self.owner.child.begin_work(Urgency::Ordinary) {
-                return (permit, working);
-            }
+    /// Gives the turn of a suspect up once its attempt has run for a while, so that a long one does not hold up the others.
+    async fn end_suspect_turn(self: Arc<Self>, turn: SuspectTurn) -> Infallible {
+        let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
+        self.owner.child.sleep(delay(SUSPECT_TURN, earlier)).await;
+        if turn.is_alone() {
+            turn.until_wanted().await;
+            // Otherwise the next suspect could end the process, and this one would be blamed.
+            self.progress().head.is_alone = false;
+            self.commit_head().await;
         }
+        drop(turn);
+        pending().await
     }
 
     /// Commits that the job goes on, before it does. So a job that ends its process backs off, and a replaced run begins nothing.
-    async fn open(self: &Arc<Self>, attempts: u32) {
+    async fn open(self: &Arc<Self>, attempts: u32, is_alone: bool) {
         {
             let head = &mut self.progress().head;
-            let backoff = head.crashes.checked_sub(1).map(|earlier| self.time_after(delay(CRASH_BACKOFF, earlier)));
-            (head.attempts, head.is_open, head.not_before) =
-                (head.attempts.saturating_add(attempts), true, backoff.unwrap_or(0));
+            let backoff = head.crashes.checked_sub(1).map(|earlier| delay(CRASH_BACKOFF, earlier));
+            head.attempts = head.attempts.saturating_add(attempts);
+            head.is_open = true;
+            head.is_alone = is_alone;
+            head.not_before = backoff.map_or(0, |backoff| self.time_after(backoff));
         }
-        self.commit(self.head_row()).await;
+        self.commit_head().await;
+    }
+
+    /// Decides what follows an attempt. `working` is held until the store knows, so a stop does not take the attempt for unfinished.
+    async fn conclude(self: &Arc<Self>, result: Result<Outcome, Failure>, working: Working) -> End {
+        let Failure { error, choice } = match result {
+            Ok(outcome) => {
+                self.progress().outcome = Some(outcome);
+                return End::Done(working);
+            }
+            Err(failure) => failure,
+        };
+        if self.is_for_checkpoint(&error) {
+            self.progress().close();
+            self.commit_head().await;
+            return End::Unreadable(format!("it waits for a version that can read its checkpoint: {error}"));
+        }
+        let Some(wait) = self.note_failure(&error, choice) else {
+            self.progress().outcome = Some(Err(error));
+            return End::Done(working);
+        };
+        {
+            let progress = &mut *self.progress();
+            progress.close();
+            progress.head.not_before = self.time_after(wait);
+        }
+        self.show_wait();
+        self.commit_head().await;
+        End::Again
     }
 
     /// Whether an attempt has failed because it can't read the checkpoint. The task may have wrapped that error, or turned it into text.
@@ -133,72 +198,126 @@ impl Job {
         delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
     }
 
-    /// Returns whether that was the last attempt.
-    fn note_failure(&self, error: &TaskError) -> bool {
+    /// Counts a failure, unless the attempt has only asked to run later. Returns the wait until the next, or `None` if it was the last.
+    fn note_failure(&self, error: &TaskError, choice: Choice) -> Option<Duration> {
+        let earlier = self.progress().head.failures;
+        let has_more = earlier.saturating_add(1) < self.task_type.options.attempts_max;
+        let wait = match choice {
+            Choice::Later(wait) => return Some(wait),
+            Choice::After(wait) if has_more => Some(wait),
+            Choice::Backoff if has_more => Some(self.backoff(earlier)),
+            Choice::After(_) | Choice::Backoff | Choice::Never => None,
+        };
         let text = error.to_string();
-        let is_last = self.progress().head.failures.saturating_add(1) >= self.task_type.options.attempts_max;
-        self.monitor.fail(&text.as_str().into(), is_last);
+        self.monitor.fail(&text.as_str().into(), wait.is_none());
         let head = &mut self.progress().head;
-        head.not_before = self.time_after(self.backoff(head.failures));
         head.error = Some(text.chars().take(ERROR_CHARS_MAX).collect::<String>().into());
-        (head.failures, head.is_open, head.crashes) = (head.failures.saturating_add(1), false, 0);
-        is_last
+        head.failures = earlier.saturating_add(1);
+        wait
     }
 
-    /// Runs an attempt until it ends or times out. An error means that it has failed.
-    async fn run(&self, mut attempt: Attempt, span: Span, working: &mut Working) -> Result<Outcome, TaskError> {
+    /// Commits a checkpoint, and with it the new counts if it restarts them.
+    pub(super) async fn save_checkpoint(self: &Arc<Self>, encoded: Bytes) {
+        let last = self.progress().checkpoint.replace(encoded.clone());
+        let resets = self.task_type.options.resets_on_checkpoint && last.as_ref() != Some(&encoded);
+        let mut rows = vec![Row::value(&self.name, &self.id, Value::Checkpoint(encoded))];
+        if resets && self.reset_counts() {
+            self.monitor.recover();
+            rows.push(self.head_row());
+        }
+        // The timeout restarts twice, so that a slow commit neither ends the attempt nor uses up the time for its next step.
+        self.progress().has_advanced |= resets;
+        self.commit(rows).await;
+        self.progress().has_advanced |= resets;
+    }
+
+    /// Forgets the job's failures and crashes. Returns whether it had any.
+    fn reset_counts(&self) -> bool {
+        let progress = &mut *self.progress();
+        let had_any = progress.head.failures > 0 || progress.head.crashes > 0;
+        progress.forget_crashes();
+        progress.head.failures = 0;
+        progress.head.error = None;
+        progress.head.not_before = 0;
+        had_any
+    }
+
+    /// Runs an attempt until it ends or times out.
+    async fn run(
+        self: &Arc<Self>,
+        mut attempt: Attempt,
+        span: Span,
+        working: &mut Working,
+        suspect_turn: Option<SuspectTurn>,
+    ) -> Result<Outcome, Failure> {
         let TaskOptions { timeout, grace_period, .. } = self.task_type.options;
         let mut timer = pin!(self.owner.child.sleep(timeout));
         let mut grace = (grace_period < self.owner.grace_period).then(|| Box::pin(working.limit_to(grace_period)));
+        let mut suspect_turn = suspect_turn.map(|turn| Box::pin(self.clone().end_suspect_turn(turn)) as BoxCall<_>);
         let result = poll_fn(|cx| {
-            grace.iter_mut().for_each(|grace| _ = grace.as_mut().poll(cx));
-            match self.poll_attempt(&mut attempt, &span, cx) {
-                Poll::Pending => poll_timer(timer.as_mut(), cx).map(|()| Err(TaskError::TimedOut(timeout))),
-                ready => ready,
+            if let Some(grace) = &mut grace {
+                _ = grace.as_mut().poll(cx);
             }
+            if let Some(suspect_turn) = &mut suspect_turn {
+                _ = suspect_turn.as_mut().poll(cx);
+            }
+            if let Poll::Ready(result) = self.poll_attempt(&mut attempt, &span, cx) {
+                return Poll::Ready(result);
+            }
+            if std::mem::take(&mut self.progress().has_advanced) {
+                timer.set(self.owner.child.sleep(timeout));
+            }
+            poll_timer(timer.as_mut(), cx).map(|()| Err(TaskError::TimedOut(timeout).into()))
         })
         .await;
         _ = guarded(|| span.in_scope(|| drop(attempt)));
         result
     }
 
-    fn poll_attempt(
-        &self,
-        attempt: &mut Attempt,
-        span: &Span,
-        cx: &mut Context<'_>,
-    ) -> Poll<Result<Outcome, TaskError>> {
+    fn poll_attempt(&self, attempt: &mut Attempt, span: &Span, cx: &mut Context<'_>) -> Poll<Result<Outcome, Failure>> {
         let child = &self.owner.child;
         if !child.is_authorised() {
             // The run is about to be aborted.
             return Poll::Pending;
         }
-        let mut poll = || attempt.as_mut().poll(cx).map_err(|error| abridged(&with_sources(&*error)).to_string());
+        // An error's own methods are user code too, so they run under the guard.
+        let mut poll = || {
+            attempt.as_mut().poll(cx).map_err(|error| Failure {
+                error: TaskError::Failed(abridged(&with_sources(&*error)).to_string()),
+                choice: Choice::of(&*error),
+            })
+        };
         match catch(|| span.in_scope(|| child.polled(&mut poll))) {
-            Ok(poll) => poll.map_err(TaskError::Failed),
-            Err(panic) => Poll::Ready(Err(TaskError::Panicked(abridged(&panic).to_string()))),
+            Ok(poll) => poll,
+            Err(panic) => Poll::Ready(Err(TaskError::Panicked(abridged(&panic).to_string()).into())),
         }
     }
 
     /// Has the outcome handled until that succeeds. A stop waits for that while `working` is held, until the outcome is stored.
     async fn finish(self: &Arc<Self>, mut working: Option<Working>) {
-        let (child, mut error) = (&self.owner.child, None);
+        let child = &self.owner.child;
+        self.monitor.await_finish(None);
         for failures in 0.. {
-            self.monitor.await_finish(error.take());
             let (sender, mut failed) = oneshot::channel();
-            self.send(Note::Finished(self.clone(), sender));
+            self.owner.send(Note::Finished(self.clone(), sender));
             let early = tokio::select! {
                 biased;
                 result = &mut failed => Some(result),
                 () = child.sleep(STORE_AFTER), if working.is_some() => None,
             };
-            if let Some(row) = self.outcome_row().filter(|_| working.is_some() && !matches!(early, Some(Err(_)))) {
-                self.commit(row).await;
+            let is_handled = matches!(early, Some(Err(_)));
+            if working.is_some() && !is_handled {
+                self.commit(Vec::from_iter(self.outcome_row())).await;
                 working = None;
             }
-            let Ok(why) = (if let Some(result) = early { result } else { failed.await }) else { break };
-            error = Some(abridged(&format!("its result can't be handled: {why}")));
-            self.monitor.await_finish(error.clone());
+            let result = match early {
+                Some(result) => result,
+                None => failed.await,
+            };
+            // The sender is dropped when the handler has succeeded.
+            let Ok(why) = result else { break };
+            self.progress().has_finish_failed = true;
+            self.monitor.await_finish(Some(abridged(&format!("its result can't be handled: {why}"))));
             child.sleep(delay(FINISH_BACKOFF, failures)).await;
         }
         pending().await

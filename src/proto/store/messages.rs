@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::outside::{OutsideStatus, Unmoved};
 use super::rows::RowChanges;
-use super::{Save, Saved};
+use super::{ANSWER_BYTES_TARGET, LISTED_MAX, Save, Saved};
 use crate::error::{MessageError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::spec::{ChildId, Kind, Spec};
@@ -47,6 +47,11 @@ pub fn from_system_time(time: SystemTime) -> u64 {
     micros(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().saturating_add(Duration::from_nanos(999)))
 }
 
+/// Returns the second since 1970 in which a time lies.
+pub fn second_of(time: u64) -> u64 {
+    time.min(TIME_MAX) / 1_000_000
+}
+
 /// Reverses [`from_system_time`].
 pub fn to_system_time(time: u64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_micros(time.min(TIME_MAX))
@@ -74,6 +79,24 @@ impl MessageId {
         bytes[8..16].copy_from_slice(&number.to_be_bytes());
         bytes[16..].copy_from_slice(&position.to_be_bytes());
         MessageId(bytes)
+    }
+
+    /// K10: the id of a row that is [deferred](Outgoing::deferred_until). Such ids follow all others, in the order of this second.
+    ///
+    /// Its first bit is set, which no token has. The second takes 39 bits, the token 56, and the number and the position 32 each.
+    pub(crate) fn deferred(second: u64, token: u64, number: u64, position: u32) -> Self {
+        let mut id = MessageId::new(0, number, position);
+        let marked_second = second | 1 << 39;
+        id.0[..5].copy_from_slice(&marked_second.to_be_bytes()[3..]);
+        id.0[5..12].copy_from_slice(&token.to_be_bytes()[1..]);
+        id
+    }
+
+    /// Returns the second since 1970 until which the row with this id is deferred, or `None` for any other id.
+    pub(crate) fn deferred_second(self) -> Option<u64> {
+        let [first, b, c, d, e, ..] = self.0;
+        let is_deferred = first & 0x80 != 0;
+        is_deferred.then(|| u64::from_be_bytes([0, 0, 0, first & 0x7f, b, c, d, e]))
     }
 
     pub(crate) fn position(self) -> u32 {
@@ -126,6 +149,8 @@ pub struct Outgoing {
     pub spec: Option<Arc<Spec>>,
     /// When it is due, or `None` for the time of the commit.
     pub due: Option<u64>,
+    /// K10: a time that becomes part of its id, so that a listing can stop before the rows that it does not need yet.
+    pub deferred_until: Option<u64>,
     /// What it says.
     pub content: Content,
 }
@@ -284,7 +309,14 @@ impl Commit {
 
     /// Returns the messages that it sends, with their ids.
     pub fn sends(&self) -> impl Iterator<Item = (MessageId, &Outgoing)> {
-        (0..).map(|at| MessageId::new(self.save.token, self.save.number, at)).zip(&self.exchange.changes.sends)
+        let Save { token, number, .. } = self.save;
+        (0..).zip(&self.exchange.changes.sends).map(move |(position, send)| {
+            let id = match send.deferred_until {
+                Some(time) => MessageId::deferred(second_of(time), token, number, position),
+                None => MessageId::new(token, number, position),
+            };
+            (id, send)
+        })
     }
 }
 
@@ -352,6 +384,29 @@ pub struct Polled {
     pub unmoved: Option<Unmoved>,
 }
 
+/// Which messages a listing reads. It returns them by due time and id, and those of several receivers one receiver after the other.
+#[derive(Clone, Debug)]
+pub struct MessageQuery {
+    /// Their receivers, each of which gets a page of its own. With none, there is one page of all messages.
+    pub to: Vec<ChildKey>,
+    /// The due time and the id after which each page begins.
+    pub after: Option<(u64, MessageId)>,
+    /// The most messages in a page, from 1 to [`LISTED_MAX`].
+    pub count_max: usize,
+}
+
+impl MessageQuery {
+    /// Returns the query for a whole page of the messages to one child, or to all.
+    pub fn page(to: Option<ChildKey>, after: Option<(u64, MessageId)>) -> Self {
+        MessageQuery { to: Vec::from_iter(to), after, count_max: LISTED_MAX }
+    }
+
+    /// A page ends with the message that takes it beyond this size.
+    pub fn bytes_target(&self) -> usize {
+        ANSWER_BYTES_TARGET / self.to.len().max(1)
+    }
+}
+
 /// A message with the spec of its receiver.
 pub type Listed = (MessageRow, Option<Arc<Spec>>);
 
@@ -364,4 +419,26 @@ pub enum Edit {
     Delete(Vec<MessageId>),
     /// Adds these messages, unless their id exists or their receiver has an alarm of that name.
     Put(Vec<Listed>),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::store::TOKEN_MAX;
+
+    #[test]
+    fn deferred_ids_are_unique_and_follow_all_others_in_the_order_of_their_second() {
+        let mut ids = vec![MessageId::new(TIME_MAX, u64::MAX, u32::MAX)];
+        assert_eq!(ids[0].deferred_second(), None);
+        for second in [0, 1, 1_900_000_000, second_of(u64::MAX)] {
+            for token in [1, 256, TOKEN_MAX - 1] {
+                for (number, position) in [(1, 0), (1, 9_999), (u64::from(u32::MAX), 0)] {
+                    let id = MessageId::deferred(second, token, number, position);
+                    assert_eq!((id.deferred_second(), id.position()), (Some(second), position));
+                    ids.push(id);
+                }
+            }
+        }
+        assert!(ids.is_sorted_by(|earlier, later| earlier < later));
+    }
 }

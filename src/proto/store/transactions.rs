@@ -158,7 +158,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
             let polled = transaction.poll(*count_max, *counts_overdue, scan)?;
             Ok(Answer::Polled(Polled { outside, unmoved, ..polled }))
         }
-        Operation::ListMessages { to, after } => transaction.list_messages(to.as_ref(), *after),
+        Operation::ListMessages(query) => transaction.list_messages(query),
         Operation::EditMessages(edit) => transaction.edit_messages(edit),
         Operation::Scopes => tables.scope_names().map(Answer::Scopes),
         Operation::ListIds { after, before } => tables.ids_between(after, before).map(Answer::Ids),

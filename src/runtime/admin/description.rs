@@ -11,10 +11,9 @@ use super::requests::{ChildHandlers, GetSavedBytes, GetSpec, GetStory, ShowArgum
 use super::stored::checkers;
 use crate::admin::{Explanation, HandlerError, HistoryEntry, RunningHandler, TaskInfo};
 use crate::error::AdminError;
-use crate::runtime::child::kinds::is_actor_of;
 use crate::runtime::codec::dynamic;
 use crate::runtime::store::PendingMessage;
-use crate::spec::{ChildId, ChildSpec};
+use crate::spec::{ChildId, ChildSpec, is_actor_of};
 
 /// Everything that the cluster knows about one child, also after it has ended.
 #[derive(Clone, Debug)]

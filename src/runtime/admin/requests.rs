@@ -17,6 +17,7 @@ use crate::proto::{InstanceId, ScopeId};
 use crate::runtime::codec::values;
 use crate::runtime::observe::history::Legacy;
 use crate::runtime::rpc::Request;
+use crate::runtime::rpc::actor_requests::ChangeTasks;
 use crate::spec::{ChildId, Kind, Spec};
 use crate::status::MemberInfo;
 
@@ -66,6 +67,7 @@ requests! {
     "handlers" GetHandlers { scope: ScopeId } -> Handlers, by handlers;
     "child-handlers" GetChildHandlers { scope: ScopeId, id: ChildId } -> ChildHandlers, by child_handlers;
     "tasks" GetTasks { scope: ScopeId, id: ChildId, reads_store: bool } -> Vec<TaskInfo>, by tasks;
+    "change-tasks" ChangeActorTasks { scope: ScopeId, id: ChildId, changes: ChangeTasks, by: Option<Arc<str>> } -> usize, by change_tasks;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
     "saved-bytes" GetSavedBytes { scope: ScopeId, id: ChildId } -> Option<usize>, by saved_bytes;
     /// `None` if the store has failed.

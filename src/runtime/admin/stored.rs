@@ -13,10 +13,10 @@ use crate::admin::{MemberStatus, Report, ScopeStatus};
 use crate::error::{CallError, Undelivered};
 use crate::proto::InstanceId;
 use crate::proto::base::sort::sort_by;
-use crate::runtime::child::kinds::{guarded, is_actor_of};
+use crate::runtime::child::kinds::guarded;
 use crate::runtime::child::saved_state::EncodedState;
 use crate::runtime::store::PendingMessage;
-use crate::spec::ChildId;
+use crate::spec::{ChildId, is_actor_of};
 use crate::status::MemberInfo;
 
 /// How many messages a description has.
@@ -30,8 +30,7 @@ const ERROR_CHARS_MAX: usize = 1_000;
 impl Answers<'_> {
     pub(super) async fn messages(&self, GetMessages { scope, id }: GetMessages) -> Answer<Option<FirstMessages>> {
         let messages = self.in_loop(move |access| access.messages(scope)).await?.ok_or("the node has no store")?;
-        let Ok(mut page) = messages.page(Some(&id), None).await else { return Ok(None) };
-        page.retain(|message| message.task().is_none());
+        let Ok(page) = messages.page_without_tasks(Some(&id), None).await else { return Ok(None) };
         let first = page.iter().take(MESSAGES_MAX).map(|it| (it.to_bytes().into(), it.listed_at())).collect();
         Ok(Some(FirstMessages { first, count: page.len() }))
     }

@@ -1,15 +1,26 @@
-//! The tasks of one actor: those that a node holds, and those that are only in the store.
+//! The tasks of one actor: those that a node holds and those that are only in the store, and an operator's changes to them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::info;
 
 use super::answers::{Answer, Answers};
 use super::handle::Admin;
-use super::requests::GetTasks;
-use crate::admin::{TaskInfo, TaskState};
+use super::requests::{ChangeActorTasks, GetTasks};
+use crate::admin::{TaskInfo, TaskState, TaskWait};
+use crate::error::{AdminError, CallError, Undelivered};
+use crate::logging::{Escaped, target};
 use crate::proto::InstanceId;
 use crate::proto::base::sort::sort_by;
-use crate::spec::ChildId;
+use crate::runtime::rpc::Access;
+use crate::runtime::rpc::actor_requests::{ChangeTasks, TaskChange};
+use crate::spec::{ChildId, is_actor_of};
 
 /// How many tasks a description has.
 const TASKS_MAX: usize = 100;
+/// How long a node waits for the actor whose tasks it changes. It is below the operator's own timeout, who so learns the cause.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Keeps one entry for each name, that of a run if there is one, and then the failing and the oldest tasks.
 fn keep_telling(tasks: &mut Vec<TaskInfo>) {
@@ -22,13 +33,46 @@ fn keep_telling(tasks: &mut Vec<TaskInfo>) {
 
 impl Answers<'_> {
     pub(super) async fn tasks(&self, GetTasks { scope, id, reads_store }: GetTasks) -> Answer<Vec<TaskInfo>> {
-        let now = self.0.with(|_, now| now);
+        let (now, messages) = self.in_loop(move |access| (access.clocks(scope), access.messages(scope))).await?;
         let mut tasks = self.0.tasks.of_child(now, scope, &id);
-        if reads_store && let Some(messages) = self.in_loop(move |access| access.messages(scope)).await? {
-            tasks.extend(messages.tasks(Some(&id)).await.unwrap_or_default());
+        if reads_store && let Some(messages) = messages {
+            let kind = self.0.actor_tasks.kinds(scope).into_iter().find(|own| is_actor_of(&own.kind, &id));
+            for mut task in messages.tasks(Some(&id)).await.unwrap_or_default() {
+                if kind.as_ref().is_some_and(|kind| !kind.runs(&id, &task.task_type)) {
+                    task.wait = Some(TaskWait::UnknownType);
+                    task.until = None;
+                }
+                tasks.push(task);
+            }
         }
         keep_telling(&mut tasks);
         Ok(tasks)
+    }
+
+    pub(super) async fn change_tasks(&self, request: ChangeActorTasks) -> Answer<usize> {
+        let ChangeActorTasks { scope, id, changes, by } = request;
+        let kind = self.0.actor_tasks.kinds(scope).into_iter().find(|own| is_actor_of(&own.kind, &id));
+        let kind = kind.ok_or("its kind is not an actor on this node")?;
+        let spec = (kind.spec)(id.as_bytes()).map_err(|error| error.to_string())?;
+        let actor = Access::of_node(self.0, scope).on_demand(spec);
+        let count = match actor.call(changes.clone()).within(CHANGE_TIMEOUT).await {
+            Ok(count) => count,
+            Err(CallError::Undelivered(Undelivered::UnknownRequest)) => {
+                return Err("the actor's node is too old for this: upgrade haulout on that node".into());
+            }
+            Err(CallError::Undelivered(why)) => return Err(format!("no task was changed: {why}")),
+            Err(CallError::InDoubt(why)) => {
+                return Err(format!("the tasks may have been changed, so look at them: {why}"));
+            }
+        };
+        let change = match changes.change {
+            TaskChange::Retry => "retry",
+            TaskChange::Cancel => "cancel",
+        };
+        let task = changes.name.as_ref().map(|name| tracing::field::display(Escaped(name)));
+        let by = by.as_ref().map(|by| tracing::field::display(Escaped(by)));
+        info!(target: target::SCOPE, child = %Escaped(&id), change, task, count, by, "an operator has changed tasks");
+        Ok(count)
     }
 }
 
@@ -42,5 +86,22 @@ impl Admin {
         let mut tasks = Vec::from_iter(answers.into_values().flatten());
         keep_telling(&mut tasks);
         tasks
+    }
+
+    /// Asks a member that has the actor's kind, because only such a one knows the spec with which to start it.
+    pub(in crate::runtime) async fn change_tasks(
+        &self,
+        id: ChildId,
+        name: Option<&str>,
+        change: TaskChange,
+    ) -> Result<usize, AdminError> {
+        let members = self.roster().await?;
+        let mut kinds = members.iter().flat_map(|member| &member.info.kinds);
+        let Some(kind) = kinds.find(|kind| is_actor_of(kind, &id)) else {
+            return Err(AdminError::Refused("no member has this kind of actor; the id of an actor is KIND/KEY".into()));
+        };
+        let changes = ChangeTasks { name: name.map(Arc::from), change };
+        let request = ChangeActorTasks { scope: self.access.scope, id, changes, by: self.by.clone() };
+        self.ask_with_kind(&members, kind, request).await
     }
 }

@@ -9,14 +9,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
 
-use super::actors::TaskKind;
 use super::node::Node;
 use super::supervisor::Supervisor;
+use super::task_scan;
 use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::outside::AcceptedKind;
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeSetup};
+use crate::runtime::actor_tasks::TaskKind;
 use crate::runtime::child::context::{Child, ChildContext};
 use crate::runtime::child::kinds::{self, CheckState, Runner};
 use crate::runtime::driver::ScopeParts;
@@ -450,7 +451,7 @@ impl ScopeBuilder {
             }
             is_first
         });
-        self.task_kinds.into_iter().for_each(|kind| kind.begin(&node, scope, members_seen.clone()));
+        task_scan::begin(&node, scope, self.task_kinds, members_seen.clone());
         Ok(Supervisor::new(node, scope, name, first_events, source, members_seen))
     }
 }

@@ -14,7 +14,7 @@ use super::tasks::{Report, supervise};
 use crate::error::BoxError;
 use crate::runtime::codec::{arguments, dynamic};
 use crate::runtime::sync::panic_text;
-use crate::spec::{ChildId, ChildSpec, Encoding, Forms, Kind, Spec};
+use crate::spec::{ChildSpec, Encoding, Forms, Spec};
 
 /// Spawns the task of a child. The child type's own future, which is most of a child's memory, shares the task's allocation.
 type Run = dyn Fn(&Handle, Report, Arc<Spec>) -> AbortHandle + Send + Sync;
@@ -32,11 +32,6 @@ pub(crate) struct Runner {
     pub(crate) conversions: Option<Conversions>,
     /// Only actors have one, because a plain child names the type of its state when it loads.
     pub(crate) check_state: Option<CheckState>,
-}
-
-/// Whether an id has the form of the ids of this kind of actor.
-pub(crate) fn is_actor_of(kind: &Kind, id: &ChildId) -> bool {
-    id.as_bytes().strip_prefix(kind.as_str().as_bytes()).is_some_and(|key| key.starts_with(b"/"))
 }
 
 /// Converts between the arguments of a kind and [values without a type](dynamic). Both directions run user code.

@@ -42,6 +42,12 @@ impl SharedStore {
         self.origin.store(origin, Ordering::Release);
     }
 
+    /// Returns the store's time in microseconds since 1970, if it is known.
+    pub(crate) fn now(&self) -> Option<u64> {
+        let origin = self.origin.load(Ordering::Acquire);
+        (origin != 0).then(|| origin + self.clock.now().as_nanos() / 1_000)
+    }
+
     pub(crate) fn set_lease(&self, until: Time) {
         self.until_nanos.store(until.as_nanos(), Ordering::SeqCst);
     }
@@ -165,8 +171,7 @@ impl StoreUse {
 
     /// Returns the store's time in microseconds since 1970, if it is known.
     pub(crate) fn now(&self) -> Option<u64> {
-        let origin = self.shared.origin.load(Ordering::Acquire);
-        (origin != 0).then(|| origin + self.shared.clock.now().as_nanos() / 1_000)
+        self.shared.now()
     }
 
     pub(super) fn allow_work(&self) {

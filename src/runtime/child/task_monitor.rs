@@ -5,11 +5,10 @@ use std::sync::Arc;
 use tracing::warn;
 
 use super::context::ChildContext;
-use crate::admin::{TaskInfo, TaskState};
+use crate::admin::{TaskInfo, TaskState, TaskWait};
 use crate::logging::{Escaped, target};
-use crate::proto::store::messages::to_system_time;
-use crate::runtime::observe::tasks::{Attempt, TaskKey, TaskLog};
-use crate::runtime::store::task_rows::Head;
+use crate::runtime::observe::tasks::{Attempt, QueueWait, TaskKey, TaskLog, Topic};
+use crate::runtime::store::task_rows::{Head, REPORTED_CRASHES_MIN};
 use crate::runtime::system::simulation::{Trace, trace};
 
 /// The task is listed until this is dropped.
@@ -20,79 +19,141 @@ pub(crate) struct TaskMonitor {
     task_type: &'static str,
 }
 
+impl ChildContext {
+    /// Reports a stored task of this actor whose type the node does not know.
+    pub(crate) fn report_unknown_task(&self, task: TaskInfo) {
+        let task = TaskInfo { wait: Some(TaskWait::UnknownType), until: None, ..task };
+        self.dispatcher().tasks.report_stored(self.services().clock.now(), self.scope_id(), task);
+    }
+
+    /// Stops reporting what an earlier run of this actor has left, because this run reports it from now on.
+    pub(crate) fn forget_reported_tasks(&self) {
+        self.dispatcher().tasks.forget_stored(self.scope_id(), |task| task.child == *self.id());
+    }
+}
+
 impl TaskMonitor {
-    /// `attempt` is the number of those that have begun.
-    pub(crate) fn new(
-        ctx: &ChildContext,
-        (name, task_type): (&Arc<str>, &'static str),
-        head: &Head,
-        attempt: u32,
-    ) -> Self {
-        let task = TaskInfo {
-            child: ctx.id().clone(),
-            name: name.clone(),
-            task_type: task_type.into(),
-            id: head.id.clone(),
-            state: TaskState::Waiting,
-            attempt,
-            age: ctx.now().duration_since(to_system_time(head.created)).unwrap_or_default(),
-            error: head.error.clone(),
-        };
-        let key = ctx.dispatcher().tasks.insert(ctx.services().clock.now(), ctx.scope_id(), task);
-        TaskMonitor { ctx: ctx.clone(), key, name: name.clone(), task_type }
+    /// Lists a task that waits. `queue` says why it does once it is due.
+    pub(crate) fn new(ctx: &ChildContext, task_type: &'static str, task: TaskInfo, queue: Arc<QueueWait>) -> Self {
+        let name = task.name.clone();
+        let task = TaskInfo { state: TaskState::Waiting, ..task };
+        let key = ctx.dispatcher().tasks.insert(ctx.services().clock.now(), ctx.scope_id(), task, queue);
+        TaskMonitor { ctx: ctx.clone(), key, name, task_type }
     }
 
     fn log(&self) -> &TaskLog {
         &self.ctx.dispatcher().tasks
     }
 
-    fn may_log(&self, attempt: Attempt) -> Option<u64> {
-        self.log().may_log(self.ctx.services().clock.now(), self.task_type, attempt)
+    fn may_log(&self, topic: Topic) -> Option<u64> {
+        self.log().may_log(self.ctx.services().clock.now(), self.task_type, topic)
+    }
+
+    fn set_state(&self, state: TaskState, wait: Option<TaskWait>) {
+        self.log().update(&self.key, |task| {
+            task.state = state;
+            task.wait = wait;
+            task.until = None;
+        });
     }
 
     pub(crate) fn begin(&self, attempt: u32) {
-        self.log().update(&self.key, |task| (task.state, task.attempt) = (TaskState::Running, attempt));
+        self.set_state(TaskState::Running, None);
+        self.log().update(&self.key, |task| task.attempt = attempt);
         self.log().count(Attempt::Begun);
-        let (TaskMonitor { name, task_type, .. }, child) = (self, self.ctx.id());
+        let TaskMonitor { name, task_type, .. } = self;
+        let child = self.ctx.id();
         let again = if attempt > 1 { " again" } else { "" };
         trace(Trace::Task(child, format_args!("{child} runs the task {name} ({task_type}){again}, attempt {attempt}")));
+    }
+
+    /// Notes that the task waits for what its head says, or else for its turn.
+    pub(crate) fn wait(&self, head: &Head, now: u64) {
+        let stored = head.describe(self.ctx.id(), &self.name, self.task_type, now);
+        self.log().update(&self.key, |task| {
+            task.state = TaskState::Waiting;
+            task.wait = stored.wait;
+            task.until = stored.until;
+            if task.crashes != stored.crashes {
+                task.crashes = stored.crashes;
+                task.error = stored.error;
+            }
+        });
+    }
+
+    /// Notes that the task waits for its turn among those that crashes have cut off.
+    pub(crate) fn wait_as_suspect(&self) {
+        self.set_state(TaskState::Waiting, Some(TaskWait::Crashes));
+    }
+
+    /// Notes that the earlier failures and crashes of the task no longer count.
+    pub(crate) fn recover(&self) {
+        self.log().update(&self.key, |task| {
+            task.error = None;
+            task.crashes = 0;
+        });
     }
 
     /// Notes that an attempt has failed, and whether that was the last.
     pub(crate) fn fail(&self, error: &Arc<str>, is_last: bool) {
         let end = if is_last { Attempt::FailedLast } else { Attempt::Failed };
         self.log().count(end);
+        self.set_state(TaskState::Waiting, None);
         self.report(error, end);
     }
 
-    /// Notes that the task waits because of an error.
-    pub(crate) fn wait_after(&self, error: &Arc<str>) {
+    /// Notes that the task waits because this version can't read it.
+    pub(crate) fn wait_as_unreadable(&self, error: &Arc<str>) {
+        self.set_state(TaskState::Waiting, Some(TaskWait::Unreadable));
         self.report(error, Attempt::Failed);
     }
 
     fn report(&self, error: &Arc<str>, end: Attempt) {
         let known = self.log().update(&self.key, |task| {
-            (task.state, task.error) = (TaskState::Waiting, Some(error.clone()));
+            task.error = Some(error.clone());
             (task.attempt, task.id.clone())
         });
-        let (TaskMonitor { name, task_type, .. }, child) = (self, self.ctx.id());
+        let TaskMonitor { name, task_type, .. } = self;
+        let child = self.ctx.id();
         trace(Trace::TaskFailed(child, format_args!("the task {name} ({task_type}) of {child} has failed: {error}")));
-        let Some(((attempt, id), count)) = known.zip(self.may_log(end)) else { return };
-        let (scope, child, task, id, error) =
-            (self.ctx.scope(), Escaped(child), Escaped(name), Escaped(&id), Escaped(error));
+        let Some((attempt, id)) = known else { return };
+        let Some(count) = self.may_log(Topic::Attempt(end)) else { return };
+        let scope = self.ctx.scope();
         if end == Attempt::FailedLast {
             warn!(
-                target: target::SCOPE, scope, %child, %task, task_type, %id, attempt, count, %error,
-                "the last attempt at a task has failed, and its actor gets the error; see the error"
+                target: target::SCOPE, scope, child = %Escaped(child), task = %Escaped(name), task_type, id = %Escaped(&id), attempt, count,
+                error = %Escaped(error), "the last attempt at a task has failed, and its actor gets the error; see the error"
             );
         } else {
-            warn!(target: target::SCOPE, scope, %child, %task, task_type, %id, attempt, count, %error, "a task has failed; see the error");
+            warn!(
+                target: target::SCOPE, scope, child = %Escaped(child), task = %Escaped(name), task_type, id = %Escaped(&id), attempt, count,
+                error = %Escaped(error), "a task has failed; see the error"
+            );
+        }
+    }
+
+    /// Logs a task that crashes keep cutting off.
+    pub(crate) fn report_crashes(&self, Head { id, crashes, .. }: &Head) {
+        if *crashes >= REPORTED_CRASHES_MIN
+            && let Some(count) = self.may_log(Topic::Crashes(*crashes))
+        {
+            warn!(
+                target: target::SCOPE, scope = self.ctx.scope(), child = %Escaped(self.ctx.id()), task = %Escaped(&self.name),
+                task_type = self.task_type, id = %Escaped(id), crashes, count,
+                "a task keeps being cut off by crashes, and may be their cause; fix or cancel the one with the most crashes"
+            );
         }
     }
 
     /// Notes that the result waits for `finish`, and why that has failed. The handler's monitor logs that.
     pub(crate) fn await_finish(&self, error: Option<Arc<str>>) {
-        self.log().update(&self.key, |task| (task.state, task.error) = (TaskState::Finishing, error));
+        self.set_state(TaskState::Finishing, None);
+        self.log().update(&self.key, |task| task.error = error);
+    }
+
+    /// Notes that the actor is stopped as idle. The task stays in the status if it needs attention.
+    pub(crate) fn outlast_run(&self) {
+        self.log().keep_reporting(&self.key);
     }
 
     /// Notes that the actor stops, which aborts an attempt that is under way.
@@ -101,13 +162,14 @@ impl TaskMonitor {
             return;
         }
         self.log().count(Attempt::Aborted);
-        let (TaskMonitor { name, task_type, .. }, child) = (self, self.ctx.id());
+        let TaskMonitor { name, task_type, .. } = self;
+        let child = self.ctx.id();
         trace(Trace::Aborted(child, format_args!("the task \"{name}\" ({task_type}) was aborted")));
-        if let Some(count) = self.may_log(Attempt::Aborted) {
-            let (scope, child, task) = (self.ctx.scope(), Escaped(child), Escaped(name));
+        if let Some(count) = self.may_log(Topic::Attempt(Attempt::Aborted)) {
+            let scope = self.ctx.scope();
             let reason = self.ctx.stop_reason().map(tracing::field::display);
             warn!(
-                target: target::SCOPE, scope, %child, %task, task_type, reason, count,
+                target: target::SCOPE, scope, child = %Escaped(child), task = %Escaped(name), task_type, reason, count,
                 "a task was aborted, and will run again; if the reason is a move or a leave, raise its grace period and leave_timeout"
             );
         }

@@ -12,9 +12,11 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::outside::AcceptedKind;
 use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
+use crate::runtime::child::store_use::SharedStore;
 use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
+use crate::runtime::observe::tasks::Clocks;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
 use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
 use crate::runtime::store::send_queue::SendQueue;
@@ -115,6 +117,14 @@ impl<'a> LoopAccess<'a> {
 
     pub(crate) fn saved_states(self, scope: ScopeId) -> Option<SavedStates> {
         self.0.stores.saved_states(scope)
+    }
+
+    pub(crate) fn clocks(&self, scope: ScopeId) -> Clocks {
+        self.0.clocks(scope)
+    }
+
+    pub(crate) fn shared_store(&self, scope: ScopeId) -> Option<Arc<SharedStore>> {
+        self.0.stores.shared(scope).cloned()
     }
 
     pub(crate) fn messages(self, scope: ScopeId) -> Option<PendingMessages> {

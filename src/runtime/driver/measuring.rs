@@ -4,10 +4,12 @@ use super::Driver;
 use crate::admin::{Observations, RefusedHost, RunningHandler};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::InboxLoad;
+use crate::proto::store::messages::to_system_time;
 use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
-use crate::runtime::child::kinds::{CheckState, is_actor_of};
+use crate::runtime::child::kinds::CheckState;
 use crate::runtime::observe::snapshot::Snapshot;
-use crate::spec::{ChildId, Kind};
+use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
+use crate::spec::{ChildId, Kind, is_actor_of};
 use crate::status::Event;
 
 /// How many of the inboxes that are behind a report names, and how many of the hung handlers.
@@ -79,7 +81,15 @@ impl Driver {
         }
     }
 
+    /// Returns the time of the node, and that of the scope's store as far as it is known.
+    pub(super) fn clocks(&self, scope: ScopeId) -> Clocks {
+        let node = self.clock.now();
+        let store = self.stores.shared(scope).and_then(|shared| shared.now());
+        Clocks { node, store: store.map_or_else(|| self.node.read().wall_time(node), to_system_time) }
+    }
+
     pub(super) fn observations(&mut self, scope: ScopeId) -> Option<(ScopeStats, Observations)> {
+        let clocks = self.clocks(scope);
         let (stats, mut behind) = self.measure_scope(scope)?;
         sort_by(&mut behind, |a, b| b.len.cmp(&a.len));
         let (node, health) = (self.node.read(), self.health.get_mut(&scope)?);
@@ -105,7 +115,9 @@ impl Driver {
             lost_commits: health.lost_commits.current(now).cloned(),
             hung: hung.into_iter().map(with_start).collect(),
             hung_count,
-            failing_tasks: self.dispatcher.tasks.failing(self.clock.now(), scope, NAMED_MAX),
+            failing_tasks: self.dispatcher.tasks.failing(clocks, scope, NAMED_MAX),
+            unknown_tasks: self.dispatcher.tasks.unknown(clocks, scope, STORED_MAX),
+            task_types: Some(self.dispatcher.actor_tasks.types(scope)),
             failing_task_count: stats.tasks_failing as usize,
             suspects: health.suspects.by_likelihood().take(NAMED_MAX).collect(),
         };

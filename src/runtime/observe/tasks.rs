@@ -1,11 +1,11 @@
-//! The tasks of a node's actors: those that it holds, and the totals of their attempts.
+//! The tasks of a node's actors: those that it holds, a few stored ones that need attention, and the totals of their attempts.
 //!
 //! Tasks write it, and the protocol loop and operators read it. No user code runs under its lock.
 
-use std::sync::Mutex;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
 
-use crate::admin::{TaskInfo, TaskState};
+use crate::admin::{TaskInfo, TaskState, TaskWait};
 use crate::config::LEAVE_TIMEOUT_DEFAULT;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::base::ordered::OrdMap;
@@ -16,6 +16,9 @@ use crate::spec::ChildId;
 /// In each period, one line is logged for each type of task and way to end, for this many of those.
 const LOG_PERIOD: Duration = Duration::from_secs(30);
 const LOGGED_MAX: usize = 64;
+/// How many stored tasks a node reports in all, and of one type.
+pub(crate) const STORED_MAX: usize = 128;
+const STORED_PER_TYPE_MAX: usize = 16;
 
 /// The scope, the actor, and a number that the node uses once.
 pub(crate) type TaskKey = (ScopeId, ChildId, u64);
@@ -31,32 +34,113 @@ pub(crate) enum Attempt {
     Aborted,
 }
 
+/// What a line of the log is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Topic {
+    Attempt(Attempt),
+    /// Each count has lines of its own, so that the tasks which a crash has taken along don't hide its cause.
+    Crashes(u32),
+}
+
+/// Why a task waits, and until when if that is known.
+pub(crate) type Wait = (TaskWait, Option<SystemTime>);
+
+/// Why the due tasks of one actor and type do not begin. They share it, because there may be thousands.
+#[derive(Default)]
+pub(crate) struct QueueWait(Mutex<Option<Wait>>);
+
+impl QueueWait {
+    pub(crate) fn set(&self, wait: Option<Wait>) {
+        *lock(&self.0) = wait;
+    }
+}
+
+/// The time of the node, and that of the store.
+#[derive(Clone, Copy)]
+pub(crate) struct Clocks {
+    pub(crate) node: Time,
+    pub(crate) store: SystemTime,
+}
+
 pub(crate) struct TaskLog(Mutex<Inner>);
 
 struct Inner {
-    /// Each with the time at which it had the age in its description.
-    tasks: OrdMap<TaskKey, (TaskInfo, Time)>,
+    tasks: OrdMap<TaskKey, Entry>,
+    /// Tasks of actors that do not run here.
+    stored: Vec<(ScopeId, Entry)>,
     added: u64,
     totals: [u64; 4],
-    logged: LogThrottle<(&'static str, Attempt)>,
+    logged: LogThrottle<(&'static str, Topic)>,
     grace_max: Duration,
+}
+
+struct Entry {
+    task: TaskInfo,
+    /// When the task had the age in its description.
+    since: Time,
+    queue: Option<Arc<QueueWait>>,
 }
 
 impl Default for TaskLog {
     fn default() -> Self {
-        let logged = LogThrottle::new(LOG_PERIOD, LOGGED_MAX);
-        TaskLog(Mutex::new(Inner { tasks: OrdMap::new(), added: 0, totals: [0; 4], logged, grace_max: Duration::ZERO }))
+        TaskLog(Mutex::new(Inner {
+            tasks: OrdMap::new(),
+            stored: Vec::new(),
+            added: 0,
+            totals: [0; 4],
+            logged: LogThrottle::new(LOG_PERIOD, LOGGED_MAX),
+            grace_max: Duration::ZERO,
+        }))
     }
 }
 
-fn aged((task, since): &(TaskInfo, Time), now: Time) -> TaskInfo {
-    TaskInfo { age: task.age + now.since(*since), ..task.clone() }
+impl Entry {
+    fn age(&self, now: Time) -> Duration {
+        self.task.age + now.since(self.since)
+    }
+
+    fn is_unknown(&self) -> bool {
+        self.task.wait == Some(TaskWait::UnknownType)
+    }
+
+    fn is_failing(&self) -> bool {
+        self.task.error.is_some() && !self.is_unknown()
+    }
+
+    fn describe(&self, now: Clocks) -> TaskInfo {
+        let mut task = TaskInfo { age: self.age(now.node), ..self.task.clone() };
+        let has_own_wait = task.wait.is_some() && task.until.is_none_or(|until| until > now.store);
+        if !has_own_wait {
+            let queue = self.queue.as_ref().filter(|_| task.state == TaskState::Waiting);
+            let wait = queue.and_then(|queue| *lock(&queue.0));
+            task.wait = wait.map(|(reason, _)| reason);
+            task.until = wait.and_then(|(_, until)| until);
+        }
+        task
+    }
 }
 
 impl Inner {
-    fn of_scope(&self, scope: ScopeId) -> impl Iterator<Item = &(TaskInfo, Time)> {
-        self.tasks.iter().filter(move |(key, _)| key.0 == scope).map(|(_, task)| task)
+    fn held(&self, scope: ScopeId) -> impl Iterator<Item = &Entry> {
+        self.tasks.iter().filter(move |(key, _)| key.0 == scope).map(|(_, entry)| entry)
     }
+
+    fn stored(&self, scope: ScopeId) -> impl Iterator<Item = &Entry> {
+        self.stored.iter().filter(move |(own, _)| *own == scope).map(|(_, entry)| entry)
+    }
+}
+
+/// Returns a task of each type, up to a limit: the one that crashes have cut off most often, or else the first.
+fn one_of_each_type<'a>(entries: impl Iterator<Item = &'a Entry>, now: Clocks, limit: usize) -> Vec<TaskInfo> {
+    let mut named = Vec::<&Entry>::new();
+    for entry in entries {
+        match named.iter().position(|other| other.task.task_type == entry.task.task_type) {
+            Some(at) if named[at].task.crashes < entry.task.crashes => named[at] = entry,
+            None if named.len() < limit => named.push(entry),
+            _ => {}
+        }
+    }
+    named.into_iter().map(|entry| entry.describe(now)).collect()
 }
 
 impl TaskLog {
@@ -71,16 +155,16 @@ impl TaskLog {
         if configured == LEAVE_TIMEOUT_DEFAULT { configured + lock(&self.0).grace_max } else { configured }
     }
 
-    pub(crate) fn insert(&self, now: Time, scope: ScopeId, task: TaskInfo) -> TaskKey {
+    pub(crate) fn insert(&self, now: Time, scope: ScopeId, task: TaskInfo, queue: Arc<QueueWait>) -> TaskKey {
         let inner = &mut *lock(&self.0);
         inner.added += 1;
         let key = (scope, task.child.clone(), inner.added);
-        inner.tasks.insert(key.clone(), (task, now));
+        inner.tasks.insert(key.clone(), Entry { task, since: now, queue: Some(queue) });
         key
     }
 
     pub(crate) fn update<T>(&self, key: &TaskKey, change: impl FnOnce(&mut TaskInfo) -> T) -> Option<T> {
-        lock(&self.0).tasks.get_mut(key).map(|(task, _)| change(task))
+        lock(&self.0).tasks.get_mut(key).map(|entry| change(&mut entry.task))
     }
 
     pub(crate) fn remove(&self, key: &TaskKey) {
@@ -91,41 +175,85 @@ impl TaskLog {
         lock(&self.0).totals[attempt as usize] += 1;
     }
 
-    /// If such an end of a task of this type is to be logged now, returns how many there were since the last line.
-    pub(crate) fn may_log(&self, now: Time, task_type: &'static str, attempt: Attempt) -> Option<u64> {
-        lock(&self.0).logged.note(now, (task_type, attempt))
+    /// If a line about a task of this type is to be logged now, returns how many such events there were since the last one.
+    pub(crate) fn may_log(&self, now: Time, task_type: &'static str, topic: Topic) -> Option<u64> {
+        lock(&self.0).logged.note(now, (task_type, topic))
     }
 
     pub(crate) fn measure(&self, stats: &mut Stats) {
         let [begun, failed, failed_last, aborted] = lock(&self.0).totals;
-        (stats.task_attempts, stats.task_attempts_failed, stats.task_attempts_aborted) =
-            (begun, failed + failed_last, aborted);
+        stats.task_attempts = begun;
+        stats.task_attempts_failed = failed + failed_last;
+        stats.task_attempts_aborted = aborted;
     }
 
     pub(crate) fn measure_scope(&self, now: Time, scope: ScopeId, stats: &mut ScopeStats) {
-        for (task, since) in lock(&self.0).of_scope(scope) {
+        let inner = lock(&self.0);
+        let reported = inner.stored(scope).filter(|entry| entry.is_failing());
+        for entry in inner.held(scope).chain(reported) {
+            let task = &entry.task;
             let is_running = matches!(task.state, TaskState::Running | TaskState::Finishing);
             stats.tasks_running += u64::from(is_running);
             stats.tasks_waiting += u64::from(!is_running);
-            stats.tasks_failing += u64::from(task.error.is_some());
-            stats.task_age_nanos_max = stats.task_age_nanos_max.max(nanos(task.age + now.since(*since)));
+            stats.tasks_failing += u64::from(entry.is_failing());
             stats.task_attempt_max = stats.task_attempt_max.max(task.attempt.into());
+            // A task that waits for its start time is not late, however old it is.
+            if task.wait != Some(TaskWait::StartTime) {
+                stats.task_age_nanos_max = stats.task_age_nanos_max.max(nanos(entry.age(now)));
+            }
         }
     }
 
     /// Returns a failing task of each type, up to a limit.
-    pub(crate) fn failing(&self, now: Time, scope: ScopeId, limit: usize) -> Vec<TaskInfo> {
-        let mut named = Vec::<TaskInfo>::new();
-        for task in lock(&self.0).of_scope(scope).filter(|(task, _)| task.error.is_some()) {
-            if named.len() < limit && named.iter().all(|other| other.task_type != task.0.task_type) {
-                named.push(aged(task, now));
-            }
-        }
-        named
+    pub(crate) fn failing(&self, now: Clocks, scope: ScopeId, limit: usize) -> Vec<TaskInfo> {
+        let inner = lock(&self.0);
+        let all = inner.held(scope).chain(inner.stored(scope));
+        one_of_each_type(all.filter(|entry| entry.is_failing()), now, limit)
     }
 
-    pub(crate) fn of_child(&self, now: Time, scope: ScopeId, child: &ChildId) -> Vec<TaskInfo> {
+    /// Returns a task of each type that this node does not know, up to a limit.
+    pub(crate) fn unknown(&self, now: Clocks, scope: ScopeId, limit: usize) -> Vec<TaskInfo> {
+        let inner = lock(&self.0);
+        one_of_each_type(inner.stored(scope).filter(|entry| entry.is_unknown()), now, limit)
+    }
+
+    pub(crate) fn of_child(&self, now: Clocks, scope: ScopeId, child: &ChildId) -> Vec<TaskInfo> {
         let range = (scope, child.clone(), 0)..=(scope, child.clone(), u64::MAX);
-        lock(&self.0).tasks.range(range).map(|(_, task)| aged(task, now)).collect()
+        lock(&self.0).tasks.range(range).map(|(_, entry)| entry.describe(now)).collect()
+    }
+}
+
+// A task that needs attention still does when its actor is idle. The node keeps a few of those, and its scan reads them again.
+impl TaskLog {
+    /// Reports a task that this node does not hold, if there is room. One with more crashes takes the place of another of its type.
+    pub(crate) fn report_stored(&self, now: Time, scope: ScopeId, task: TaskInfo) {
+        let stored = &mut lock(&self.0).stored;
+        stored.retain(|(_, entry)| entry.task.id != task.id);
+        let is_of_type = |at: &usize| stored[*at].0 == scope && stored[*at].1.task.task_type == task.task_type;
+        let of_type = Vec::from_iter((0..stored.len()).filter(is_of_type));
+        if of_type.len() >= STORED_PER_TYPE_MAX || stored.len() >= STORED_MAX {
+            let Some(at) = of_type.into_iter().find(|at| stored[*at].1.task.crashes < task.crashes) else { return };
+            stored.swap_remove(at);
+        }
+        stored.push((scope, Entry { task: TaskInfo { state: TaskState::Stored, ..task }, since: now, queue: None }));
+    }
+
+    /// Goes on reporting a task that this node holds, if it needs attention.
+    pub(crate) fn keep_reporting(&self, key: &TaskKey) {
+        let inner = lock(&self.0);
+        let Some(entry) = inner.tasks.get(key).filter(|entry| entry.is_failing()) else { return };
+        let (task, since) = (entry.task.clone(), entry.since);
+        drop(inner);
+        self.report_stored(since, key.0, task);
+    }
+
+    /// Returns the reported tasks that this node does not hold.
+    pub(crate) fn stored(&self, scope: ScopeId) -> Vec<TaskInfo> {
+        lock(&self.0).stored(scope).map(|entry| entry.task.clone()).collect()
+    }
+
+    /// Stops reporting some of those.
+    pub(crate) fn forget_stored(&self, scope: ScopeId, is_over: impl Fn(&TaskInfo) -> bool) {
+        lock(&self.0).stored.retain(|(own, entry)| *own != scope || !is_over(&entry.task));
     }
 }

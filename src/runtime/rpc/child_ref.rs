@@ -108,10 +108,14 @@ impl ChildRef {
 
     /// Returns a handle whose requests are only for an actor that has a saved state.
     pub(crate) fn only_if_exists(&self) -> ChildRef {
+        self.with_if_exists(true)
+    }
+
+    pub(super) fn with_if_exists(&self, if_exists: bool) -> ChildRef {
         let Ok(handle) = &self.handle else { return self.clone() };
         let ChildHandle { access, to, start, .. } = &**handle;
         access.dispatcher.with(|calls, _| calls.hold(to));
-        let handle = ChildHandle { access: access.clone(), to: to.clone(), start: start.clone(), if_exists: true };
+        let handle = ChildHandle { access: access.clone(), to: to.clone(), start: start.clone(), if_exists };
         ChildRef { handle: Ok(Arc::new(handle)) }
     }
 

@@ -22,6 +22,7 @@ use super::{LoopRequest, unexpected};
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Start, Stats, Time};
+use crate::runtime::actor_tasks::ActorTasks;
 use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::handlers::HandlerLog;
 use crate::runtime::observe::histogram::Durations;
@@ -64,6 +65,7 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) polls: Arc<Polls>,
     pub(in crate::runtime) handlers: HandlerLog,
     pub(in crate::runtime) tasks: TaskLog,
+    pub(in crate::runtime) actor_tasks: ActorTasks,
     /// What the store's clock showed when this one began, as far as sends know, or 0.
     pub(in crate::runtime) store_origin: AtomicU64,
     /// In a node, what answers the requests of operators.
@@ -108,6 +110,7 @@ impl Dispatcher {
             polls: Arc::default(),
             handlers: HandlerLog::default(),
             tasks: TaskLog::default(),
+            actor_tasks: ActorTasks::default(),
             store_origin: AtomicU64::new(0),
             handler: OnceLock::new(),
             gateway: None,

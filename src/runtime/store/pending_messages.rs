@@ -14,7 +14,7 @@ use super::{ScopeName, Store, export};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageRow, OVERDUE_AFTER, TIME_MAX, to_system_time,
+    Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER, TIME_MAX, to_system_time,
 };
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::bodies;
@@ -73,6 +73,7 @@ impl PendingMessages {
     /// Returns the next messages to one child or to all, earliest due time first: from the beginning, or after this message.
     ///
     /// A page has up to 1,000 messages, and ends early after 8 MiB. An empty one is the last. Different pages are not read at one moment.
+    /// They include the rows of tasks, which a backup needs. [`page_without_tasks`](Self::page_without_tasks) leaves those out.
     ///
     /// # Errors
     /// See [`PendingMessages`].
@@ -90,11 +91,14 @@ impl PendingMessages {
         to: Option<&ChildId>,
         after: Option<(u64, MessageId)>,
     ) -> Result<Vec<PendingMessage>, StoreError> {
-        let to = to.cloned().map(ChildKey::new);
-        let answer = match self.store.run(&self.scope, Operation::ListMessages { to, after }, TIMEOUT).await {
-            Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && after.is_none() => return Ok(Vec::new()),
-            answer => answer?,
-        };
+        match self.list(MessageQuery::page(to.cloned().map(ChildKey::new), after)).await {
+            Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && after.is_none() => Ok(Vec::new()),
+            page => page,
+        }
+    }
+
+    pub(super) async fn list(&self, query: MessageQuery) -> Result<Vec<PendingMessage>, StoreError> {
+        let answer = self.store.run(&self.scope, Operation::ListMessages(query), TIMEOUT).await?;
         let Answer::Messages { now, messages } = answer else { return Err(unexpected_answer()) };
         Ok(messages.into_iter().map(|(row, spec)| PendingMessage { row, spec, now }).collect())
     }

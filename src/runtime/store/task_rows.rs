@@ -1,8 +1,10 @@
-//! How the tasks of an actor are stored: as alarms that never become due. `docs/internals/tasks.md` has the format and the reasons.
+//! How the tasks of an actor are stored: as alarms that never become due. No other module knows that. `docs/internals/tasks.md` has the
+//! format and the reasons, and `listings` reads the rows.
 //!
 //! Users keep these rows, so every later version must read them.
 
-use std::collections::BTreeMap;
+mod listings;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,15 +12,13 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::pending_messages::TABLES_MISSING;
-use super::{PendingMessage, PendingMessages};
-use crate::admin::{TaskInfo, TaskState};
-use crate::error::StoreError;
+use crate::admin::{TaskInfo, TaskState, TaskWait};
+use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::Metadata;
-use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, MessageId, TIME_MAX};
-use crate::proto::store::{ANSWER_BYTES_TARGET, LISTED_MAX};
+use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, MessageRow, Outgoing, TIME_MAX, to_system_time};
 use crate::runtime::codec::values;
 use crate::spec::ChildId;
+pub(crate) use listings::{ACTORS_PER_LISTING_MAX, HeadScan, StoredTasks};
 
 /// The longest name of a task, which leaves room for the prefixes in the name of an alarm.
 pub(crate) const NAME_BYTES_MAX: usize = 200;
@@ -26,9 +26,11 @@ pub(crate) const NAME_BYTES_MAX: usize = 200;
 pub(crate) const VALUE_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 /// A larger input has a row of its own, so that heads are cheap to scan and to rewrite.
 pub(crate) const INLINE_BYTES_MAX: usize = 512;
+/// A task needs attention after this many crashes in a row. Two can be bad luck.
+pub(crate) const REPORTED_CRASHES_MIN: u32 = 3;
 
 /// The rows of one task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Part {
     Head,
     Input,
@@ -48,29 +50,39 @@ impl Part {
     }
 
     /// Heads have a time of their own, so a scan reads no other rows. Both are before the time to which users' alarms are clamped.
-    pub(crate) fn due(self) -> u64 {
+    fn due(self) -> u64 {
         TIME_MAX - if self == Part::Head { 1_000_000 } else { 2_000_000 }
     }
 
-    /// Returns the name of the alarm that holds this part of a task.
-    pub(crate) fn alarm(self, task: &str) -> String {
-        [self.prefix(), task].concat()
+    /// Returns which part of a task a row is, and the name of that task. Returns `None` for a message or a user's alarm.
+    pub(in crate::runtime) fn of(due: u64, content: &Content) -> Option<(Part, &str)> {
+        let alarm = content.alarm.as_deref()?;
+        let mut with_this_time = Part::ALL.into_iter().filter(|part| part.due() == due);
+        with_this_time.find_map(|part| Some((part, alarm.strip_prefix(part.prefix())?)))
     }
+}
 
-    /// Whether the row of a task could have this name, so that an alarm with it would replace that row.
-    pub(crate) fn reserves(alarm: &str) -> bool {
-        Part::ALL.into_iter().any(|part| alarm.starts_with(part.prefix()))
+/// Checks that an alarm with this name would not replace the row of a task.
+pub(crate) fn check_alarm_name(name: &str) -> Result<(), String> {
+    if Part::ALL.into_iter().any(|part| name.starts_with(part.prefix())) {
+        return Err(format!(
+            "the name {name:?} is reserved for tasks: give the alarm a name that does not begin with \"haulout:task\""
+        ));
     }
+    Ok(())
+}
 
-    /// Returns what a row is, and the name of its task.
-    pub(crate) fn of(due: u64, content: &Content) -> Option<(Part, &str)> {
-        let (alarm, parts) = (content.alarm.as_deref()?, Part::ALL.into_iter());
-        parts.filter(|part| part.due() == due).find_map(|part| Some((part, alarm.strip_prefix(part.prefix())?)))
-    }
+/// Identifies a row among those of one actor.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RowKey {
+    pub(crate) task: Arc<str>,
+    pub(crate) part: Part,
+}
 
-    /// The position in a listing just before the rows with this time.
-    fn start(self) -> (u64, MessageId) {
-        (self.due() - 1, MessageId::new(u64::MAX, u64::MAX, u32::MAX))
+impl RowKey {
+    /// Returns the name under which a commit replaces or removes the row.
+    pub(in crate::runtime) fn stored_name(&self) -> Arc<str> {
+        [self.part.prefix(), &self.task].concat().into()
     }
 }
 
@@ -80,7 +92,7 @@ impl Part {
 pub(crate) struct Head {
     pub(crate) id: Arc<str>,
     pub(crate) created: u64,
-    /// The attempts that have begun. The first counts from the commit that creates the task.
+    /// The attempts that have begun. A first one that is expected to begin at once counts from the commit that creates the task.
     pub(crate) attempts: u32,
     /// Those of them that have failed.
     pub(crate) failures: u32,
@@ -88,12 +100,84 @@ pub(crate) struct Head {
     pub(crate) is_open: bool,
     /// How many attempts in a row have ended that way.
     pub(crate) crashes: u32,
-    /// When the backoff ends.
+    /// Its start time, or when its backoff ends. While an attempt is open, it is the backoff that would follow a crash.
     pub(crate) not_before: u64,
     /// The error of the last attempt that has failed.
     pub(crate) error: Option<Arc<str>>,
     pub(crate) metadata: Metadata,
     pub(crate) input: Option<Bytes>,
+    /// K12: whether the open attempt is the only one on its node that is retried after crashes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_alone: bool,
+    /// How many of the crashes have cut off such an attempt.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) lone_crashes: u32,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// The token of the run that has started a task, and how many tasks that run had started. Later tasks of an actor have higher ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Serial {
+    pub(crate) token: u64,
+    pub(crate) number: u64,
+}
+
+impl Serial {
+    pub(crate) fn to_id(self) -> Arc<str> {
+        format!("task-{}-{}", self.token, self.number).into()
+    }
+
+    pub(crate) fn of_id(id: &str) -> Option<Serial> {
+        let (token, number) = id.strip_prefix("task-")?.split_once('-')?;
+        Some(Serial { token: token.parse().ok()?, number: number.parse().ok()? })
+    }
+}
+
+impl Head {
+    /// Returns why the task needs attention, if it does.
+    pub(crate) fn problem(&self) -> Option<Arc<str>> {
+        if self.crashes < REPORTED_CRASHES_MIN {
+            return self.error.clone();
+        }
+        Some(
+            format!("{} attempts in a row were cut off by a crash, so it may be what ends the process", self.crashes)
+                .into(),
+        )
+    }
+
+    /// Returns why it waits until `not_before`, or `None` if it does not.
+    pub(crate) fn wait_at(&self, now: u64) -> Option<TaskWait> {
+        if self.is_open || self.not_before <= now {
+            None
+        } else if self.attempts == 0 {
+            Some(TaskWait::StartTime)
+        } else if self.crashes > 0 {
+            Some(TaskWait::Crashes)
+        } else {
+            Some(TaskWait::Backoff)
+        }
+    }
+
+    /// Describes the task by what the store has of it.
+    pub(crate) fn describe(&self, actor: &ChildId, name: &str, task_type: &str, now: u64) -> TaskInfo {
+        let wait = self.wait_at(now);
+        TaskInfo {
+            child: actor.clone(),
+            name: name.into(),
+            task_type: task_type.into(),
+            id: self.id.clone(),
+            state: TaskState::Stored,
+            attempt: self.attempts,
+            age: Duration::from_micros(now.saturating_sub(self.created)),
+            error: self.problem(),
+            wait,
+            until: wait.map(|_| to_system_time(self.not_before)),
+            crashes: self.crashes,
+        }
+    }
 }
 
 /// The encoded value in a row beside the head.
@@ -107,61 +191,97 @@ pub(crate) enum Value {
 
 /// A row to commit.
 pub(crate) struct Row {
-    pub(crate) part: Part,
-    pub(crate) content: Content,
+    pub(crate) key: RowKey,
+    deferred_until: Option<u64>,
+    label: Arc<str>,
+    body: Bytes,
 }
 
 impl Row {
-    /// Its request has the name of the task's type.
-    pub(crate) fn head(name: &str, task_type: &str, head: &Head) -> Row {
-        Row::new(Part::Head, name, task_type.into(), values::write_compact(head).unwrap_or_default().into())
+    /// Its label is the name of the task's type. The head of a task that waits for a time is deferred, so scans pass it over (K10).
+    pub(crate) fn head(name: &Arc<str>, task_type: &str, head: &Head) -> Row {
+        let waits = !head.is_open && head.not_before > 0;
+        Row {
+            key: RowKey { task: name.clone(), part: Part::Head },
+            deferred_until: waits.then_some(head.not_before),
+            label: task_type.into(),
+            body: values::write_compact(head).unwrap_or_default().into(),
+        }
     }
 
-    /// Its request names the task's id, so that an import can't mix the rows of two tasks.
-    pub(crate) fn value(name: &str, id: &str, value: Value) -> Row {
+    /// Its label names the task's id, so that an import can't mix the rows of two tasks.
+    pub(crate) fn value(name: &Arc<str>, id: &str, value: Value) -> Row {
         let (part, what, body) = match value {
             Value::Input(body) => (Part::Input, "input", body),
             Value::Checkpoint(body) => (Part::Progress, "checkpoint", body),
             Value::Output(body) => (Part::Progress, "output", body),
             Value::Error(body) => (Part::Progress, "error", body),
         };
-        Row::new(part, name, format!("{what} {id}").into(), body)
+        Row {
+            key: RowKey { task: name.clone(), part },
+            deferred_until: None,
+            label: format!("{what} {id}").into(),
+            body,
+        }
     }
 
-    fn new(part: Part, task: &str, name: Arc<str>, body: Bytes) -> Row {
-        Row { part, content: Content { alarm: Some(part.alarm(task).into()), name, body } }
+    /// Returns the bytes that it counts towards the limit of a commit.
+    pub(crate) fn size(&self) -> usize {
+        self.body.len()
+    }
+
+    /// Returns what a commit of this actor sends to store the row.
+    pub(in crate::runtime) fn into_outgoing(self, actor: ChildKey) -> Outgoing {
+        let content = Content { alarm: Some(self.key.stored_name()), name: self.label, body: self.body };
+        Outgoing { to: actor, spec: None, due: Some(self.key.part.due()), deferred_until: self.deferred_until, content }
     }
 }
 
-/// The rows that have the name of one task.
+/// The head of a task as the store has it.
+pub(crate) struct StoredHead {
+    pub(crate) actor: ChildId,
+    pub(crate) name: Arc<str>,
+    pub(crate) task_type: Arc<str>,
+    pub(crate) head: Head,
+    /// Whether scans pass it over until its time.
+    pub(crate) is_deferred: bool,
+}
+
+impl StoredHead {
+    /// Returns `None` if the row is not a head, or is damaged.
+    pub(in crate::runtime) fn of(row: &MessageRow) -> Option<StoredHead> {
+        let (Part::Head, name) = Part::of(row.due, &row.content)? else { return None };
+        Some(StoredHead {
+            actor: row.to.id().clone(),
+            name: name.into(),
+            task_type: row.content.name.clone(),
+            head: values::read_own(&row.content.body).ok()?,
+            is_deferred: row.id.deferred_second().is_some(),
+        })
+    }
+
+    pub(crate) fn describe(&self, now: u64) -> TaskInfo {
+        self.head.describe(&self.actor, &self.name, &self.task_type, now)
+    }
+}
+
+/// The rows that have the name of one task, by their part.
 #[derive(Debug, Default)]
-pub(crate) struct StoredTask {
-    head: Option<Content>,
-    input: Option<Content>,
-    progress: Option<Content>,
-}
+pub(crate) struct StoredTask([Option<MessageRow>; 3]);
 
 impl StoredTask {
-    /// Returns the name of its type and its head, unless that is missing or damaged.
-    pub(crate) fn head(&self) -> Option<(&Arc<str>, Head)> {
-        self.head.as_ref().and_then(|row| Some((&row.name, values::read_own(&row.body).ok()?)))
+    /// Returns its head, unless that is missing or damaged.
+    pub(crate) fn head(&self) -> Option<StoredHead> {
+        StoredHead::of(self.0[Part::Head as usize].as_ref()?)
     }
 
     pub(crate) fn has(&self, part: Part) -> bool {
-        self.row(part).is_some()
-    }
-
-    fn row(&self, part: Part) -> &Option<Content> {
-        match part {
-            Part::Head => &self.head,
-            Part::Input => &self.input,
-            Part::Progress => &self.progress,
-        }
+        self.0[part as usize].is_some()
     }
 
     /// Returns the value in a row, if that belongs to the task with this id.
     pub(crate) fn value(&self, part: Part, id: &str) -> Option<Value> {
-        let Content { name, body, .. } = self.row(part).as_ref()?;
+        let Content { name, body, .. } = &self.0[part as usize].as_ref()?.content;
         let value = match name.strip_suffix(id)? {
             "input " => Value::Input,
             "checkpoint " => Value::Checkpoint,
@@ -185,110 +305,55 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     values::read(bytes)
 }
 
-impl PendingMessages {
-    /// Returns the [tasks](crate::actor::Task) in the store, of one actor or of all, in no particular order.
-    ///
-    /// The store does not know what a node is doing, so each has the state [`Stored`](TaskState::Stored) and an attempt of at least 1, and
-    /// its error is that of its last failed attempt. It takes a statement for each 1,000 tasks, and those are not read at one moment.
-    ///
-    /// # Errors
-    /// See [`PendingMessages`].
-    ///
-    /// # Example
-    /// ```no_run
-    /// # async fn example(store: haulout::Store) -> Result<(), haulout::StoreError> {
-    /// for task in store.messages("shop", "orders").tasks(None).await? {
-    ///     println!("{}: {task}", task.child);
-    /// }
-    /// # Ok(()) }
-    /// ```
-    pub async fn tasks(&self, of: Option<&ChildId>) -> Result<Vec<TaskInfo>, StoreError> {
-        let (mut tasks, mut after) = (Vec::new(), Some(Part::Head.start()));
-        while after.is_some() {
-            let page = match self.page_after(of, after).await {
-                Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && tasks.is_empty() => break,
-                page => page?,
-            };
-            after = next_position(&page);
-            tasks.extend(page.iter().filter_map(describe));
-        }
-        Ok(tasks)
-    }
-
-    /// Returns the tasks of an actor, by their names.
-    pub(crate) async fn tasks_of(&self, child: &ChildId) -> Result<BTreeMap<Arc<str>, StoredTask>, StoreError> {
-        let (mut tasks, mut after) = (BTreeMap::<_, StoredTask>::new(), Some(Part::Input.start()));
-        while after.is_some() {
-            let page = self.page_after(Some(child), after).await?;
-            after = next_position(&page);
-            for row in page.iter().map(PendingMessage::row) {
-                let Some((part, name)) = Part::of(row.due, &row.content) else { continue };
-                let StoredTask { head, input, progress } = tasks.entry(name.into()).or_default();
-                *[head, input, progress][part as usize] = Some(row.content.clone());
-            }
-        }
-        Ok(tasks)
-    }
-
-    /// Returns a page of the scope's tasks, each as its actor and its type, and the position of the next page.
-    pub(crate) async fn task_owners(&self, after: Option<Position>) -> Result<OwnersPage, StoreError> {
-        let page = self.page_after(None, after.or(Some(Part::Head.start()))).await?;
-        let heads = page.iter().filter(|it| it.row().due == Part::Head.due() && it.task().is_some());
-        Ok((heads.map(|it| (it.to().clone(), it.row().content.name.clone())).collect(), next_position(&page)))
-    }
-}
-
-/// Returns `None` unless the row is the head of a task.
-fn describe(message: &PendingMessage) -> Option<TaskInfo> {
-    let row = message.row();
-    let (_, name) = Part::of(row.due, &row.content).filter(|(part, _)| matches!(part, Part::Head))?;
-    let stored = StoredTask { head: Some(row.content.clone()), ..StoredTask::default() };
-    let (task_type, head) = stored.head()?;
-    Some(TaskInfo {
-        child: message.to().clone(),
-        name: name.into(),
-        task_type: task_type.clone(),
-        id: head.id,
-        state: TaskState::Stored,
-        attempt: head.attempts,
-        age: Duration::from_micros(message.listed_at().saturating_sub(head.created)),
-        error: head.error,
-    })
-}
-
-type Position = (u64, MessageId);
-type OwnersPage = (Vec<(ChildId, Arc<str>)>, Option<Position>);
-
-/// A page that has reached neither of its limits is the last, and so is one that ends behind the heads.
-fn next_position(page: &[PendingMessage]) -> Option<Position> {
-    let bytes: usize = page.iter().map(|it| it.row().content.body.len()).sum();
-    let last = page.last().map(PendingMessage::row).filter(|last| last.due <= Part::Head.due())?;
-    (page.len() >= LISTED_MAX || bytes >= ANSWER_BYTES_TARGET / 2).then_some((last.due, last.id))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::store::messages::MessageId;
+
+    fn sent(row: Row) -> Outgoing {
+        row.into_outgoing(ChildKey::new("a".try_into().unwrap()))
+    }
+
+    fn stored(Outgoing { to, due, content, .. }: Outgoing) -> Option<MessageRow> {
+        let id = MessageId::new(7, 1, 0);
+        Some(MessageRow { id, to, content, due: due?, next_at: due?, attempts: 0, error: None, fetched: None })
+    }
 
     /// Goal: the stored format stays as it is. Method: the rows of a task, and a head with a field of a later version.
     #[test]
     fn the_rows_of_a_task_keep_their_format() {
-        let Row { part, content } = Row::value("turn", "task-7-1", Value::Checkpoint(Bytes::from_static(b"\x05")));
+        let name = Arc::from("turn");
+        let progress = sent(Row::value(&name, "task-7-1", Value::Checkpoint(Bytes::from_static(b"\x05"))));
         assert_eq!(
-            (part.due(), content.alarm.as_deref(), &*content.name),
-            (253_402_300_797_000_000, Some("haulout:task-progress:turn"), "checkpoint task-7-1")
+            (progress.due, progress.content.alarm.as_deref(), &*progress.content.name),
+            (Some(253_402_300_797_000_000), Some("haulout:task-progress:turn"), "checkpoint task-7-1")
         );
-        let head =
-            Head { id: "task-7-1".into(), attempts: 2, input: Some(Bytes::from_static(b"\x01")), ..Head::default() };
-        let written = Row::head("turn", "answer", &head).content;
+        let id = Serial { token: 7, number: 1 }.to_id();
+        let head = Head { id, attempts: 2, input: Some(Bytes::from_static(b"\x01")), ..Head::default() };
+        let mut written = sent(Row::head(&name, "answer", &head));
         let expected =
             b"\x8a\xa2id\xa8task-7-1\xa7created\x00\xa8attempts\x02\xa8failures\x00\xa7is_open\xc2\xa7crashes\x00\
                          \xaanot_before\x00\xa5error\xc0\xa8metadata\xc0\xa5input\xc4\x01\x01";
-        assert_eq!((written.alarm.as_deref(), &written.body[..]), (Some("haulout:task:turn"), &expected[..]));
-        let later = Content { body: [&b"\x8b\xa3new\x01"[..], &expected[1..]].concat().into(), ..written };
-        let task = StoredTask { head: Some(later), input: None, progress: Some(content) };
-        assert_eq!(task.head().map(|(_, head)| head), Some(head));
+        assert_eq!(written.content.alarm.as_deref(), Some("haulout:task:turn"));
+        assert_eq!((&written.content.body[..], written.deferred_until), (&expected[..], None));
+
+        written.content.body = [&b"\x8b\xa3new\x01"[..], &expected[1..]].concat().into();
+        let task = StoredTask([stored(written), None, stored(progress)]);
+        assert_eq!(task.head().map(|stored| stored.head), Some(head));
         assert_eq!(task.value(Part::Progress, "task-7-1"), Some(Value::Checkpoint(Bytes::from_static(b"\x05"))));
         assert_eq!(task.value(Part::Progress, "task-8-1"), None);
+        assert_eq!(Serial::of_id("task-7-1"), Some(Serial { token: 7, number: 1 }));
+    }
+
+    #[test]
+    fn only_the_head_of_a_task_that_waits_for_a_time_is_deferred() {
+        let name = Arc::from("turn");
+        let waiting = Head { not_before: 9, ..Head::default() };
+        assert_eq!(sent(Row::head(&name, "answer", &waiting)).deferred_until, Some(9));
+
+        let open = Head { is_open: true, is_alone: true, lone_crashes: 2, ..waiting };
+        let written = sent(Row::head(&name, "answer", &open));
+        assert_eq!(written.deferred_until, None);
+        assert!(written.content.body.ends_with(b"\xa8is_alone\xc3\xaclone_crashes\x02"));
     }
 }

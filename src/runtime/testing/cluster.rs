@@ -17,16 +17,9 @@ use super::world::schedule::millis;
 use crate::config::Config;
 use crate::error::{BoxError, ConnectError, LeaveError};
 use crate::proto::ScopeId;
-use crate::proto::store::messages::{micros, to_system_time};
+use crate::proto::store::messages::to_system_time;
 use crate::runtime::api::supervisor::Supervisor;
 use crate::runtime::client::Client;
-use crate::runtime::sync::lock;
-
-/// How long a skip waits before it looks for due messages. Every node reads the store's clock in that time.
-const SKIP_WAIT: Duration = Duration::from_secs(2);
-const SKIP_WAIT_MAX: Duration = Duration::from_secs(60);
-/// Tokens follow the store's clock, and would run out after 275 years.
-const SKIPPED_MAX: Duration = Duration::from_secs(200 * 366 * 86_400);
 
 /// The nodes, the network, the store and the clock of one run of a test. Cheap to clone.
 ///
@@ -179,37 +172,6 @@ impl Cluster {
     #[doc(alias = "sleep")]
     pub async fn advance(&self, duration: Duration) {
         self.world().schedule.sleep(millis(duration)).await;
-    }
-
-    /// Sets the store's clock forward, so that alarms and messages become due without the cost of [`advance`](Self::advance). Leases, idle
-    /// timeouts and tokio's timers are not affected, and [`elapsed`](Self::elapsed) does not count it.
-    ///
-    /// It then lets time pass until no message is due any more: at least 2 s, and at most a minute if some fail or can't be delivered.
-    /// Returns whether none is left.
-    ///
-    /// # Panics
-    /// If the skips of one run exceed 200 years together.
-    ///
-    /// # Example
-    /// ```
-    /// # async fn example(cluster: haulout::testing::Cluster) {
-    /// assert!(cluster.skip(std::time::Duration::from_secs(365 * 86_400)).await);
-    /// # }
-    /// ```
-    #[doc(alias = "time_travel", alias = "fast_forward")]
-    pub async fn skip(&self, duration: Duration) -> bool {
-        let (database, until) = (&self.store().database, self.elapsed() + SKIP_WAIT_MAX);
-        let skipped = *lock(&database.skipped) + micros(duration);
-        assert!(skipped <= micros(SKIPPED_MAX), "a test can skip at most 200 years");
-        *lock(&database.skipped) = skipped;
-        self.note(format_args!("the store's clock skips {}", humantime::format_duration(duration)));
-        loop {
-            self.advance(SKIP_WAIT).await;
-            let is_done = database.due_messages(self.world().schedule.now()) == 0;
-            if is_done || self.elapsed() >= until {
-                return is_done;
-            }
-        }
     }
 
     /// Returns the time of the store's clock, which [`ChildContext::now`](crate::ChildContext::now) follows. Each run begins on

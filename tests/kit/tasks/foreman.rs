@@ -1,10 +1,12 @@
 //! An actor whose handlers and tasks carry out scripts. Times are in milliseconds.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use haulout::actor::{Actor, ActorContext, ActorOptions, ActorRef, Background, Finish, Handle, HandleStream};
-use haulout::actor::{Streamed, Subscriber, Task, TaskContext, TaskError, TaskOptions};
+use haulout::actor::{Retry, Streamed, Subscriber, Task, TaskContext, TaskError, TaskOptions};
 use haulout::testing::{Cluster, Host};
 use haulout::{BoxError, Request, Supervisor};
 use serde::{Deserialize, Serialize};
@@ -16,6 +18,9 @@ use crate::{millis, secs};
 pub(super) struct Outside {
     /// What the attempts have done, such as `a1 begins`, `a1 ends` or `a1 is dropped` for the first attempt at the task `a`.
     events: Arc<Mutex<Vec<String>>>,
+    begun: Arc<Mutex<Vec<Begun>>>,
+    /// The nodes on which a task wants its process to crash.
+    pub(super) crashing: Arc<Mutex<Vec<String>>>,
     pub(super) ids: Arc<Mutex<Vec<String>>>,
     pub(super) breaks_finish: Arc<AtomicBool>,
     /// Whether `finish` takes 10 ms, and starts its task again.
@@ -24,7 +29,19 @@ pub(super) struct Outside {
     pub(super) misreads_checkpoints: Arc<AtomicBool>,
 }
 
+/// The begin of an attempt.
+#[derive(Clone, Debug)]
+pub(super) struct Begun {
+    pub(super) key: String,
+    pub(super) name: String,
+    pub(super) at: SystemTime,
+}
+
 impl Outside {
+    pub(super) fn begun(&self) -> Vec<Begun> {
+        self.begun.lock().unwrap().clone()
+    }
+
     pub(super) fn events(&self) -> Vec<String> {
         self.events.lock().unwrap().clone()
     }
@@ -83,6 +100,9 @@ impl Actor for Foreman {
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum Order {
     Start(char, Vec<Step>),
+    StartAt(char, SystemTime, Vec<Step>),
+    /// Starts a task for each of these numbers, which is its name.
+    StartEach(Range<u32>, Vec<Step>),
     Watch,
     Cancel(char),
     Note(String),
@@ -90,6 +110,8 @@ pub(super) enum Order {
     SetMetadata(String, String),
     Send(char, Do),
     Alarm(Do),
+    /// Sets an alarm with this name, in this many seconds.
+    AlarmIn(String, u64),
     Call(char, Do),
     CancelAlarm(String),
     /// Starts this many tasks with an input of this size.
@@ -124,6 +146,12 @@ impl Handle<Do> for Foreman {
         for order in all {
             match order {
                 Order::Start(name, steps) => ctx.start_task(&name.to_string(), Job { steps }),
+                Order::StartAt(name, time, steps) => ctx.start_task_at(&name.to_string(), time, Job { steps }),
+                Order::StartEach(numbers, steps) => {
+                    for number in numbers {
+                        ctx.start_task(&number.to_string(), Job { steps: steps.clone() });
+                    }
+                }
                 Order::Watch => ctx.start_task("watch", Watch {}),
                 Order::Cancel(name) => ctx.cancel_task(&name.to_string()),
                 Order::Note(note) => self.notes.push(note),
@@ -131,6 +159,7 @@ impl Handle<Do> for Foreman {
                 Order::SetMetadata(name, value) => ctx.set_metadata(&name, &value),
                 Order::Send(to, request) => ctx.actor::<Self>(to).send(request),
                 Order::Alarm(request) => ctx.alarm("alarm", ctx.now() + millis(100), request),
+                Order::AlarmIn(name, seconds) => ctx.alarm(&name, ctx.now() + secs(seconds), orders([])),
                 Order::Call(to, request) => _ = ctx.actor::<Self>(to).call(request).await?,
                 Order::CancelAlarm(name) => ctx.cancel_alarm(&name),
                 Order::StartMany(count, bytes) => {
@@ -172,6 +201,12 @@ pub(super) enum Step {
     Sleep(u64),
     /// Fails the attempts before this one.
     FailBefore(u32),
+    /// Ends the attempts before this one with a `Retry` after this time: as failed, or as not failed.
+    RetryBefore(u32, u64),
+    LaterBefore(u32, u64),
+    Never,
+    /// Has the test crash the process.
+    Crash,
     Panic,
     /// Counts up to this number, with a checkpoint each second. The output says where it has begun.
     Count(u64),
@@ -181,6 +216,8 @@ pub(super) enum Step {
     OutputMetadata,
     Ballast(String),
     Ask(char, Do),
+    WaitFor(char, char),
+    Checkpoint(u64),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -204,6 +241,8 @@ impl Task<Foreman> for Job {
     async fn run(self, task: &TaskContext<Foreman>) -> Result<String, BoxError> {
         let (outside, label) = (task.resource::<Outside>()?, format!("{}{}", task.name(), task.attempt()));
         outside.ids.lock().unwrap().push(task.id().into());
+        let begun = Begun { key: task.key().into(), name: task.name().into(), at: task.child_context().now() };
+        outside.begun.lock().unwrap().push(begun);
         drop(Attempt(outside.clone(), label.clone(), "begins"));
         let (mut attempt, mut output) = (Attempt(outside, label, "is dropped"), "done".to_owned());
         for step in self.steps {
@@ -213,7 +252,20 @@ impl Task<Foreman> for Job {
                     attempt.2 = "fails";
                     Err("as scripted")?
                 }
-                Step::FailBefore(_) => {}
+                Step::RetryBefore(first, time) if task.attempt() < first => {
+                    Err(Retry::after(millis(time), "as scripted"))?
+                }
+                Step::LaterBefore(first, time) if task.attempt() < first => Err(Retry::later(millis(time)))?,
+                Step::FailBefore(_) | Step::RetryBefore(..) | Step::LaterBefore(..) => {}
+                Step::Never => Err(Retry::never("for good"))?,
+                Step::Crash => {
+                    attempt.0.crashing.lock().unwrap().push(task.child_context().node().into());
+                    std::future::pending().await
+                }
+                Step::Checkpoint(value) => task.save_checkpoint(&value).await?,
+                Step::WaitFor(key, name) => {
+                    task.actor::<Foreman>(key).wait_for_task(&name.to_string(), secs(200)).await?
+                }
                 Step::Panic => panic!("as scripted"),
                 Step::Count(last) => {
                     if attempt.0.misreads_checkpoints.load(Ordering::Relaxed) {
@@ -247,7 +299,8 @@ impl Finish<Job> for Foreman {
         ctx: &mut ActorContext<Self>,
     ) -> Result<(), BoxError> {
         let (name, outside) = (ctx.task_name().ok_or("no name")?, ctx.resource::<Outside>()?);
-        assert!(outside.ids.lock().unwrap().iter().any(|id| Some(&**id) == ctx.task_id()));
+        let is_cancelled = result.as_ref().is_err_and(TaskError::is_cancelled);
+        assert!(is_cancelled || outside.ids.lock().unwrap().iter().rev().any(|id| Some(&**id) == ctx.task_id()));
         if outside.repeats_tasks.load(Ordering::Relaxed) {
             tokio::time::sleep(millis(10)).await;
             ctx.start_task(name, Job { steps: Vec::new() });

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use haulout::actor::{Actor, ActorContext, Handle, TaskOptions};
-use haulout::admin::TaskState;
+use haulout::admin::{TaskState, TaskWait};
 use haulout::testing::{Host, seeds};
 use haulout::{BoxError, Config, Node, Supervisor};
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::foreman::Order::*;
 use super::foreman::Step::*;
 use super::foreman::{Do, Foreman, Outside, orders, rows, saved, start, task};
+use super::results::problems;
 use crate::{millis, secs};
 
 #[test]
@@ -187,19 +188,23 @@ fn a_rollback_to_a_version_without_the_task_leaves_it_waiting() {
     seeds(1, async |cluster| {
         let options = TaskOptions::default().grace_period(secs(1));
         let (f, outside) = start(&cluster, 2, options).await?;
-        f.call(orders(['a', 'b'].map(|name| task(name, [Sleep(30_000)])))).await?;
+        f.call(orders(['a', 'b', 'c'].map(|name| task(name, [Sleep(30_000)])))).await?;
         cluster.deploy(crate::actors::puppet::service::<Earlier>).await?;
         let begun = outside.count("begins");
         f.call(orders([Cancel('b')])).await?;
         cluster.advance(secs(100)).await;
+        assert_eq!((outside.count("begins"), rows(&cluster).await), (begun, 2));
+        let [(_, text)] = &problems(&cluster).await?[..] else { panic!("one problem") };
+        assert!(text.starts_with("no node knows the type of task job, so \""), "{text}");
         let client = cluster.client("s").await?;
-        assert_eq!(
-            (outside.count("begins"), rows(&cluster).await, client.status().await?.problems()),
-            (begun, 1, vec![])
-        );
+        let described = client.describe("foreman/f").await?.tasks;
+        assert_eq!(Vec::from_iter(described.iter().map(|task| task.wait)), [Some(TaskWait::UnknownType); 2]);
+        assert_eq!(client.cancel_tasks("foreman/f", Some("c")).await?, 1);
+
         cluster.deploy(outside.service(TaskOptions::default())).await?;
         cluster.advance(secs(35)).await;
         assert_eq!((saved(&cluster, 'f'), rows(&cluster).await), (vec!["a: done".into()], 0));
+        assert_eq!(problems(&cluster).await?, []);
         Ok(())
     });
 }

@@ -13,12 +13,12 @@ use super::foreman::{Follow, Foreman, orders, rows, saved, start, task};
 use crate::actors::monitoring::warnings;
 use crate::{millis, secs};
 
-async fn problems(cluster: &Cluster) -> Result<Vec<(ProblemKind, String)>, BoxError> {
+pub(super) async fn problems(cluster: &Cluster) -> Result<Vec<(ProblemKind, String)>, BoxError> {
     let problems = cluster.client("s").await?.status().await?.problems();
     Ok(problems.into_iter().map(|it| (it.kind, it.text)).collect())
 }
 
-async fn gauges(cluster: &Cluster) -> ScopeStats {
+pub(super) async fn gauges(cluster: &Cluster) -> ScopeStats {
     cluster.nodes()[0].supervisor().stats().await.unwrap()
 }
 
@@ -100,8 +100,9 @@ fn failed_attempts_back_off_with_one_id_and_need_attention() {
         f.call(orders([task('a', [FailBefore(4)])])).await?;
         // The third attempt begins after 3 to 4.5 s, and the fourth after 7 to 10.5 s.
         cluster.advance(millis(6_500)).await;
-        let text = "foreman/f has a failing task: \"a\" (job) is waiting, attempt 3, 6s old; last error: as scripted";
-        assert_eq!(problems(&cluster).await?, [(ProblemKind::Task, text.into())]);
+        let [(ProblemKind::Task, text)] = &problems(&cluster).await?[..] else { panic!("one problem") };
+        let start = "foreman/f has a failing task: \"a\" (job) is stored, attempt 3, 6s old; waits for its retry until 2030-01-01T";
+        assert!(text.starts_with(start) && text.ends_with("Z; last error: as scripted"), "{text}");
         let stats = cluster.nodes()[0].supervisor().node().stats().await?;
         assert_eq!((stats.task_attempts_failed, stats.scopes.tasks_waiting, stats.scopes.tasks_failing), (3, 1, 1));
         cluster.advance(millis(4_200)).await;

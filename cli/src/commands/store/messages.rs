@@ -59,8 +59,7 @@ impl Cursor {
 
     pub(super) async fn next(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
         while let Some(message) = self.next_of_any_request().await? {
-            let is_shown = !is_mark(&message) && (self.has_tasks || message.task().is_none());
-            if is_shown && self.request.as_deref().is_none_or(|request| request == message.name()) {
+            if !is_mark(&message) && self.request.as_deref().is_none_or(|request| request == message.name()) {
                 return Ok(Some(message));
             }
         }
@@ -69,8 +68,13 @@ impl Cursor {
 
     async fn next_of_any_request(&mut self) -> std::result::Result<Option<PendingMessage>, StoreError> {
         if self.page.as_slice().is_empty() {
-            let page = self.messages.page(self.to.as_ref(), self.last.as_ref()).await?;
-            (self.last, self.page) = (page.last().cloned(), page.into_iter());
+            let page = if self.has_tasks {
+                self.messages.page(self.to.as_ref(), self.last.as_ref()).await?
+            } else {
+                self.messages.page_without_tasks(self.to.as_ref(), self.last.as_ref()).await?
+            };
+            self.last = page.last().cloned();
+            self.page = page.into_iter();
         }
         // The overdue ones come first.
         Ok(self.page.next().filter(|it| !self.only_overdue || it.overdue().is_some()))

@@ -30,6 +30,12 @@ impl MemoryMessages {
     pub fn wakes(&self) -> &BTreeMap<ChildKey, Wake> {
         &self.wakes
     }
+
+    /// Returns the due time and the id of each message to a child.
+    fn positions_of(&self, key: &ChildKey) -> BTreeSet<(u64, MessageId)> {
+        let from = self.queues.range((key.clone(), 0, MessageId::new(0, 0, 0))..);
+        from.take_while(|(to, ..)| to == key).map(|(_, _, id)| (self.rows[id].due, *id)).collect()
+    }
 }
 
 fn alarm_of(row: &MessageRow) -> Option<(ChildKey, String)> {
@@ -81,8 +87,13 @@ impl MessageTables for Transaction<'_> {
         visit: Visit<'_, MessageRow>,
     ) -> Result<()> {
         let all = &self.scope.messages;
-        let rows = all.by_due.range((after.map_or(Unbounded, Excluded), Unbounded)).map(|(_, id)| &all.rows[id]);
-        rows.filter(|row| to.is_none_or(|to| *to == row.to)).cloned().all(visit);
+        let of_receiver = to.map(|to| all.positions_of(to));
+        let positions = of_receiver.as_ref().unwrap_or(&all.by_due);
+        for (_, id) in positions.range((after.map_or(Unbounded, Excluded), Unbounded)) {
+            if !visit(all.rows[id].clone()) {
+                break;
+            }
+        }
         Ok(())
     }
 

@@ -9,10 +9,10 @@ use crate::proto::Rule;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageRow, OVERDUE_AFTER, Outgoing,
-    Polled, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
+    Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageQuery, MessageRow,
+    OVERDUE_AFTER, Outgoing, Polled, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
 };
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Saved};
+use crate::proto::store::{Answer, Saved};
 use crate::spec::Spec;
 
 /// A6: the delay before a message is tried again.
@@ -127,7 +127,7 @@ impl<T: Tables> Transaction<'_, T> {
             let row = self.tables.message(*id)?.filter(|row| row.fetched.is_some_and(|(token, _)| token == save.token));
             row.map(|row| self.tables.set_message(*id, Some(&given_back(row)))).transpose()?;
         }
-        for (id, Outgoing { to, spec, due, content }) in commit.sends() {
+        for (id, Outgoing { to, spec, due, content, .. }) in commit.sends() {
             let (to, content, due) = (to.clone(), content.clone(), due.unwrap_or(now));
             let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
             // `finish` sets the wake row of the sender.
@@ -304,16 +304,28 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Polled { now, wakes, scanned, next, overdue, outside: None, unmoved: None })
     }
 
-    pub(super) fn list_messages(&mut self, to: Option<&ChildKey>, after: Option<(u64, MessageId)>) -> Result<Answer> {
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        self.tables.by_due(to, after, &mut |row| {
-            bytes += row.content.body.len();
-            rows.push(row);
-            rows.len() < LISTED_MAX && bytes <= ANSWER_BYTES_TARGET
-        })?;
+    pub(super) fn list_messages(&mut self, query: &MessageQuery) -> Result<Answer> {
+        let mut rows = Vec::new();
+        if query.to.is_empty() {
+            rows = self.page_of_messages(None, query)?;
+        }
+        for to in &query.to {
+            rows.extend(self.page_of_messages(Some(to), query)?);
+        }
         let listed = |row: MessageRow| self.tables.wake(&row.to).map(|wake| (row, wake.and_then(|it| it.spec)));
         let messages = rows.into_iter().map(listed).collect::<Result<_>>()?;
         Ok(Answer::Messages { now: self.tables.now(), messages })
+    }
+
+    fn page_of_messages(&mut self, to: Option<&ChildKey>, query: &MessageQuery) -> Result<Vec<MessageRow>> {
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        self.tables.by_due(to, query.after, &mut |row| {
+            bytes += row.content.body.len();
+            rows.push(row);
+            rows.len() < query.count_max && bytes <= query.bytes_target()
+        })?;
+        Ok(rows)
     }
 
     pub(super) fn edit_messages(&mut self, edit: &Edit) -> Result<Answer> {

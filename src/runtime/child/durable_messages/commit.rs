@@ -12,12 +12,14 @@ use super::message::checked;
 use super::{Delivery, Message};
 use crate::error::{MessageError, SaveError};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::crdt::ChildKey;
 use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Outgoing, to_system_time};
 use crate::proto::store::rows::RowChanges;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::saved_state::EncodedState;
 use crate::runtime::rpc::{ChildRef, Request};
+use crate::runtime::store::task_rows::{Row, RowKey};
 use crate::runtime::sync::BoxCall;
 use crate::runtime::system::clock::wall_ms;
 
@@ -175,6 +177,18 @@ impl Commit {
     pub(crate) fn with_rows(self, rows: Arc<RowChanges>) -> Self {
         self.change(|parts, _| {
             parts.changes.rows = Some(rows);
+            Ok(())
+        })
+    }
+
+    /// Stores a row of a task, or removes it with `None`.
+    pub(crate) fn with_task_row(self, key: &RowKey, row: Option<Row>) -> Self {
+        self.change(|parts, ctx| {
+            parts.count(row.as_ref().map_or(0, Row::size))?;
+            parts.changes.cancels.insert(key.stored_name());
+            if let Some(row) = row {
+                parts.alarms.insert(key.stored_name(), row.into_outgoing(ChildKey::new(ctx.id().clone())));
+            }
             Ok(())
         })
     }

@@ -16,7 +16,6 @@ use crate::proto::store::request_keys::Digest;
 use crate::runtime::codec::{bodies, depth, outline};
 use crate::runtime::rpc::ChildRef;
 use crate::runtime::rpc::request::{self, Request};
-use crate::runtime::store::task_rows::Row;
 use crate::spec::{NAME_BYTES_MAX, Spec};
 
 /// A serialized message or alarm, for [`Commit::push`](super::Commit::push). Use it to check a message before changing any state.
@@ -73,11 +72,6 @@ impl Message {
         Ok(Message { to: None, spec: None, due: None, content: content(Some(checked(name)?), &request)? }.at(due))
     }
 
-    /// Creates the alarm that stores a part of a task.
-    pub(crate) fn of_task(Row { part, content }: Row) -> Message {
-        Message { to: None, spec: None, due: Some(part.due()), content }
-    }
-
     /// Adds metadata to a message that has none.
     pub(crate) fn with_metadata(&self, metadata: &Metadata) -> Result<Message, MessageError> {
         let body = limited(trailer::append(&self.content.body, metadata))?;
@@ -109,7 +103,8 @@ impl Message {
     pub(super) fn sent_by(self, sender: &Target) -> Result<Outgoing, MessageError> {
         let Message { to, spec, due, content } = self;
         let to = Some(to.as_ref().unwrap_or(sender)).filter(|to| to.scope() == sender.scope());
-        Ok(Outgoing { to: ChildKey::new(to.ok_or(MessageError::OtherScope)?.id().clone()), spec, due, content })
+        let to = ChildKey::new(to.ok_or(MessageError::OtherScope)?.id().clone());
+        Ok(Outgoing { to, spec, due, deferred_until: None, content })
     }
 }
 

@@ -8,14 +8,13 @@ use super::install::Addition;
 use super::move_cursors::MoveCursor;
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::error::StoreError;
-use crate::proto::crdt::ChildKey;
+use crate::proto::store::Answer;
 use crate::proto::store::messages::{
-    Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Polled, SCANNED_MAX,
-    Scan, Scanned, Wake, WakeGroup, micros,
+    Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Polled,
+    SCANNED_MAX, Scan, Scanned, Wake, WakeGroup, micros,
 };
 use crate::proto::store::outside::{OutsideStatus, Unmoved};
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::spec::{ChildId, Spec};
@@ -165,21 +164,27 @@ pub(super) async fn poll(
     }))
 }
 
-pub(super) async fn list(
-    caller: &Caller<'_>,
-    to: Option<&ChildKey>,
-    after: Option<(u64, MessageId)>,
-) -> Result<Answer> {
-    let to = to.map_or(&[][..], |key| key.id().as_bytes());
-    let (due, id) = after.as_ref().map_or((-1, &[][..]), |(due, id)| (ordered(*due), &id.0[..]));
-    let rows =
-        call(caller, "list_messages", &[&to, &due, &id, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)]).await?;
-    let (first, mut decoder) = (rows.first().ok_or_else(malformed)?, RowDecoder::default());
-    let listed =
-        |row| Ok((message(row)?, get::<Option<&[u8]>>(row, AFTER_MESSAGE + 1)?.and_then(|it| decoder.spec(it))));
-    let is_empty = get::<Option<i32>>(first, 0)?.is_none();
-    let messages = rows.iter().filter(|_| !is_empty).map(listed).collect::<Result<_>>()?;
-    Ok(Answer::Messages { now: columns::time(get(first, AFTER_MESSAGE)?), messages })
+pub(super) async fn list(caller: &Caller<'_>, query: &MessageQuery) -> Result<Answer> {
+    // To the function, an empty id means all receivers.
+    let targets = if query.to.is_empty() { vec![&[][..]] } else { ids(query.to.iter()) };
+    let (due, id) = query.after.as_ref().map_or((-1, &[][..]), |(due, id)| (ordered(*due), &id.0[..]));
+    let count_max = query.count_max as i64;
+    let bytes_target = query.bytes_target() as i64;
+    let arguments: [&dyn Parameter; 5] = [&targets, &due, &id, &count_max, &bytes_target];
+    let call = caller.call_for_each("list_messages", &arguments);
+    let rows = caller.needing((Addition::Messages, TABLES_MISSING), call).await?;
+
+    let now = columns::time(get(rows.first().ok_or_else(malformed)?, AFTER_MESSAGE)?);
+    let mut decoder = RowDecoder::default();
+    let mut messages = Vec::new();
+    for row in &rows {
+        let is_empty_page = get::<Option<i32>>(row, 0)?.is_none();
+        if !is_empty_page {
+            let spec = get::<Option<&[u8]>>(row, AFTER_MESSAGE + 1)?.and_then(|bytes| decoder.spec(bytes));
+            messages.push((message(row)?, spec));
+        }
+    }
+    Ok(Answer::Messages { now, messages })
 }
 
 pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {

@@ -27,7 +27,7 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
         Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
             message_queries::poll(caller, *count_max, *counts_overdue, *reports_outside, scan).await
         }
-        Operation::ListMessages { to, after } => message_queries::list(caller, to.as_ref(), *after).await,
+        Operation::ListMessages(query) => message_queries::list(caller, query).await,
         Operation::EditMessages(edit) => message_queries::edit(caller, edit).await,
         Operation::Scopes => children::scopes(caller).await,
         Operation::ListIds { after, before } => rows::list_ids(caller, after, before).await,

@@ -106,15 +106,40 @@ impl Caller<'_> {
         function: &str,
         (arguments, more): (&[&dyn Parameter], &[&dyn Parameter]),
     ) -> Result<Vec<Row>> {
-        let (cluster, scope) = (self.scope.cluster.as_bytes(), self.scope.scope.as_bytes());
+        let store = self.store_argument("$1");
+        let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}({store}", self.schema.name);
+        for n in 2..=COMMON_ARGUMENTS + arguments.len() {
+            _ = write!(sql, ",${n}");
+        }
+        sql.push(')');
+        self.query(&sql, arguments, more).await
+    }
+
+    /// Calls a function once for each element of the array that is the first of `arguments`, in one statement.
+    pub(super) async fn call_for_each(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
+        let store = self.store_argument("$1");
+        let array = COMMON_ARGUMENTS + 1;
+        let mut sql = format!("{ON_PRIMARY} SELECT f.* FROM unnest(${array}) u (element), ");
+        _ = write!(sql, "LATERAL \"{}\".{function}({store}", self.schema.name);
+        for n in 2..=COMMON_ARGUMENTS + arguments.len() {
+            if n == array {
+                sql.push_str(",u.element");
+            } else {
+                _ = write!(sql, ",${n}");
+            }
+        }
+        sql.push_str(") f");
+        self.query(&sql, arguments, &[]).await
+    }
+
+    /// Runs a statement whose parameters are the common arguments, `arguments` and `more`.
+    async fn query(&self, sql: &str, arguments: &[&dyn Parameter], more: &[&dyn Parameter]) -> Result<Vec<Row>> {
+        let cluster = self.scope.cluster.as_bytes();
+        let scope = self.scope.scope.as_bytes();
         let common: [&dyn Parameter; COMMON_ARGUMENTS] =
             [&self.schema.id, &schema::VERSION.cast_signed(), &cluster, &scope];
         let all: Vec<_> = common.iter().chain(arguments).chain(more).map(|argument| argument.typed()).collect();
-        let store = self.store_argument("$1");
-        let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}({store}", self.schema.name);
-        (2..=common.len() + arguments.len()).for_each(|n| _ = write!(sql, ",${n}"));
-        sql.push(')');
-        self.read_committed(|| self.client.query_typed(&sql, &all)).await
+        self.read_committed(|| self.client.query_typed(sql, &all)).await
     }
 
     /// Awaits a call that needs an addition. If only that is missing, the error is a refusal with this text, which says how to add it.

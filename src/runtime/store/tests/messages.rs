@@ -6,6 +6,7 @@ pub(super) mod plans;
 mod random;
 
 use super::support::*;
+use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{
     COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Commit, Committed, Content, Exchange, MessageRow, Outgoing,
     SCANNED_MAX, Scan, Scanned, WakeGroup,
@@ -23,7 +24,13 @@ pub(super) const POLL: Operation = Operation::Poll {
 
 pub(super) fn message(to: &str) -> Outgoing {
     let content = Content { alarm: None, name: "credit".into(), body: "\0\x07".into() };
-    Outgoing { to: key(to), spec: Some(record(dot(1, 1), b"args").value.spec), due: None, content }
+    Outgoing {
+        to: key(to),
+        spec: Some(record(dot(1, 1), b"args").value.spec),
+        due: None,
+        deferred_until: None,
+        content,
+    }
 }
 
 /// Returns the changes that set an alarm for the year 2096.
@@ -46,7 +53,7 @@ impl Scope {
 
     /// Returns the first page of messages.
     pub(super) async fn messages(&self) -> Vec<MessageRow> {
-        match self.run(Operation::ListMessages { to: None, after: None }).await {
+        match self.run(Operation::ListMessages(MessageQuery::page(None, None))).await {
             Ok(Answer::Messages { messages, .. }) => messages.into_iter().map(|(row, _)| row).collect(),
             other => panic!("{other:?}"),
         }

@@ -14,10 +14,11 @@ use super::{HostId, TEST_HOST};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::MemoryStore;
+use crate::proto::store::messages::MessageId;
 use crate::proto::store::messages::{Commit, Committed, Outgoing};
 use crate::proto::store::{Answer, Operation, Save, Saved, TOKEN_EPOCH};
 use crate::proto::{Rules, ScopeId};
-use crate::runtime::store::task_rows::Part;
+use crate::runtime::store::task_rows::{Part, StoredHead};
 use crate::runtime::store::{Job, Queued, ScopeName, Store};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::SIMULATED_WALL_MS;
@@ -47,6 +48,14 @@ type Tables = (MemoryStore, BTreeSet<Box<str>>);
 
 /// The scope and the id of a child that has messages, and the kind with which they would start it.
 type Receiver = (Box<str>, ChildId, Option<Kind>);
+
+/// A message or a task in the store.
+pub(crate) struct Waiting {
+    pub(crate) id: MessageId,
+    pub(crate) is_task: bool,
+    /// The time of the store's clock for which it waits. It is 0 for a task that runs or waits for no time.
+    pub(crate) until: u64,
+}
 
 pub(crate) struct Database {
     pub(crate) outage: Mutex<Outage>,
@@ -92,6 +101,22 @@ impl Database {
             }
         }
         count
+    }
+
+    /// Returns the messages and the tasks of all scopes.
+    pub(crate) fn waiting(&self) -> Vec<Waiting> {
+        let mut all = Vec::new();
+        for (store, scopes) in lock(&self.clusters).values_mut() {
+            for name in scopes.iter() {
+                for row in store.scope(ScopeId::of(name)).messages.rows().values() {
+                    let task = StoredHead::of(row).map(|stored| stored.head);
+                    let until =
+                        task.as_ref().map_or(row.next_at, |head| if head.is_open { 0 } else { head.not_before });
+                    all.push(Waiting { id: row.id, is_task: task.is_some(), until });
+                }
+            }
+        }
+        all
     }
 
     /// Returns the receiver and the request of each message.

@@ -8,6 +8,7 @@ use rand_core::SeedableRng;
 
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
+use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{
     Commit, Content, Edit, Exchange, FETCH_MAX, Listed, MessageId, MessageRow, Outgoing, Scan, Scanned, WakeGroup,
 };
@@ -119,7 +120,8 @@ impl Generator {
             },
             7 | 8 => {
                 let after = scope.messages.rows().values().nth(self.below(30) as usize).map(|row| (row.due, row.id));
-                Operation::ListMessages { to: self.maybe(3, Self::key), after }
+                let to = Vec::from_iter((0..self.pick(&[0, 0, 1, 3])).map(|_| self.key()));
+                Operation::ListMessages(MessageQuery { to, after, count_max: self.pick(&[2, 1_000]) })
             }
             9..12 => Operation::EditMessages(self.edit(scope)),
             12 => Operation::Save(self.each(|it, key| it.save(scope, key))),
@@ -188,9 +190,9 @@ impl Generator {
                 let to = if alarm.is_some() { key.clone() } else { self.key() };
                 let (spec, due, content) = (self.spec(), self.maybe(2, Self::time), self.content(alarm));
                 let is_many = content.alarm.is_none() && content.body.is_empty() && self.below(16) == 0;
-                changes
-                    .sends
-                    .extend(vec![Outgoing { to, spec, due, content }; if is_many { FETCH_MAX + 2 } else { 1 }]);
+                let deferred_until = self.maybe(4, Self::time).filter(|_| content.alarm.is_some());
+                let send = Outgoing { to, spec, due, deferred_until, content };
+                changes.sends.extend(vec![send; if is_many { FETCH_MAX + 2 } else { 1 }]);
             }
         }
         let confirmed = save.number - 2 + u64::from(self.below(20) == 0);

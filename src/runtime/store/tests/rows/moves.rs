@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::outside::{JSON_PREFIX, MOVED_MAX};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::bodies;
@@ -29,7 +30,7 @@ impl Place {
         let mut numbers = Vec::new();
         let mut after = None;
         loop {
-            let list = Operation::ListMessages { to: Some(key(to)), after };
+            let list = Operation::ListMessages(MessageQuery::page(Some(key(to)), after));
             let Ok(Answer::Messages { messages, .. }) = scope.run(list).await else { panic!("no listing") };
             let Some((last, _)) = messages.last() else { return numbers };
             after = Some((last.due, last.id));

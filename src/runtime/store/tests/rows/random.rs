@@ -10,6 +10,7 @@ use rand_core::SeedableRng;
 use super::number_key;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
+use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{Changes, Commit, Exchange, Scan};
 use crate::proto::store::outside::{AcceptedKind, Admission, OutsideRow, Sent};
 use crate::proto::store::request_keys::{Digest, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
@@ -125,7 +126,7 @@ impl Generator {
         match self.below(7) {
             0 => Operation::ListKeys(self.maybe(2, |it| (it.key(), it.request_key()))),
             1 => Operation::ListOutside(0),
-            2 => Operation::ListMessages { to: None, after: None },
+            2 => Operation::ListMessages(MessageQuery::page(None, None)),
             3 => Operation::ListIds { after: self.key().id().as_bytes().to_vec().into(), before: vec![0xff].into() },
             _ => {
                 let (of, is_one) = (self.key(), self.below(2) == 0);

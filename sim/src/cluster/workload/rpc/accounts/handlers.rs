@@ -114,8 +114,10 @@ impl Cluster {
         let (from, body) = (run.id.clone(), (self.messages.sent.len() as u64).to_le_bytes().to_vec().into());
         let content = Content { alarm: alarm.clone(), name: "credit".into(), body };
         // The node adds the spec of a child that sends to itself.
-        let outgoing =
-            Outgoing { to: ChildKey::new(to.clone()), spec: spec.clone().filter(|_| to != from), due, content };
+        let sent_spec = spec.clone().filter(|_| to != from);
+        // Every other alarm gets the form of id that a waiting task has, so the invariants of messages cover both forms.
+        let deferred_until = due.filter(|_| alarm.is_some() && self.messages.sent.len().is_multiple_of(2));
+        let outgoing = Outgoing { to: ChildKey::new(to.clone()), spec: sent_spec, due, deferred_until, content };
         let (delay, fate) = (plan.after.unwrap_or_default(), Fate::default());
         self.messages.sent.push(Sent { at: self.now, from, to, spec, cents, alarm, due, delay, fate });
         self.accounts.plans.push(plan.clone());

@@ -1,0 +1,86 @@
+//! The error with which an attempt chooses its own retry.
+
+use std::error::Error;
+use std::fmt;
+use std::time::Duration;
+
+use super::options::TIME_MAX;
+use crate::BoxError;
+
+/// An error that says when a [`Task`](super::Task) runs again, in place of its [backoff](super::TaskOptions::backoff).
+///
+/// Return it from [`Task::run`](super::Task::run), also as the source of another error. A delay counts from the end of the attempt, has no
+/// jitter, and is cut to a year. The task costs no memory meanwhile, because its actor may become idle.
+///
+/// # Example
+/// ```
+/// use std::time::Duration;
+/// use haulout::BoxError;
+/// use haulout::actor::Retry;
+///
+/// fn check(status: u16, retry_after: Duration) -> Result<(), BoxError> {
+///     match status {
+///         200 => Ok(()),
+///         202 => Err(Retry::later(Duration::from_secs(30)).into()),
+///         410 => Err(Retry::never("the endpoint is gone").into()),
+///         429 => Err(Retry::after(retry_after, "too many requests").into()),
+///         _ => Err(format!("status {status}").into()), // with the usual backoff
+///     }
+/// }
+/// ```
+#[derive(Debug)]
+#[doc(alias = "snooze", alias = "discard", alias = "retry_after", alias = "permanent")]
+pub struct Retry {
+    choice: Choice,
+    cause: BoxError,
+}
+
+/// What follows an attempt that has returned an error.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Choice {
+    /// It has failed, and the type's backoff applies.
+    Backoff,
+    After(Duration),
+    Later(Duration),
+    Never,
+}
+
+impl Retry {
+    /// The attempt has failed with this error, and the next begins after `delay`. It counts towards
+    /// [`attempts_max`](super::TaskOptions::attempts_max), so it may be the last.
+    pub fn after(delay: Duration, error: impl Into<BoxError>) -> Self {
+        Retry { choice: Choice::After(delay.min(TIME_MAX)), cause: error.into() }
+    }
+
+    /// The attempt has not failed, and the next begins after `delay`. Nothing limits how often a task does that, and the status does not
+    /// report it. Use it to poll, or to wait for a rate limit.
+    pub fn later(delay: Duration) -> Self {
+        Retry { choice: Choice::Later(delay.min(TIME_MAX)), cause: "the task has asked to run later".into() }
+    }
+
+    /// The attempt has failed with this error, and is the last. [`Finish`](super::Finish) gets [`TaskError::Failed`](super::TaskError::Failed).
+    pub fn never(error: impl Into<BoxError>) -> Self {
+        Retry { choice: Choice::Never, cause: error.into() }
+    }
+}
+
+impl Choice {
+    /// Returns the choice of the outermost [`Retry`] among an error and its sources.
+    pub(super) fn of(error: &(dyn Error + 'static)) -> Choice {
+        // A chain of sources may be a cycle.
+        let mut chain = std::iter::successors(Some(error), |error| (*error).source()).take(64);
+        chain.find_map(|error| error.downcast_ref::<Retry>()).map_or(Choice::Backoff, |retry| retry.choice)
+    }
+}
+
+impl fmt::Display for Retry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.cause.fmt(f)
+    }
+}
+
+impl Error for Retry {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.cause.source()
+    }
+}

@@ -1,0 +1,179 @@
+//! Answers the requests about tasks, which reach no handler: those of callers that wait for a task, and those of operators.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::TaskTable;
+use crate::actor::effects::Effects;
+use crate::actor::tasks::TaskError;
+use crate::actor::tasks::job::{Job, Progress};
+use crate::actor::trace;
+use crate::for_actors::task_rows::Part;
+use crate::for_actors::{ChangeTasks, TaskChange, WaitForTask};
+use crate::{Received, ReplyTo};
+
+/// See the module.
+pub(in crate::actor) enum TaskRequest {
+    Wait { name: Arc<str>, is_from_attempt: bool, reply: ReplyTo<WaitForTask> },
+    Change(ChangeTasks, ReplyTo<ChangeTasks>),
+}
+
+impl TaskRequest {
+    /// Takes the request if it is one of these.
+    pub(in crate::actor) fn read(received: &mut Received) -> Option<Self> {
+        if let Some((WaitForTask { name }, reply)) = received.read() {
+            return Some(TaskRequest::Wait { name, is_from_attempt: trace::is_from_attempt(received), reply });
+        }
+        let (changes, reply) = received.read()?;
+        Some(TaskRequest::Change(changes, reply))
+    }
+
+    /// Answers for an actor without tasks, when these effects are committed.
+    pub(super) fn answer_without_tasks(self, effects: &mut Effects) {
+        effects.after_commit.push(Box::new(|_, _| match self {
+            TaskRequest::Wait { reply, .. } => reply.send(()),
+            TaskRequest::Change(_, reply) => reply.send(0),
+        }));
+    }
+}
+
+/// The callers that wait for the end of a task, by its name.
+#[derive(Default)]
+pub(super) struct Waiters(BTreeMap<Arc<str>, Vec<ReplyTo<WaitForTask>>>);
+
+impl Waiters {
+    fn add(&mut self, name: Arc<str>, reply: ReplyTo<WaitForTask>) {
+        let replies = self.0.entry(name).or_default();
+        // Callers that have given up are dropped before the list grows, so that polling a long task fills no memory.
+        if replies.len() == replies.capacity() {
+            replies.retain(|reply| !reply.is_closed());
+        }
+        replies.push(reply);
+    }
+
+    /// Answers those that wait for this name, when these effects are committed.
+    pub(super) fn answer(&mut self, name: &str, effects: &mut Effects) {
+        for reply in self.0.remove(name).unwrap_or_default() {
+            effects.after_commit.push(Box::new(|_, _| reply.send(())));
+        }
+    }
+
+    pub(super) fn answer_all(&mut self, effects: &mut Effects) {
+        for name in Vec::from_iter(self.0.keys().cloned()) {
+            self.answer(&name, effects);
+        }
+    }
+}
+
+impl TaskTable {
+    /// Returns what has to be committed for a request. That must follow at once, before any handler.
+    pub(in crate::actor) fn handle(&mut self, request: TaskRequest) -> Vec<Effects> {
+        if let Some(listing) = &mut self.listing {
+            listing.requests.push(request);
+            return Vec::new();
+        }
+        match request {
+            TaskRequest::Wait { name, is_from_attempt, reply } if self.entries.contains_key(&name) => {
+                if is_from_attempt {
+                    self.mark_awaited(&name);
+                }
+                self.waiters.add(name, reply);
+                Vec::new()
+            }
+            request @ TaskRequest::Wait { .. } => {
+                // The reply waits for earlier commits, one of which may be the end of this task.
+                let mut effects = Effects::default();
+                request.answer_without_tasks(&mut effects);
+                vec![effects]
+            }
+            TaskRequest::Change(changes, reply) => {
+                let mut to_commit = self.change(changes);
+                let count = to_commit.len();
+                let mut last = Effects::default();
+                last.after_commit.push(Box::new(move |_, _| reply.send(count)));
+                to_commit.push(last);
+                to_commit
+            }
+        }
+    }
+
+    fn job_named(&self, name: &str) -> Option<Arc<Job>> {
+        self.entries.get(name)?.job.clone()
+    }
+
+    fn mark_awaited(&mut self, name: &str) {
+        let Some(job) = self.job_named(name) else { return };
+        job.progress().is_awaited = true;
+        if self.dequeue(&job) {
+            self.enqueue(job);
+        }
+    }
+
+    /// Returns the effects of each task that it has changed.
+    fn change(&mut self, ChangeTasks { name, change }: ChangeTasks) -> Vec<Effects> {
+        let is_named = name.is_some();
+        let names = name.map_or_else(|| Vec::from_iter(self.entries.keys().cloned()), |name| vec![name]);
+        let mut to_commit = Vec::new();
+        for name in names {
+            to_commit.extend(match change {
+                TaskChange::Retry => self.retry(&name, is_named),
+                TaskChange::Cancel => self.cancel(&name),
+            });
+        }
+        to_commit
+    }
+
+    fn retry(&mut self, name: &str, ends_start_time: bool) -> Option<Effects> {
+        let job = self.job_named(name)?;
+        let head = job.progress().head.clone();
+        let is_waiting = head.wait_at(self.owner.now()).is_some() && (head.attempts > 0 || ends_start_time);
+        if !is_waiting || !self.dequeue(&job) {
+            return None;
+        }
+        job.progress().head.not_before = 0;
+        job.show_wait();
+        self.enqueue(job.clone());
+        self.row_effects(&job, vec![job.head_row()])
+    }
+
+    fn cancel(&mut self, name: &Arc<str>) -> Option<Effects> {
+        let Some(job) = self.job_named(name) else { return self.discard(name) };
+        let progress = job.progress();
+        let has_finish_failed = progress.has_finish_failed;
+        let has_outcome = progress.outcome.is_some();
+        let mut replacement = Progress { head: progress.head.clone(), is_committed: true, ..Progress::default() };
+        replacement.is_first_pending = progress.is_first_pending;
+        drop(progress);
+        if has_finish_failed {
+            return self.discard(name);
+        } else if has_outcome {
+            return None;
+        }
+
+        // A new job takes its place, so the table ignores whatever the dropped attempt still sends.
+        replacement.close();
+        replacement.head.not_before = 0;
+        replacement.outcome = Some(Err(TaskError::cancelled()));
+        let cancelled = self.new_job(name, job.task_type.clone(), job.input.clone(), replacement);
+        let mut entry = self.remove(name)?;
+        entry.job = Some(cancelled.clone());
+        entry.worker = None;
+        self.entries.insert(name.clone(), entry);
+        self.begin_finish(cancelled.clone());
+        let mut rows = vec![cancelled.head_row()];
+        rows.extend(cancelled.outcome_row());
+        self.row_effects(&cancelled, rows)
+    }
+
+    /// Removes a task without a handler.
+    fn discard(&mut self, name: &Arc<str>) -> Option<Effects> {
+        self.remove(name)?;
+        let mut effects = Effects::default();
+        for part in Part::ALL {
+            effects.remove_task_row(name, part);
+        }
+        self.waiters.answer(name, &mut effects);
+        self.owner.child.forget_reported_tasks();
+        Some(effects)
+    }
+}

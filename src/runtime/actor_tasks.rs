@@ -1,0 +1,60 @@
+//! What the tasks of all actors on a node share: their kinds, the times at which they are due, and their turns after crashes.
+
+mod suspects;
+mod timetable;
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::sync::lock;
+use crate::error::SpecError;
+use crate::proto::ScopeId;
+use crate::spec::{ChildId, ChildSpec, Kind, is_actor_of};
+pub(crate) use suspects::{SuspectTurn, Suspects};
+pub(crate) use timetable::{LOOKAHEAD, Start, Timer, Timetable};
+
+/// A kind of actor that a node has registered.
+pub(crate) struct TaskKind {
+    pub(crate) kind: Kind,
+    /// The name and the grace period of each type of task. There may be none.
+    pub(crate) types: Vec<(&'static str, Duration)>,
+    pub(crate) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
+    pub(crate) timetable: Arc<Timetable>,
+}
+
+impl TaskKind {
+    /// Whether this node can run a task of this actor and this type.
+    pub(crate) fn runs(&self, actor: &ChildId, task_type: &str) -> bool {
+        is_actor_of(&self.kind, actor) && self.types.iter().any(|(name, _)| *name == task_type)
+    }
+}
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct ActorTasks {
+    kinds: Mutex<Vec<(ScopeId, Arc<TaskKind>)>>,
+    pub(crate) suspects: Arc<Suspects>,
+}
+
+impl ActorTasks {
+    pub(crate) fn register(&self, scope: ScopeId, kind: Arc<TaskKind>) {
+        lock(&self.kinds).push((scope, kind));
+    }
+
+    pub(crate) fn registered(&self) -> Vec<(ScopeId, Arc<TaskKind>)> {
+        lock(&self.kinds).clone()
+    }
+
+    pub(crate) fn kinds(&self, scope: ScopeId) -> Vec<Arc<TaskKind>> {
+        self.registered().into_iter().filter(|(own, _)| *own == scope).map(|(_, kind)| kind).collect()
+    }
+
+    /// Returns the kind and the name of each type of task in a scope.
+    pub(crate) fn types(&self, scope: ScopeId) -> Vec<(Kind, Arc<str>)> {
+        let mut types = Vec::new();
+        for kind in self.kinds(scope) {
+            types.extend(kind.types.iter().map(|(name, _)| (kind.kind.clone(), Arc::from(*name))));
+        }
+        types
+    }
+}

@@ -1,0 +1,152 @@
+//! Retries the tasks of a node apart that crashes keep cutting off, so that one which ends its process takes ever fewer with it (K12).
+//!
+//! A *suspect* needs a turn to begin an attempt. Those with the fewest crashes go first, a quarter of them at a time. So each crash
+//! leaves a quarter as many suspects with the next higher count, and the others end.
+
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use crate::proto::base::ordered::OrdMap;
+use crate::runtime::sync::Watched;
+
+/// In how many groups the suspects with one count of crashes take their turns.
+const GROUPS: usize = 4;
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Suspects(Watched<Turns>);
+
+#[derive(Default)]
+struct Turns {
+    /// By their crashes and their arrival.
+    waiting: OrdMap<(u32, u64), Waiter>,
+    arrivals: u64,
+    /// For each count of crashes, how many suspects wait or have a turn, and the most that did since there was none.
+    sizes: OrdMap<u32, (usize, usize)>,
+    /// Those that have a turn. All have the same count of crashes.
+    holders: OrdMap<(u32, u64), IsAlone>,
+}
+
+type IsAlone = bool;
+
+struct Waiter {
+    wants_to_be_alone: bool,
+    admit: oneshot::Sender<IsAlone>,
+}
+
+/// A suspect's place in the queue, and then its turn. Dropping it gives up either.
+pub(crate) struct SuspectTurn {
+    suspects: Arc<Suspects>,
+    key: (u32, u64),
+    is_alone: bool,
+}
+
+impl Turns {
+    /// Gives turns to the first suspects, as far as there is room.
+    fn admit(&mut self) {
+        while let Some(&key @ (crashes, _)) = self.waiting.keys().next() {
+            let room = self.sizes.get(&crashes).map_or(1, |(_, peak)| peak.div_ceil(GROUPS));
+            let holder = self.holders.iter().next();
+            let is_shut_out = holder.is_some_and(|((other, _), is_alone)| *other != crashes || *is_alone);
+            if is_shut_out || self.holders.len() >= room {
+                return;
+            }
+            let Some(waiter) = self.waiting.remove(&key) else { return };
+            let is_alone = waiter.wants_to_be_alone && room == 1;
+            self.holders.insert(key, is_alone);
+            // A waiter that has gone is about to give its turn up.
+            _ = waiter.admit.send(is_alone);
+        }
+    }
+}
+
+impl Suspects {
+    /// Waits for a turn. With `wants_to_be_alone`, it shuts out suspects that arrive later if it is the only one of its group.
+    pub(crate) async fn take_turn(self: &Arc<Self>, crashes: u32, wants_to_be_alone: bool) -> SuspectTurn {
+        let (admit, admitted) = oneshot::channel();
+        let key = self.0.update(|turns| {
+            turns.arrivals += 1;
+            let key = (crashes, turns.arrivals);
+            turns.waiting.insert(key, Waiter { wants_to_be_alone, admit });
+            let (count, peak) = turns.sizes.entry(crashes).or_default();
+            *count += 1;
+            *peak = (*peak).max(*count);
+            turns.admit();
+            key
+        });
+        let mut turn = SuspectTurn { suspects: self.clone(), key, is_alone: false };
+        turn.is_alone = admitted.await.unwrap_or(false);
+        turn
+    }
+}
+
+impl SuspectTurn {
+    /// Whether no other suspect begins until this turn ends.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.is_alone
+    }
+
+    /// Waits until another suspect waits for a turn.
+    pub(crate) async fn until_wanted(&self) {
+        self.suspects.0.wait_for(|turns| !turns.waiting.is_empty()).await;
+    }
+}
+
+impl Drop for SuspectTurn {
+    fn drop(&mut self) {
+        let (crashes, _) = self.key;
+        self.suspects.0.update_quietly(|turns| {
+            turns.waiting.remove(&self.key);
+            turns.holders.remove(&self.key);
+            match turns.sizes.get_mut(&crashes) {
+                Some((count @ 2.., _)) => *count -= 1,
+                _ => _ = turns.sizes.remove(&crashes),
+            }
+            turns.admit();
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Poll, Waker};
+
+    use super::*;
+
+    type Waiting<'a> = Pin<Box<dyn Future<Output = SuspectTurn> + 'a>>;
+
+    /// Removes the suspects that have got their turn from those that wait.
+    fn admitted(waiting: &mut Vec<Waiting<'_>>) -> Vec<SuspectTurn> {
+        let mut turns = Vec::new();
+        for _ in 0..2 {
+            waiting.retain_mut(|suspect| match suspect.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(turn) => {
+                    turns.push(turn);
+                    false
+                }
+                Poll::Pending => true,
+            });
+        }
+        turns
+    }
+
+    #[test]
+    fn a_quarter_of_those_with_the_fewest_crashes_has_a_turn_at_a_time() {
+        let suspects = Arc::new(Suspects::default());
+        let crashes = [[2; 12].as_slice(), &[4], &[3; 2]].concat();
+        let mut waiting = Vec::<Waiting<'_>>::new();
+        for count in crashes {
+            waiting.push(Box::pin(suspects.take_turn(count, count > 2)));
+        }
+        let mut groups = Vec::new();
+        while !waiting.is_empty() {
+            let turns = admitted(&mut waiting);
+            groups.push((turns[0].key.0, turns.len(), turns[0].is_alone()));
+        }
+        let expected = [[(2, 3, false); 4].as_slice(), &[(3, 1, true); 2], &[(4, 1, true)]].concat();
+        assert_eq!(groups, expected);
+        assert!(suspects.0.read(|turns| turns.sizes.is_empty() && turns.holders.is_empty()));
+    }
+}

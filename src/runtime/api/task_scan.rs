@@ -1,0 +1,250 @@
+//! Reads the tasks of a scope from the store, so that their actors are started on time without a caller (K7, K10).
+//!
+//! Every node reads the tasks that become due within the next minute. Less often it reads all that should be running, in case a start
+//! was missed. `starts` acts on what both find.
+
+mod starts;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tracing::warn;
+
+use super::node::Node;
+use crate::admin::{TaskInfo, TaskWait};
+use crate::config::LEAVE_TIMEOUT_DEFAULT;
+use crate::error::BoxError;
+use crate::logging::target;
+use crate::proto::store::messages::{from_system_time, micros, second_of};
+use crate::proto::{Command, InstanceId, Reply, ScopeId};
+use crate::runtime::actor_tasks::{LOOKAHEAD, Start, TaskKind};
+use crate::runtime::child::store_use::SharedStore;
+use crate::runtime::rpc::Access;
+use crate::runtime::store::PendingMessages;
+use crate::runtime::store::task_rows::{ACTORS_PER_LISTING_MAX, HeadScan, StoredHead, StoredTask};
+use crate::runtime::sync::erased;
+use crate::status::MemberInfo;
+use starts::Starter;
+
+/// The interval at which the members and the store's clock are checked, and the wait after a read that has failed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The mean time between two scans of a whole cluster in which nothing happens.
+const SCAN_INTERVAL: Duration = Duration::from_secs(60);
+/// The interval at which a node looks ahead. It is far shorter than the distance, so that a slow read delays no task.
+const LOOKAHEAD_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval at which the stored tasks that the status reports are read again.
+const REPORTED_INTERVAL: Duration = Duration::from_secs(10);
+/// How far back a node looks after the members have changed, for starts that a failed member has missed before that was noticed.
+const LOOKBACK: Duration = Duration::from_secs(60);
+/// How many members scan when another has gone. More than one, because some may not know the tasks.
+const SCANNERS_MAX: usize = 3;
+/// How long Kubernetes lets a pod terminate by default.
+const POD_GRACE: Duration = Duration::from_secs(30);
+
+/// Lets the node's leave wait for the tasks of these kinds, and scans for tasks until the node is gone.
+pub(super) fn begin(node: &Node, scope: ScopeId, kinds: Vec<TaskKind>, members: watch::Receiver<Vec<MemberInfo>>) {
+    if kinds.is_empty() {
+        return;
+    }
+    let dispatcher = node.dispatcher();
+    for kind in kinds {
+        for &(task_type, grace) in &kind.types {
+            dispatcher.tasks.add_grace(grace);
+            warn_of_conflicts(task_type, grace, node.leave_timeout());
+        }
+        dispatcher.actor_tasks.register(scope, Arc::new(kind));
+    }
+    dispatcher.user.spawn(erased(run(Access::of_node(dispatcher, scope), node.instance(), members)));
+}
+
+fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: Duration) {
+    let (grace_secs, leave_secs) = (grace.as_secs(), leave_timeout.as_secs());
+    let is_default = leave_timeout == LEAVE_TIMEOUT_DEFAULT;
+    if !is_default && leave_timeout <= grace {
+        warn!(
+            target: target::SCOPE, task_type, grace_secs, leave_secs,
+            "leave_timeout ends before the grace period of a task, so a deploy may repeat it; raise leave_timeout"
+        );
+    } else if is_default && grace + leave_timeout > POD_GRACE && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+        warn!(
+            target: target::SCOPE, task_type, grace_secs,
+            "a leave may wait for a task for longer than a pod gets by default; raise terminationGracePeriodSeconds, and set leave_timeout"
+        );
+    }
+}
+
+async fn run(access: Access, me: InstanceId, members: watch::Receiver<Vec<MemberInfo>>) {
+    let (dispatcher, scope) = (&access.dispatcher, access.scope);
+    let store = dispatcher.in_loop(move |access| access.shared_store(scope).zip(access.messages(scope)));
+    let Ok(Some((shared, messages))) = store.await else { return };
+    let kinds = dispatcher.actor_tasks.kinds(scope);
+
+    // Dropping the set ends the starters.
+    let mut starters = JoinSet::new();
+    for kind in kinds.iter().filter(|kind| !kind.types.is_empty()) {
+        starters.spawn(erased(Starter::new(access.clone(), kind.clone(), shared.clone()).run()));
+    }
+
+    let mut is_ready = false;
+    let mut scanner = Scanner { access: access.clone(), messages, shared, kinds, plan: Plan::default() };
+    while members.has_changed().is_ok() {
+        if !is_ready {
+            is_ready = matches!(dispatcher.command(Command::AwaitReady { scope }, None).await, Ok(Reply::Ready));
+        }
+        let current = Vec::from_iter(members.borrow().iter().filter_map(|member| scanner.role_of(member)));
+        scanner.plan.note_members(me, current);
+        let has_failed = is_ready && scanner.read_what_is_due().await.is_err();
+        let pause = if has_failed { RETRY_PAUSE } else { CHECK_INTERVAL };
+        dispatcher.timers.sleep(pause).await;
+        scanner.plan.note_pause(pause);
+    }
+}
+
+/// A member with one of the kinds, and whether it may own actors.
+type Role = (InstanceId, bool);
+
+/// When the next reads are due.
+#[derive(Default)]
+struct Plan {
+    members: Vec<Role>,
+    /// The time since the last scan, or `None` if one is due now.
+    since_scan: Option<Duration>,
+    since_reported: Duration,
+    /// The last second that the node has looked ahead to, or `None` if it has to begin anew.
+    looked_until: Option<u64>,
+}
+
+impl Plan {
+    fn note_members(&mut self, me: InstanceId, current: Vec<Role>) {
+        let has_gone = |(known, _): &Role| current.iter().all(|(member, _)| member != known);
+        let is_scanner = current.iter().filter(|(other, _)| *other < me).count() < SCANNERS_MAX;
+        if is_scanner && self.members.iter().any(has_gone) {
+            self.since_scan = None;
+        }
+        // Starts that only a former owner knew of are read again.
+        if current != self.members {
+            self.looked_until = None;
+        }
+        self.members = current;
+    }
+
+    fn note_pause(&mut self, pause: Duration) {
+        self.since_scan = self.since_scan.map(|since| since + pause);
+        self.since_reported += pause;
+    }
+
+    fn is_scan_due(&self) -> bool {
+        self.since_scan.is_none_or(|since| since >= SCAN_INTERVAL * self.members.len().max(1) as u32)
+    }
+
+    /// Returns the first and the last second to look at, if that is due.
+    fn lookahead(&self, now: u64) -> Option<(u64, u64)> {
+        let last = second_of(now + micros(LOOKAHEAD));
+        match self.looked_until {
+            Some(until) if until > last + 1 => Some((second_of(now), last)), // The store's clock has gone back.
+            Some(until) => (last >= until + LOOKAHEAD_INTERVAL.as_secs()).then_some((until + 1, last)),
+            None => Some((second_of(now.saturating_sub(micros(LOOKBACK))), last)),
+        }
+    }
+}
+
+struct Scanner {
+    access: Access,
+    messages: PendingMessages,
+    shared: Arc<SharedStore>,
+    kinds: Vec<Arc<TaskKind>>,
+    plan: Plan,
+}
+
+impl Scanner {
+    fn role_of(&self, member: &MemberInfo) -> Option<Role> {
+        let has_kind = self.kinds.iter().any(|own| member.kinds.contains(&own.kind));
+        let may_own = member.settled && !member.draining && !member.waits_for_place;
+        has_kind.then_some((member.instance, may_own))
+    }
+
+    async fn read_what_is_due(&mut self) -> Result<(), BoxError> {
+        let now = self.shared.now().ok_or("the store's clock is not known yet")?;
+        let has_types = self.kinds.iter().any(|kind| !kind.types.is_empty());
+        if has_types && let Some((first, last)) = self.plan.lookahead(now) {
+            self.look_ahead(HeadScan::deferred(first, last)).await?;
+            self.plan.looked_until = Some(last);
+        }
+        if self.plan.is_scan_due() {
+            self.scan(now).await?;
+            self.plan.since_scan = Some(Duration::ZERO);
+        }
+        if self.plan.since_reported >= REPORTED_INTERVAL {
+            self.plan.since_reported = Duration::ZERO;
+            self.check_reported(now).await?;
+        }
+        Ok(())
+    }
+
+    fn kind_of(&self, task: &StoredHead) -> Option<&TaskKind> {
+        self.kinds.iter().find(|kind| kind.runs(&task.actor, &task.task_type)).map(|kind| &**kind)
+    }
+
+    async fn look_ahead(&self, mut heads: HeadScan) -> Result<(), BoxError> {
+        while let Some(page) = heads.next(&self.messages).await? {
+            for task in page {
+                if let Some(kind) = self.kind_of(&task) {
+                    kind.timetable
+                        .add_start(task.actor, Start { at: task.head.not_before, is_for_owner: true, misses: 0 });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the actors that have a task to run and no record. Those that have one start by themselves, also after a crash or a full
+    /// stop.
+    async fn scan(&self, now: u64) -> Result<(), BoxError> {
+        let (dispatcher, scope) = (&self.access.dispatcher, self.access.scope);
+        dispatcher.tasks.forget_stored(scope, |task| task.wait == Some(TaskWait::UnknownType));
+        let mut heads = HeadScan::all_until(second_of(now));
+        while let Some(page) = heads.next(&self.messages).await? {
+            let actors = Vec::from_iter(page.iter().map(|task| task.actor.clone()));
+            let read =
+                move |node: &crate::proto::Node| Vec::from_iter(actors.iter().map(|id| node.spec(scope, id).is_some()));
+            let have_records = dispatcher.read(read).await?;
+            for (task, has_record) in page.into_iter().zip(have_records) {
+                match self.kind_of(&task) {
+                    Some(_) if has_record => {}
+                    // The actor also starts for a head that is not deferred although it waits, as 0.1.4 writes it, and then defers it.
+                    Some(kind) => {
+                        kind.timetable.add_start(task.actor, Start { at: now, is_for_owner: false, misses: 1 })
+                    }
+                    None => {
+                        let unknown = TaskInfo { wait: Some(TaskWait::UnknownType), until: None, ..task.describe(now) };
+                        dispatcher.tasks.report_stored(dispatcher.clock.now(), scope, unknown);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the tasks out of the status that have ended or gone on since, on another node or by an operator's delete.
+    async fn check_reported(&self, now: u64) -> Result<(), BoxError> {
+        let log = &self.access.dispatcher.tasks;
+        let scope = self.access.scope;
+        // Its actor has started at that time, and reports the task itself.
+        log.forget_stored(scope, |task| task.until.is_some_and(|until| from_system_time(until) < now));
+        for reported in log.stored(scope).chunks(ACTORS_PER_LISTING_MAX) {
+            let actors = Vec::from_iter(reported.iter().map(|task| task.child.clone()));
+            for (task, stored) in reported.iter().zip(self.messages.tasks_of_each(&actors).await?) {
+                // An actor with many tasks is too costly to read this often.
+                let Some(stored) = stored else { continue };
+                let head = stored.get(&task.name).and_then(StoredTask::head);
+                if head.is_none_or(|stored| stored.head.id != task.id) {
+                    log.forget_stored(scope, |other| other.id == task.id);
+                }
+            }
+        }
+        Ok(())
+    }
+}

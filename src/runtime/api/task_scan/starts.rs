@@ -1,0 +1,96 @@
+//! Follows the timetable of one kind of actor: it fires the timers of running actors, and starts the others for their tasks.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use crate::proto::base::backoff::Backoff;
+use crate::proto::store::messages::micros;
+use crate::runtime::actor_tasks::{Start, TaskKind};
+use crate::runtime::child::store_use::SharedStore;
+use crate::runtime::rpc::Access;
+use crate::runtime::rpc::actor_requests::StartActor;
+use crate::runtime::sync::erased;
+use crate::spec::ChildId;
+
+/// How many actors are started at a time, of those that are on time and of those that are late. Callers wait behind them for room.
+const STARTS_MAX: usize = 64;
+/// The longest sleep while something waits. The store's clock may be set meanwhile.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+/// The wait before a start that has failed is tried again, as for a wake call.
+const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(30) };
+
+/// See the module.
+#[derive(Clone)]
+pub(super) struct Starter {
+    access: Access,
+    kind: Arc<TaskKind>,
+    store: Arc<SharedStore>,
+}
+
+impl Starter {
+    pub(super) fn new(access: Access, kind: Arc<TaskKind>, store: Arc<SharedStore>) -> Self {
+        Starter { access, kind, store }
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn run(self) {
+        let timetable = &self.kind.timetable;
+        let mut on_time = JoinSet::new();
+        let mut late = JoinSet::new();
+        loop {
+            let revision = timetable.revision();
+            // Nothing is due until the store's clock is known.
+            let now = self.store.now().unwrap_or(0);
+            timetable.fire_timers(now);
+            let next_times =
+                [timetable.next_timer(), self.fill(&mut on_time, now, false), self.fill(&mut late, now, true)];
+            let next = next_times.into_iter().flatten().min();
+            tokio::select! {
+                biased;
+                Some(_) = on_time.join_next() => {}
+                Some(_) = late.join_next() => {}
+                () = timetable.until_revised(revision) => {}
+                () = self.sleep(next.map(|at| at.saturating_sub(now))) => {}
+            }
+        }
+    }
+
+    async fn sleep(&self, micros: Option<u64>) {
+        match micros {
+            Some(micros) => self.access.dispatcher.timers.sleep(Duration::from_micros(micros).min(SLEEP_MAX)).await,
+            None => pending().await,
+        }
+    }
+
+    /// Begins the starts that are due. Returns the time of the next, if there is room for it.
+    fn fill(&self, starts: &mut JoinSet<()>, now: u64, is_late: bool) -> Option<u64> {
+        while starts.len() < STARTS_MAX {
+            let Some((actor, start)) = self.kind.timetable.take_start(now, is_late) else {
+                return self.kind.timetable.next_start(is_late);
+            };
+            starts.spawn(erased(self.clone().start(actor, start)));
+        }
+        None
+    }
+
+    async fn start(self, actor: ChildId, start: Start) {
+        let Ok(spec) = (self.kind.spec)(actor.as_bytes()) else { return };
+        if start.is_for_owner {
+            let (scope, spec) = (self.access.scope, spec.clone());
+            let is_own = self.access.dispatcher.read(move |node| node.would_start(scope, &spec)).await;
+            if is_own != Ok(true) {
+                return;
+            }
+        }
+        let result = self.access.clone().on_demand(spec).send(StartActor {}).await;
+        // Any other failure is left to the next scan.
+        if result.is_err_and(|error| error.is_temporary()) {
+            let at = self.store.now().unwrap_or(0) + micros(RETRY.nth(start.misses));
+            let again = Start { at, is_for_owner: false, misses: start.misses.saturating_add(1) };
+            self.kind.timetable.add_start(actor, again);
+        }
+    }
+}
