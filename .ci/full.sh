@@ -56,7 +56,7 @@ path = "$source"
 haulout = { path = "$PWD" }
 serde = { version = "1", features = ["derive"] }
 END
-  errors=$(cargo check --manifest-path "$package/Cargo.toml" 2>&1 | grep '^error') || true
+  errors=$(cargo check --manifest-path "$package/Cargo.toml" 2>&1 | grep -E '^error|= note: if') || true
   while read -r expected; do
     grep -F -- "$expected" <<<"$errors" || fail "the compiler did not say: $expected"$'\n'"$errors"
   done < <(sed -n 's|; // error: |\n|; T; s/.*\n//p' "$source")
@@ -179,7 +179,7 @@ step_faults() {
 
 step_store_faults() {
   cargo test --workspace --test store_processes --no-run
-  cargo build --workspace --example assistant --example bank
+  cargo build --workspace --example assistant --example bank --example webhooks
   .ci/postgres timeout 1200 cargo test --workspace --test store_processes -- --ignored --skip failovers::
   timeout 600 cargo test --workspace --test chat -- --ignored --skip faults::
 }

@@ -56,6 +56,7 @@ pages! {
     testing "testing" tested,
     tutorial "tutorial",
     upgrading "upgrading",
+    webhooks "webhooks",
 }
 
 #[cfg(all(doctest, feature = "runtime"))]

@@ -125,6 +125,12 @@ impl Database {
         Ok(self.client.query_one(&sql, &[&transaction]).await?.get::<_, i64>(0).try_into()?)
     }
 
+    /// Returns how many rows of messages and tasks all statements have read. The server's statistics lag by up to 10 s.
+    pub(crate) async fn messages_read(&self) -> Result<i64, BoxError> {
+        let sql = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE schemaname = $1 AND relname = 'durable_messages'";
+        Ok(self.client.query_one(sql, &[&self.schema]).await?.get(0))
+    }
+
     /// Counts the connections of the stores.
     pub(crate) async fn connections(&self) -> Result<i64, BoxError> {
         let sql = "SELECT count(*) FROM pg_stat_activity WHERE application_name = $1";

@@ -17,6 +17,7 @@ mod rows;
 mod saves;
 mod starts;
 mod table;
+mod task_queues;
 mod tasks;
 
 use clap::{Parser, ValueEnum};
@@ -79,6 +80,9 @@ enum Part {
     Tasks,
     Beside,
     Recovery,
+    Scheduled,
+    StartTime,
+    TaskBacklog,
     Rows,
     Keys,
     Send,
@@ -112,6 +116,9 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Tasks => tasks::empty(database, passes).await,
         Part::Beside => tasks::call_beside(database, passes).await,
         Part::Recovery => tasks::recovery(database, passes).await,
+        Part::Scheduled => task_queues::scheduled(database).await,
+        Part::StartTime => task_queues::lateness(database, passes).await,
+        Part::TaskBacklog => task_queues::backlog(database, passes).await,
         Part::Rows => rows::large_table(database, passes).await,
         Part::Keys => rows::keyed_calls(database, passes).await,
         Part::Send => outside::function(database, passes).await,

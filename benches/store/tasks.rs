@@ -142,8 +142,10 @@ pub(crate) async fn first_line(database: &Database, passes: usize) -> Result<Vec
     ])
 }
 
-pub(crate) async fn empty(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut host, mut times) = (Host::alone(database.store().await?).await?, Vec::new());
+/// Returns the median time for each empty task, if many actors run them.
+pub(crate) async fn time_of_empty_task(database: &Database, passes: usize) -> Result<Duration, BoxError> {
+    let mut host = Host::alone(database.store().await?).await?;
+    let mut times = Vec::new();
     host.call_all(1, 0, false).await?;
     for _ in 0..passes {
         let began = Instant::now();
@@ -154,10 +156,15 @@ pub(crate) async fn empty(database: &Database, passes: usize) -> Result<Vec<Row>
         times.push(began.elapsed());
     }
     host.scope.node().leave().await?;
+    Ok(median(times) / (ACTORS * TASKS_EACH) as u32)
+}
+
+pub(crate) async fn empty(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
+    let each = time_of_empty_task(database, passes).await?;
     let transfers = crate::actors::transfers(database, passes).await?.remove(0).measured;
     Ok(vec![Row {
         label: format!("empty tasks on {ACTORS} actors"),
-        measured: format!("{:.0}/s", (ACTORS * TASKS_EACH) as f64 / median(times).as_secs_f64()),
+        measured: format!("{:.0}/s", 1.0 / each.as_secs_f64()),
         baseline: format!("transfers: {transfers}"),
         comparison: String::new(),
         target: "the rate of transfers",

@@ -109,7 +109,7 @@ pub(crate) enum Command {
     /// Sends, lists, retries or deletes durable messages and alarms
     #[command(subcommand)]
     Messages(Messages),
-    /// Lists the tasks of actors that are in the store, the oldest first
+    /// Lists the tasks of actors that are in the store, the oldest first, or retries or cancels some
     Tasks(Tasks),
     /// Lists the rows in the tables of actors, by actor, table and key
     Rows(Rows),
@@ -346,10 +346,15 @@ pub(crate) enum Keys {
 
 #[derive(Args)]
 pub(crate) struct Tasks {
+    #[command(subcommand)]
+    pub(crate) change: Option<TaskChange>,
     /// Those of this actor
     #[arg(long, value_name = "ID")]
     pub(crate) child: Option<String>,
-    /// Those that have had a failed attempt
+    /// Those whose type has this name
+    #[arg(long = "type", value_name = "NAME")]
+    pub(crate) task_type: Option<String>,
+    /// Those that have had a failed attempt, or that crashes keep cutting off
     #[arg(long)]
     pub(crate) failing: bool,
     /// At most this many
@@ -357,6 +362,26 @@ pub(crate) struct Tasks {
     pub(crate) limit: std::num::NonZeroUsize,
     #[command(flatten)]
     pub(crate) database: Database,
+}
+
+#[derive(Subcommand)]
+pub(crate) enum TaskChange {
+    /// Ends a task's wait for its retry or its start time. --all leaves start times alone
+    Retry(TaskSelection),
+    /// Ends a task. Its actor gets an error as the result
+    Cancel(TaskSelection),
+}
+
+#[derive(Args)]
+pub(crate) struct TaskSelection {
+    /// The actor, such as order/42
+    pub(crate) id: String,
+    /// The name of the task
+    #[arg(required_unless_present = "all")]
+    pub(crate) name: Option<String>,
+    /// All tasks of the actor
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
 }
 
 #[derive(Args)]

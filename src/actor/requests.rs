@@ -36,7 +36,7 @@ pub trait Requests<A: 'static> {
     message = "the actor `{A}` does not handle `{R}`",
     label = "not one of its requests",
     note = "its requests are `{Self}`: add `{R}` to `type Requests` in `impl Actor for {A}`, and write a handler for it",
-    note = "a request that is listed as `Streamed<_>` is made with `subscribe`"
+    note = "a request that is listed as `Streamed<_>` is made with `subscribe`, and a task is listed as `Background<_>`"
 )]
 pub trait Lists<A, R, I> {}
 
@@ -61,7 +61,10 @@ mod private {
     pub enum Nothing {}
 
     /// An element of the tuple.
-    #[diagnostic::on_unimplemented(message = "`{Self}` is not a request that the actor `{A}` has a handler for")]
+    #[diagnostic::on_unimplemented(
+        message = "`{Self}` is not a request that the actor `{A}` has a handler for",
+        note = "if `{Self}` is a task, list it as `Background<{Self}>`"
+    )]
     pub trait Listed<A> {
         const ROUTE: Route;
     }

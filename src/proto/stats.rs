@@ -547,11 +547,11 @@ metrics_table! {
     hung_nanos_max,
     /// Tasks of actors on this node that are running, or whose result waits for `finish`.
     tasks_running,
-    /// Tasks of actors on this node that wait for a retry, for the limit of their type, or for the next node.
+    /// Tasks of actors on this node that wait for a time, a limit or the next node. Of idle actors, only a few failing ones count.
     tasks_waiting,
-    /// Running and waiting tasks that have had a failed attempt, whose `finish` fails, or that can't be read.
+    /// Running and waiting tasks that have had a failed attempt, whose `finish` fails, that can't be read, or that keep crashing.
     tasks_failing,
-    /// How long ago the oldest of the running and waiting tasks was started, in nanoseconds. 0 if there is none.
+    /// How long ago the oldest of the running and waiting tasks was started, in nanoseconds. Start times are left out. 0 for none.
     task_age_nanos_max,
     /// The highest attempt among them.
     task_attempt_max,

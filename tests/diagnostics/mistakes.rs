@@ -3,6 +3,7 @@
 use haulout::BoxError;
 use haulout::actor::{
     Actor, ActorContext, ActorRef, Handle, HandleRead, HandleStream, ReadContext, ReadOnly, Streamed, Subscriber,
+    Task, TaskContext,
 };
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,26 @@ impl Actor for Feed {
 
 impl HandleStream<Place> for Feed {
     async fn handle(&mut self, _: Place, _: &mut Subscriber<Place>, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        Ok(())
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Shop {}
+
+#[derive(Serialize, Deserialize)]
+struct Charge {}
+
+impl Actor for Shop {
+    const KIND: &'static str = "shop";
+    type Requests = (Charge,); // error: `Background<Charge>`
+}
+
+impl Task<Shop> for Charge {
+    const NAME: &'static str = "charge";
+    type Output = ();
+
+    async fn run(self, _: &TaskContext<Shop>) -> Result<(), BoxError> {
         Ok(())
     }
 }

@@ -380,6 +380,19 @@ fn the_readme_is_short_and_shows_the_actor_of_the_example() {
 }
 
 #[test]
+fn the_guide_to_webhooks_shows_the_code_of_its_example() {
+    let guide = read("docs/webhooks.md");
+    let example = read("examples/webhooks/endpoint.rs").replace("pub(crate) ", "");
+    let blocks = guide.split("```rust,ignore\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let items =
+        Vec::from_iter(blocks.filter(|block| !block.starts_with("// In ")).flat_map(|block| block.split("\n\n")));
+    assert!(items.len() > 5);
+    for item in items {
+        assert!(example.contains(item), "outdated:\n{item}");
+    }
+}
+
+#[test]
 fn the_path_from_the_readme_to_production_has_at_most_8000_words() {
     let path = ["README.md", "docs/tutorial.md", "docs/actors.md", "docs/production.md", "docs/kubernetes.md"];
     let is_word = |word: &&str| word.contains(char::is_alphanumeric);

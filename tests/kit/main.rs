@@ -16,6 +16,7 @@ mod support;
 mod tables;
 mod tasks;
 mod time;
+mod webhooks_example;
 
 const fn secs(seconds: u64) -> std::time::Duration {
     std::time::Duration::from_secs(seconds)

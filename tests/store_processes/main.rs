@@ -17,6 +17,7 @@ mod billing;
 mod commands;
 mod database;
 mod deposits;
+mod example_service;
 mod failovers;
 mod folder;
 mod network;
@@ -28,3 +29,4 @@ mod scenarios;
 mod service;
 #[path = "../accounts/waiting.rs"]
 mod waiting;
+mod webhooks_example;

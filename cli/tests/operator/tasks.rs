@@ -20,6 +20,9 @@ pub(crate) struct Report {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Order {}
 
+#[derive(Serialize, Deserialize)]
+pub(crate) struct OrderTomorrow {}
+
 /// Ends when a test creates the file `repaired`. Until then, it waits or fails.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Render {
@@ -31,15 +34,24 @@ impl Request for Order {
     type Reply = ();
 }
 
+haulout::impl_request!(OrderTomorrow as "order-tomorrow" => ());
+
 impl Actor for Report {
     const KIND: &'static str = "report";
-    type Requests = (Order, Background<Render>);
+    type Requests = (Order, OrderTomorrow, Background<Render>);
 }
 
 impl Handle<Order> for Report {
     async fn handle(&mut self, _: Order, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
         ctx.start_task("<b>slow", Render { fails: false });
         ctx.start_task("broken", Render { fails: true });
+        Ok(())
+    }
+}
+
+impl Handle<OrderTomorrow> for Report {
+    async fn handle(&mut self, _: OrderTomorrow, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        ctx.start_task_at("pay", ctx.now() + Duration::from_secs(86_400), Render { fails: false });
         Ok(())
     }
 }
@@ -121,6 +133,28 @@ async fn tasks_are_described_exported_and_deleted_but_are_no_messages() {
 }
 
 #[tokio::test]
+async fn an_operator_sees_what_a_task_waits_for_and_retries_or_cancels_it() {
+    let cluster = start(&["a"]).await;
+    cluster.client("printing").await.actor::<Report>("b").call(OrderTomorrow {}).within(DEADLINE).await.unwrap();
+    cluster.run("haulout tasks --type render --child report/b").await.expect(0, &["WAITS FOR", "its start time, 20"]);
+    cluster.run("haulout tasks --type other").await.expect(0, &["No task of this type is open"]);
+    let waiting = &cluster.json("haulout describe report/b").await["tasks"][0];
+    assert_eq!((&waiting["wait"], waiting["until"].is_string()), (&json!("start_time"), true));
+
+    cluster.run("haulout tasks retry report/b").await.expect(2, &["<NAME>"]);
+    cluster.run("haulout tasks --failing cancel report/a --all").await.expect(2, &["only filter the list"]);
+    cluster.run("haulout tasks retry report/b --all").await.expect(3, &["no such task waits"]);
+    cluster.run("haulout tasks retry report/b pay").await.expect(0, &["1 task will run now"]);
+    until("it runs", async || has(&cluster.run("haulout describe report/b").await.text, "is running")).await;
+
+    cluster.run("haulout tasks cancel report/b --all").await.expect(0, &["Cancelled 1 task."]);
+    cluster.run("haulout tasks cancel report/b missing").await.expect(3, &["no such task"]);
+    cluster.run("haulout tasks cancel nothing/b pay").await.expect(5, &["KIND/KEY"]);
+    let state = async || cluster.run("haulout state get report/b").await.text;
+    until("the actor has the error", async || has(&state().await, "an operator has cancelled the task")).await;
+}
+
+#[tokio::test]
 #[ignore = "needs chromium"]
 async fn the_console_lists_the_tasks_of_an_actor() {
     let cluster = start(&["a"]).await;
@@ -129,5 +163,6 @@ async fn the_console_lists_the_tasks_of_an_actor() {
     browser.open(&format!("{}#/child?id=report/a", urls["url"].as_str().unwrap())).await;
     browser.shows("<b>slow render running 1").await;
     browser.shows("no ink").await;
+    browser.shows("its retry until").await;
     assert_eq!(browser.errors, [Value::Null; 0]);
 }

@@ -1,6 +1,6 @@
 //! The handlers of a scope or of a child, and the tasks of an actor.
 
-use haulout::admin::{HandlerError, HandlerStats, Handlers, RunningHandler, TaskInfo};
+use haulout::admin::{HandlerError, HandlerStats, Handlers, RunningHandler, TaskInfo, TaskWait};
 use serde_json::{Value, json};
 
 use super::{id_json, time};
@@ -31,6 +31,10 @@ pub fn task(task: &TaskInfo) -> Value {
         "attempt": task.attempt,
         "age_seconds": task.age.as_secs_f64(),
         "error": task.error,
+        "wait": task.wait.map(TaskWait::as_str),
+        "wait_text": task.wait.map(|wait| wait.to_string()),
+        "until": task.until.map(time),
+        "crashes": task.crashes,
     })
 }
 

@@ -52,9 +52,10 @@ function handlerFacts({ handlers = [], handler_error: error }) {
 }
 
 function taskTable(tasks = []) {
-  const task = (it) =>
-    el("tr", el("td", el("b", it.name), " ", el("span.soft", it.type)), el("td", it.state), el("td", number(it.attempt)), el("td", span(it.age_seconds)), el("td", it.error));
-  return tasks.length > 0 && section("Tasks", table(["Task", "State", "Attempt", "Age", "Last error"], tasks.map(task)));
+  const row = (task) =>
+    el("tr", el("td", el("b", task.name), " ", el("span.soft", task.type)), el("td", task.state), el("td", number(task.attempt)),
+      el("td", span(task.age_seconds)), el("td", task.wait_text, task.until && el("span.soft", ` until ${moment(task.until)}`)), el("td", task.error));
+  return tasks.length > 0 && section("Tasks", table(["Task", "State", "Attempt", "Age", "Waits for", "Last error"], tasks.map(row)));
 }
 
 function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored) {

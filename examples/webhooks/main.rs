@@ -1,0 +1,95 @@
+//! Delivers webhooks to made-up servers: one that works, one that is busy, one that is gone and one that never answers.
+//!
+//! ```sh
+//! cargo run --features sqlite --example webhooks
+//! ```
+//!
+//! Kill it and start it again with `--events 0`, and it goes on with what is left. `docs/webhooks.md` explains it.
+
+mod endpoint;
+mod http;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use clap::Parser;
+use endpoint::{Enable, Endpoint, Publish, Status};
+use haulout::{BoxError, Config, Node, Store, Supervisor};
+use http::Http;
+
+const SERVERS: [&str; 4] = ["ok", "busy", "gone", "dead"];
+
+#[derive(Parser)]
+#[command(about = "Delivers webhooks with rates and retries")]
+struct Flags {
+    /// The URL of the store.
+    #[arg(long, default_value = "sqlite:webhooks.db")]
+    store: String,
+    /// How many events to publish to each endpoint.
+    #[arg(long, default_value_t = 50)]
+    events: u32,
+    /// Prints each request, and no totals.
+    #[arg(long)]
+    requests: bool,
+}
+
+fn http(prints_requests: bool) -> Http {
+    let seen = Mutex::new(BTreeSet::new());
+    let log = move |url: &str, event_id: &str| {
+        let request = format!("POST {url} {event_id}");
+        if prints_requests {
+            println!("{request}");
+        }
+        !seen.lock().expect("no thread has panicked").insert(request)
+    };
+    Http { log: Arc::new(log) }
+}
+
+async fn publish(webhooks: &Supervisor, server: &str, events: u32) -> Result<(), BoxError> {
+    let endpoint = webhooks.actor::<Endpoint>(server);
+    endpoint.call(Enable { url: format!("https://example.com/{server}") }).await?;
+    for number in 0..events {
+        let event_id = format!("evt_{}_{number}", std::process::id());
+        endpoint.call(Publish { event_id: event_id.clone(), body: "{}".into() }).key(event_id).await?;
+    }
+    Ok(())
+}
+
+async fn print_totals(webhooks: Supervisor) {
+    loop {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let mut totals = Vec::new();
+        for server in SERVERS {
+            totals.push(match webhooks.actor::<Endpoint>(server).call(Status {}).await {
+                Ok(Endpoint { url: None, failed, .. }) => format!("{server}: disabled, {failed} failed"),
+                Ok(Endpoint { delivered, .. }) => format!("{server}: {delivered} delivered"),
+                Err(error) => format!("{server}: {error}"),
+            });
+        }
+        println!("{}", totals.join("; "));
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
+    let flags = Flags::parse();
+    let store = Store::connect(&flags.store).await.map_err(|error| error.to_string())?;
+    let node = Node::builder(Config::from_env()?).start().await?;
+    let scope = node.scope("webhooks").store(store).actor_with::<Endpoint>(endpoint::options(http(flags.requests)));
+    let webhooks = scope.join().await?;
+    webhooks.ready().await?;
+    println!("Ready. Stop with Ctrl-C.");
+
+    if flags.events > 0 {
+        for server in SERVERS {
+            publish(&webhooks, server, flags.events).await?;
+        }
+    }
+    if !flags.requests {
+        tokio::spawn(print_totals(webhooks));
+    }
+    tokio::signal::ctrl_c().await?;
+    Ok(node.leave().await?)
+}
