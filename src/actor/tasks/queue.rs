@@ -8,9 +8,8 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::job::{Job, Owner, TaskType};
 use super::limits::{ActorLimits, Full, Slot};
-use crate::admin::TaskWait;
 use crate::for_actors::task_rows::Serial;
-use crate::for_actors::{BoxCall, QueueWait, Urgency, Wait, to_system_time};
+use crate::for_actors::{BoxCall, QueueWait, TaskWait, Urgency, Wait, to_system_time};
 
 /// The place of a job in its queue: when it has become due or will, and then the order in which handlers have started the tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

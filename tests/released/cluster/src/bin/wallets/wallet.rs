@@ -1,6 +1,6 @@
 //! A wallet that writes a row for every payment, deposit and settlement.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use haulout::actor::{
     Actor, ActorContext, Background, Finish, Handle, HandleRead, ReadContext, ReadOnly, Table, Task, TaskContext,
@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Long enough that tasks are running whenever a node is replaced.
 const SETTLEMENT_TIME: Duration = Duration::from_millis(1_500);
+/// How far a node's estimate of the store's clock may move during a wait.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 /// The keys count from 1, so a request that is handled twice has two rows.
 const ENTRIES: Table<u64, Entry> = Table::new("entries");
 
@@ -49,6 +51,7 @@ pub(crate) struct Balance {}
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Settle {
     cents: i64,
+    start_time: Option<SystemTime>,
 }
 
 impl_request! {
@@ -74,7 +77,13 @@ impl Wallet {
 impl Handle<Pay> for Wallet {
     async fn handle(&mut self, pay: Pay, ctx: &mut ActorContext<Self>) -> Result<u64, BoxError> {
         self.book("paid", &pay.token, -2 * pay.cents, ctx);
-        ctx.start_task(&pay.token, Settle { cents: pay.cents });
+        #[cfg(feature = "v0_1_5")]
+        if self.entries.is_multiple_of(3) {
+            let time = ctx.now() + 2 * SETTLEMENT_TIME;
+            ctx.start_task_at(&pay.token, time, Settle { cents: pay.cents, start_time: Some(time) });
+            return Ok(self.entries);
+        }
+        ctx.start_task(&pay.token, Settle { cents: pay.cents, start_time: None });
         Ok(self.entries)
     }
 }
@@ -102,8 +111,11 @@ impl Task<Wallet> for Settle {
     const NAME: &'static str = "settle";
     type Output = i64;
 
-    /// An attempt that continues another takes the amount from its checkpoint.
+    /// An attempt that continues another takes the amount from its checkpoint. One that is early returns nothing, so the balance is wrong.
     async fn run(self, task: &TaskContext<Wallet>) -> Result<i64, BoxError> {
+        if self.start_time.is_some_and(|time| task.child_context().now() + CLOCK_TOLERANCE < time) {
+            return Ok(0);
+        }
         if let Some(cents) = task.load_checkpoint()? {
             return Ok(cents);
         }
