@@ -118,8 +118,20 @@ pub enum ChildEvent {
     Exited(Outcome),
     /// The run may have work for which a move or a leave should wait, up to this long. It comes before any such work.
     HasGrace(Duration),
+    /// What a run with a grace period has to do has changed. It begins with [`Workload::None`].
+    Work(Workload),
     /// The run has no work left. It is reported after [`Output::BeginGrace`], and not after [`Output::CancelGrace`].
     WorkEnded,
+}
+
+/// The work of a run beside its requests, such as the tasks of an actor.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Workload {
+    /// It has none, or only some that is due later.
+    #[default]
+    None,
+    /// Some is running, may begin at any moment, or has a result that is not committed.
+    Active,
 }
 
 /// A command from a user.

@@ -603,6 +603,8 @@ pub(super) const ROWS: &[Row] = &[
     row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, and has no stream"),
     row!(Safety, "on demand", "stops-await-work", jobs::stops_await_work, "a run that has work is not idle, and is stopped for a move or a leave only when its grace period or the leave has run out of time"),
     row!(Safety, "on demand", "graces-end", jobs::graces_end, "before the first fault, work holds a stop up only for its grace period, and in the end every run may begin work"),
+    row!(Safety, "on demand", "work-outlasts-outages", half_working::work_outlasts_outages, "the save of a run that has work does not fail while the store is away for all nodes"),
+    row!(Liveness, "on demand", "cut-off-work-ends", half_working::cut_off_work_ends, "such a save fails within 25 s and a lease if only its node can't save"),
     row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down"),
     row!(Safety, "on demand", "nodes-keep-their-limit", runs::nodes_keep_their_limit, "a new child starts only if its node has room, of which a child that another one calls has an eighth more"),
     row!(Safety, "on demand", "streams-are-whole", streams::streams_are_whole, "items arrive in order and within the window, and only a complete stream ends without an error"),

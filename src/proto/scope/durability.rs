@@ -139,7 +139,7 @@ impl Durability<'_> {
         self.publish_loading_kinds(cx);
         self.check_ready(cx);
         if let Some(refusal) = self.state.status.refusal() {
-            self.store.reads.fail_where(cx, refusal, |_| true);
+            self.store.reads.refuse_all(cx, refusal);
             let findings = self.store.saves.refuse_all(cx, refusal);
             self.runner().handle_findings(cx, findings);
         }
@@ -175,7 +175,8 @@ impl Durability<'_> {
             let findings = self.store.reads.handle(cx, &mut self.store.saves, ticket, result);
             self.runner().handle_findings(cx, findings);
         } else {
-            let findings = self.store.saves.handle(cx, self.table, ticket, result);
+            let has_lease = self.store.lease.is_fresh(cx.now());
+            let findings = self.store.saves.handle(cx, self.table, ticket, result, has_lease);
             self.note_commits(cx, &findings);
             self.runner().handle_findings(cx, findings);
         }

@@ -587,6 +587,10 @@ pub enum Rule {
     GracesAreLimited,
     /// A run whose move is called off may begin work again.
     UnwantedGracesEnd,
+    /// The saves and reads of a run that has work are repeated until the store answers.
+    WorkOutlastsOutages,
+    /// They fail after all if only this node can't reach the store, and another one can take the child.
+    CutOffWorkEnds,
 
     // Rows
 

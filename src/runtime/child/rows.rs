@@ -12,8 +12,8 @@ use crate::proto::store::rows::{Found, Query};
 use crate::runtime::rpc::wrappers;
 
 impl ChildContext {
-    /// Reads what the store has committed, in one statement. While that fails, it keeps trying for the length of the lease. It is cancel
-    /// safe.
+    /// Reads what the store has committed, in one statement. While that fails, it keeps trying for the length of the lease, or through
+    /// the whole outage if the run has work. It is cancel safe.
     pub(crate) async fn read_rows(&self, queries: Vec<Query>) -> Result<Vec<Found>, LoadError> {
         let (reader, result) = oneshot::channel();
         let number = self.store_use().ok_or(LoadError::NoStore)?.begin_read(reader).ok_or(LoadError::Superseded)?;

@@ -303,6 +303,7 @@ impl Tasks {
             | ChildEvent::UsesState
             | ChildEvent::MayIdle
             | ChildEvent::HasGrace(_)
+            | ChildEvent::Work(_)
             | ChildEvent::WorkEnded
             | ChildEvent::Idle(_)
             | ChildEvent::Load

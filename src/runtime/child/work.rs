@@ -1,4 +1,5 @@
-//! The work of a run beside its requests. It keeps the run from being idle, and a move or a leave waits for it (K5).
+//! The work of a run beside its requests. It keeps the run from being idle, and a move or a leave waits for it (K5). It also keeps the
+//! run alive through an outage of the store (T5).
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Sleep;
 
 use super::context::ChildContext;
-use crate::proto::ChildEvent;
+use crate::proto::{ChildEvent, Workload};
 use crate::runtime::sync::Watched;
 
 /// What a run with a grace period shares with the protocol loop.
@@ -16,6 +17,8 @@ pub(crate) struct Work(Watched<Counts>);
 #[derive(Default)]
 struct Counts {
     awake: usize,
+    /// The work that has begun, and the part of it for which a stop waits.
+    begun: usize,
     working: usize,
     /// Whether the run is about to be stopped. Only the protocol loop changes it.
     is_in_grace: bool,
@@ -41,6 +44,10 @@ impl Counts {
         // A run whose work has ended has reported that, and may be stopped at any moment.
         !self.is_in_grace || urgency == Urgency::Awaited && self.working > 0
     }
+
+    fn workload(&self) -> Workload {
+        if self.awake > 0 || self.begun > 0 { Workload::Active } else { Workload::None }
+    }
 }
 
 /// Keeps a run from being idle.
@@ -57,6 +64,19 @@ impl ChildContext {
         self.store_use()?.work().map(|work| &work.0)
     }
 
+    /// Changes the counts, and reports a new workload. It does so under the lock, so that the reports keep their order.
+    fn change_counts<T>(&self, change: impl FnOnce(&mut Counts) -> T) -> Option<T> {
+        let result = self.work()?.update_quietly(|counts| {
+            let before = counts.workload();
+            let result = change(counts);
+            if counts.workload() != before {
+                self.send_event(ChildEvent::Work(counts.workload()));
+            }
+            result
+        });
+        Some(result)
+    }
+
     /// Lets this run have work, for which a move or a leave waits up to `period`. Call it once, before the first load.
     pub(crate) fn announce_grace(&self, period: Duration) {
         self.store_use().inspect(|store| store.allow_work());
@@ -65,17 +85,20 @@ impl ChildContext {
 
     /// It takes effect when the run next reads its inbox.
     pub(crate) fn keep_awake(&self) -> Awake {
-        self.work().inspect(|work| work.update_quietly(|counts| counts.awake += 1));
+        self.change_counts(|counts| counts.awake += 1);
         Awake(self.clone())
     }
 
     /// Returns `None` if the run is about to be stopped, or has been.
     pub(crate) fn begin_work(&self, urgency: Urgency) -> Option<Working> {
-        let has_begun = self.work()?.update_quietly(|counts| {
+        let has_begun = self.change_counts(|counts| {
             let may_begin = counts.admits(urgency) && !self.is_stopping();
-            counts.working += usize::from(may_begin);
+            if may_begin {
+                counts.begun += 1;
+                counts.working += 1;
+            }
             may_begin
-        });
+        })?;
         has_begun.then(|| Working { ctx: self.clone(), is_counted: true })
     }
 
@@ -121,7 +144,7 @@ impl Drop for Awake {
             counts.awake -= 1;
             counts.awake == 0
         };
-        if self.0.work().is_some_and(|work| work.update_quietly(is_last)) {
+        if self.0.change_counts(is_last) == Some(true) {
             self.0.store_use().inspect(|store| store.wake_reader());
         }
     }
@@ -148,7 +171,7 @@ impl Working {
     fn set_counted(&mut self, is_counted: bool) {
         let before = usize::from(std::mem::replace(&mut self.is_counted, is_counted));
         let change = |counts: &mut Counts| counts.working = counts.working + usize::from(is_counted) - before;
-        self.ctx.work().inspect(|work| work.update_quietly(change));
+        self.ctx.change_counts(change);
         self.ctx.report_if_work_has_ended();
     }
 }
@@ -156,5 +179,6 @@ impl Working {
 impl Drop for Working {
     fn drop(&mut self) {
         self.set_counted(false);
+        self.ctx.change_counts(|counts| counts.begun -= 1);
     }
 }

@@ -135,6 +135,12 @@ impl Cluster {
         self.stores.savers.runs.get(&entry).is_some_and(|saver| saver.token.is_none())
     }
 
+    /// Whether a run waits for the result of a save.
+    pub(in crate::cluster) fn is_saving(&self, entry: usize) -> bool {
+        let pending = self.stores.savers.runs.get(&entry).and_then(|saver| saver.pending);
+        pending.is_some_and(|index| self.stores.log.accesses[index].kind != AccessKind::Load)
+    }
+
     /// Makes the next load or save of a run, unless one is in progress.
     pub(super) fn access(&mut self, at: NodeIdx, boot: u32, run: RunId) {
         let Some(entry) = self.entry_of(at, run) else { return };
@@ -250,6 +256,7 @@ impl Cluster {
         let has_store_failed = matches!(result, Err(SaveError::Store { .. }));
         let Some((index, saver)) = self.end_access((at, boot, run), outcome, has_store_failed) else { return };
         saver.state = if result.is_ok() { Some(index) } else { saver.state };
+        self.note_save_of_job(at, boot, self.stores.log.accesses[index].run, index);
         if !matches!(result, Err(SaveError::Superseded { .. })) {
             self.access_later((at, boot, run));
         }

@@ -204,6 +204,8 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::KindsAreMovedApart, include_str!("../../../regressions/outside-backlog-of-one-kind.toml")),
     (Rule::GracesAreLimited, include_str!("../../../regressions/on-demand-jobs-meet-a-join-and-a-leave.toml")),
     (Rule::UnwantedGracesEnd, include_str!("../../../regressions/on-demand-job-stays-when-its-new-owner-leaves.toml")),
+    (Rule::WorkOutlastsOutages, include_str!("../../../regressions/on-demand-job-outlasts-an-outage.toml")),
+    (Rule::CutOffWorkEnds, include_str!("../../../regressions/on-demand-job-is-cut-off-from-the-store.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.

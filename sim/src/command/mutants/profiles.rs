@@ -232,6 +232,8 @@ const ON_DEMAND: &[Rule] = &[
     Rule::StopsAwaitWork,
     Rule::GracesAreLimited,
     Rule::UnwantedGracesEnd,
+    Rule::WorkOutlastsOutages,
+    Rule::CutOffWorkEnds,
     Rule::WorkPreventsIdle,
 ];
 

@@ -84,6 +84,8 @@ const ON_DEMAND: &[Mutant] = &[
     ("stops-await-work", Rule::WorkPreventsIdle, "on-demand-jobs-meet-a-join-and-a-leave"),
     ("graces-end", Rule::GracesAreLimited, "on-demand-jobs-meet-a-join-and-a-leave"),
     ("graces-end", Rule::UnwantedGracesEnd, "on-demand-job-stays-when-its-new-owner-leaves"),
+    ("work-outlasts-outages", Rule::WorkOutlastsOutages, "on-demand-job-outlasts-an-outage"),
+    ("cut-off-work-ends", Rule::CutOffWorkEnds, "on-demand-job-is-cut-off-from-the-store"),
     ("idle-stops-await-the-store", Rule::IdleStopsAwaitStore, "store-fails-before-an-idle-stop"),
     ("nodes-keep-their-limit", Rule::OnDemandIsLimited, "on-demand-children-come-and-go"),
     ("streams-are-whole", Rule::StreamsNeedCredit, "on-demand-stream-meets-a-leave"),

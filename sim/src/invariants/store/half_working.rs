@@ -8,10 +8,10 @@ use haulout::{Restart, Shutdown};
 
 use super::{has_outsider, is_only_slow, is_process_disturbed, life_of};
 use crate::base::trace::At;
-use crate::checker::history::scope_of;
+use crate::checker::history::{Life, scope_of};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
-use crate::checker::store_log::{AccessKind, AccessResult, Effect, NEVER};
+use crate::checker::store_log::{AccessKind, AccessResult, Effect, NEVER, StoreFault};
 use crate::checker::verdict::Violation;
 use crate::invariants::{Cases, Checked, Evidence};
 use crate::results::describe::child_called;
@@ -156,6 +156,61 @@ pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidenc
         if cases.judges(!has_somewhere_to_go(evidence, run, from, to)) && !has_loaded(to, &is_later) {
             let detail = format!("it has not loaded since {}, beside a node whose store works", At(from));
             return Err(Violation::liveness("children-can-save", to, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn work_outlasts_outages(evidence: &Evidence<'_>) -> Checked {
+    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    for save in view.cluster.jobs.values().flat_map(|jobs| &jobs.saves).map(|index| &log.accesses[*index]) {
+        let run = &view.cluster.journal().runs()[save.run];
+        let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
+        let Some(answered) = save.answered else { continue };
+        if !save.has_store_failed && answered.since(save.asked) < lease {
+            continue;
+        }
+        let mut faults = log.faults_of(run.node, save.asked - TIMEOUT_MAX, answered);
+        let has_failed_alone = faults.any(|fault| !is_shared_by_all(view, fault, answered));
+        // The node may then take another for working that is not.
+        let lacks_news = view.history.faults_between(save.asked - evidence.bounds.reach, answered).next().is_some();
+        if cases.judges(has_failed_alone || lacks_news) && save.has_store_failed {
+            let detail = format!("it had work, and its save from {} was given up", At(save.asked));
+            return Err(Violation::safety("work-outlasts-outages", answered, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+/// Whether a fault has kept every node from saving for as long as it has lasted, up to `until`.
+fn is_shared_by_all(view: &View<'_>, fault: &StoreFault, until: Time) -> bool {
+    let blocks = |fault: &StoreFault| matches!(fault.effect, Effect::Outage | Effect::NoStates);
+    let is_shared = |life: &Life| {
+        let from = fault.from.max(life.from);
+        let to = fault.to.min(until).min(life.to.unwrap_or(NEVER));
+        let mut own = view.cluster.store_log().faults_of(life.node, from, to);
+        from >= to || own.any(|own| blocks(own) && own.from <= from && to <= own.to)
+    };
+    fault.node.is_none() || view.history.lives.iter().all(is_shared)
+}
+
+pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Checked {
+    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    for save in log.accesses.iter().filter(|access| access.kind != AccessKind::Load) {
+        let run = &view.cluster.journal().runs()[save.run];
+        let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
+        let to = save.asked + SERVES_WITHIN + lease;
+        let mut faults = log.faults_of(run.node, save.asked, to);
+        let is_cut_off = faults.any(|fault| fault.node.is_some() && fault.from <= save.asked && to <= fault.to);
+        if !view.cluster.jobs.contains_key(&save.run) || !is_cut_off || to > view.cluster.now() {
+            continue;
+        }
+        // A stop waits for its save, wherever else the child could run.
+        let is_stopping = run.signalled.is_some_and(|at| at <= to);
+        let is_excused = is_stopping || !has_somewhere_to_go(evidence, run, save.asked, to);
+        if cases.judges(is_excused) && save.answered.or(run.ended).is_none_or(|at| at > to) {
+            let detail = format!("its save from {} still waits, beside a node whose store works", At(save.asked));
+            return Err(Violation::liveness("cut-off-work-ends", to, detail).of(&run.id).on(run.node));
         }
     }
     Ok(cases)

@@ -141,7 +141,11 @@ impl Runner<'_> {
             Phase::Starting | Phase::Running => {
                 let shutdown = shutdown.unwrap_or(run.spec().shutdown);
                 cx.output(Output::StopChild { run: id, shutdown, reason });
+                let had_work = self.state.graces.has_work(id);
                 self.state.graces.remove(id);
+                if had_work {
+                    self.update_patience(cx, id);
+                }
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.release_in_store(cx, key);
                 }
@@ -207,6 +211,10 @@ impl Runner<'_> {
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
             },
             ChildEvent::HasGrace(period) => self.state.graces.insert(run, period),
+            ChildEvent::Work(workload) => {
+                self.state.graces.set_workload(run, workload);
+                self.update_patience(cx, run);
+            }
             ChildEvent::WorkEnded => self.end_grace(cx, run),
             _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}

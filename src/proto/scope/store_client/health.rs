@@ -44,6 +44,8 @@ pub(crate) struct Health {
     saved: Option<Time>,
     succeeded: Option<Time>,
     probe_due: Option<Time>,
+    /// When a request last succeeded after one had failed.
+    recovered: Time,
 }
 
 impl Health {
@@ -64,6 +66,11 @@ impl Health {
     /// Whether the last request of any class has failed.
     pub(crate) fn has_failure(&self) -> bool {
         self.failures.iter().any(Option::is_some)
+    }
+
+    /// Returns since when no request has failed, or `None` if the last one of any class has.
+    pub(super) fn working_since(&self) -> Option<Time> {
+        (!self.has_failure()).then_some(self.recovered)
     }
 
     /// Returns the error with which requests keep failing, and when the last of them was sent.
@@ -99,6 +106,9 @@ impl Health {
 
     /// Notes an answer. It ends the failure of its class and of probes, and a probe ends those that no waiting request can disprove.
     pub(super) fn note_answer(&mut self, now: Time, class: Class, is_tried: impl Fn(Class) -> bool) {
+        if self.has_failure() {
+            self.recovered = now;
+        }
         let is_over = |other| other == class || other == Class::Probe || class == Class::Probe && !is_tried(other);
         Class::ALL.into_iter().filter(|other| is_over(*other)).for_each(|other| self.failures[other as usize] = None);
         self.succeeded = Some(now);

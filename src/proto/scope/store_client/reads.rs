@@ -108,6 +108,7 @@ impl Reads {
         let mut findings = Findings::default();
         let Some((channel, batch)) = self.lanes.iter_mut().find(|it| it.0.awaits(ticket)) else { return findings };
         let batch = std::mem::take(batch);
+        let sent = channel.in_flight().map_or(cx.now(), |request| request.sent);
         let result = result.and_then(|answer| match answer {
             Answer::Found(all) if fits(&batch, &all) => Ok(all),
             _ => Err(unexpected()),
@@ -129,19 +130,38 @@ impl Reads {
                 pending.answer(cx, found.ok_or(LoadError::Superseded));
             }
         } else {
-            let (now, error) = (cx.now(), channel.error(cx.now()));
-            let (since, timeout) = (channel.failing(now).map_or(now, |(since, _)| since), self.timeout);
-            batch.into_iter().rev().for_each(|pending| self.queue.push_front(pending));
-            self.fail_where(cx, &error, |asked| now.since(since.max(asked)) >= timeout);
+            let error = channel.error(cx.now());
+            let failing_since = channel.failing(cx.now()).map_or(cx.now(), |(since, _)| since);
+            for pending in batch.into_iter().rev() {
+                self.queue.push_front(pending);
+            }
+            self.expire(cx, saves, &error, failing_since, sent);
         }
         findings
     }
 
-    /// Fails the queued reads for whose time of arrival `is_due` holds.
-    pub(crate) fn fail_where(&mut self, cx: &mut Context, error: &StoreError, is_due: impl Fn(Time) -> bool) {
-        while self.queue.front().is_some_and(|first| is_due(first.asked))
-            && let Some(pending) = self.queue.pop_front()
-        {
+    /// Fails the queued reads that the store has failed for too long. `sent` is when the last failed request was sent.
+    fn expire(&mut self, cx: &mut Context, saves: &mut Saves, error: &StoreError, failing_since: Time, sent: Time) {
+        for pending in std::mem::take(&mut self.queue) {
+            let since = failing_since.max(pending.asked);
+            let failed_for = if saves.outlasts_outages(pending.run) {
+                // Only the time counts in which other requests have worked, so the run outlasts an outage but not a broken read (T5).
+                saves.health.probe_at(cx.now());
+                saves.health.working_since().map_or(Duration::ZERO, |working| sent.since(since.max(working)))
+            } else {
+                cx.now().since(since)
+            };
+            if failed_for >= self.timeout {
+                pending.answer(cx, Err(error.clone().into()));
+            } else {
+                self.queue.push_back(pending);
+            }
+        }
+    }
+
+    /// Fails all reads that are not in flight, because this node must not use its store.
+    pub(crate) fn refuse_all(&mut self, cx: &mut Context, error: &StoreError) {
+        for pending in self.queue.drain(..) {
             pending.answer(cx, Err(error.clone().into()));
         }
     }

@@ -2,7 +2,8 @@
 //! and `verification` finds out whether the store still has what it has confirmed.
 //!
 //! The runtime has at most one load or save of a run in progress. Time in a queue does not count against it: it fails only when the store
-//! has failed it, or every request like it, for the length of the lease.
+//! has failed it, or every request like it, for the length of the lease. The saves of a run that has work, or whose stop waits for them,
+//! do not fail even then.
 //!
 //! Large loads and saves have queues and requests of their own, so small ones never wait for a transfer. A load counts as small until the
 //! store has reported the size of its state.
@@ -145,8 +146,10 @@ struct User {
     bytes: usize,
     /// Whether it has a save in progress.
     is_saving: bool,
-    /// Whether its saves are repeated without limit.
+    /// Whether its saves are repeated without limit, because its stop waits for them.
     is_patient: bool,
+    /// Whether its saves and reads are repeated for as long as the store is away, because its work would end with it (T5).
+    outlasts_outages: bool,
 }
 
 /// One request in flight.
@@ -294,6 +297,15 @@ impl Saves {
     /// Sets whether the saves of a run are repeated without limit.
     pub(crate) fn set_patient(&mut self, run: RunId, is_patient: bool) {
         self.users.entry(run).or_default().is_patient = is_patient;
+    }
+
+    /// Sets whether the saves and reads of a run are repeated for as long as the store is away.
+    pub(crate) fn set_outlasts_outages(&mut self, run: RunId, outlasts_outages: bool) {
+        self.users.entry(run).or_default().outlasts_outages = outlasts_outages;
+    }
+
+    pub(super) fn outlasts_outages(&self, run: RunId) -> bool {
+        self.users.get(&run).is_some_and(|user| user.outlasts_outages)
     }
 
     /// Forgets a run that has ended. Its load or save is not sent any more.

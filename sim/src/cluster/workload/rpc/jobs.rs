@@ -1,12 +1,13 @@
 //! Runs with work of their own, like the tasks of an actor. With the words `job:DURATION` and `grace:DURATION` in its arguments, a run does
-//! one job at a time, and each request that it takes between two jobs asks for another.
+//! one job at a time, and each request that it takes between two jobs asks for another. If the run is saving when a job's time is
+//! up, the job lasts until that save has ended, like a task whose result is being committed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::Spec;
 use haulout::proto::rpc::Target;
-use haulout::proto::{ChildEvent, Output, RunId, Time};
+use haulout::proto::{ChildEvent, Output, RunId, Time, Workload};
 
 use super::Due;
 use crate::NodeIdx;
@@ -30,6 +31,12 @@ pub(crate) struct Jobs {
     pub(crate) job_ended: Time,
     /// Since when a job has waited for the next run.
     pub(crate) waiting: Option<Time>,
+    /// Whether the job under way only waits for a save.
+    awaits_save: bool,
+    /// What the run has last reported.
+    workload: Workload,
+    /// The saves that have ended while a job was under way, by their index among the accesses.
+    pub(crate) saves: Vec<usize>,
 }
 
 /// The runs that have jobs, by their index in the journal. They stay as they were at their stop signal.
@@ -40,8 +47,19 @@ impl Cluster {
     pub(super) fn open_jobs(&mut self, (at, run): (NodeIdx, RunId), entry: usize, spec: &Spec) {
         let duration = |prefix| word(spec, prefix).and_then(|text| span::parse(text).ok());
         let Some((length, grace)) = duration("job:").zip(duration("grace:")) else { return };
-        let (began, grace_began, running, waiting) = Default::default();
-        let jobs = Jobs { run, length, began, grace, grace_began, running, job_ended: Time::ZERO, waiting };
+        let jobs = Jobs {
+            run,
+            length,
+            began: Vec::new(),
+            grace,
+            grace_began: None,
+            running: None,
+            job_ended: Time::ZERO,
+            waiting: None,
+            awaits_save: false,
+            workload: Workload::None,
+            saves: Vec::new(),
+        };
         self.jobs.insert(entry, jobs);
         self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::HasGrace(grace)));
     }
@@ -56,9 +74,28 @@ impl Cluster {
     }
 
     pub(super) fn end_job(&mut self, at: NodeIdx, boot: u32, entry: usize) {
-        if self.is_working(entry) {
-            self.jobs.entry(entry).and_modify(|jobs| (jobs.running, jobs.job_ended) = (None, self.now));
-            self.advance_jobs(at, boot, entry);
+        if !self.is_working(entry) {
+            return;
+        }
+        let is_saving = self.is_saving(entry);
+        let Some(jobs) = self.jobs.get_mut(&entry) else { return };
+        if is_saving {
+            jobs.awaits_save = true;
+            return;
+        }
+        jobs.awaits_save = false;
+        jobs.running = None;
+        jobs.job_ended = self.now;
+        self.advance_jobs(at, boot, entry);
+    }
+
+    /// Notes that a save of a run has ended, and ends the job that has waited for it.
+    pub(in crate::cluster) fn note_save_of_job(&mut self, at: NodeIdx, boot: u32, entry: usize, save: usize) {
+        let is_working = self.is_working(entry);
+        let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| is_working && jobs.running.is_some()) else { return };
+        jobs.saves.push(save);
+        if std::mem::take(&mut jobs.awaits_save) {
+            self.queue.push(self.now, Scheduled::Call(at, boot, Due::JobEnds(entry)));
         }
     }
 
@@ -86,6 +123,10 @@ impl Cluster {
         }
         let (run, has_work) = (jobs.run, jobs.running.or(jobs.waiting).is_some());
         let has_ended = jobs.grace_began.is_some() && jobs.running.is_none();
+        let workload = if has_work { Workload::Active } else { Workload::None };
+        if std::mem::replace(&mut jobs.workload, workload) != workload {
+            self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::Work(workload)));
+        }
         let to = Target::new(self.journal.runs()[entry].scope, self.journal.runs()[entry].id.clone());
         self.with_calls(at, |state, local, _| {
             if let Some(reader) = state.runs.get(&to).filter(|reader| reader.entry == entry) {

@@ -12,7 +12,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Kinds, Runner, RunnerState};
 use crate::proto::scope::store_client::Health;
-use crate::proto::{Rule, Time};
+use crate::proto::{Rule, RunId, Time};
 use crate::spec::{Kind, Restart};
 use crate::status::reasons::StopReason;
 
@@ -33,6 +33,8 @@ pub(super) struct StoreFitness {
     recovered: Option<(Duration, Time)>,
     /// Whether takeovers wait for a request to succeed.
     pub(super) has_deferred: bool,
+    /// Whether this node has been unfit for so long that the work of its runs is better repeated elsewhere.
+    gives_up_work: bool,
 }
 
 #[derive(Debug, Default)]
@@ -43,7 +45,7 @@ enum Standing {
     /// They have failed since this time, while another member has said that its own succeed.
     Suspect(Time),
     /// That has lasted too long. It ends when they have succeeded for `period`.
-    Unfit { error: StoreError, healthy_since: Option<Time>, period: Duration },
+    Unfit { error: StoreError, since: Time, healthy_since: Option<Time>, period: Duration },
 }
 
 impl RunnerState {
@@ -66,6 +68,7 @@ impl Runner<'_> {
         if !cx.lacks(Rule::StoreFailuresAreDeclined) {
             self.kinds().update_standing(cx);
         }
+        self.review_work(cx);
         if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
             let (error, is_failing) = (error.clone(), healthy_since.is_none());
             self.break_kinds(cx, &error);
@@ -79,6 +82,42 @@ impl Runner<'_> {
             self.state.fitness.store.has_deferred = false;
             let roster = self.roster;
             self.kinds().mark_deferred(|kind| roster.kinds().uses_store(kind));
+        }
+    }
+
+    /// Decides whether the saves and reads of a run are repeated for as long as the store is away (T5).
+    pub(in super::super) fn update_patience(&mut self, cx: &Context, run: RunId) {
+        let is_given_up = self.state.fitness.store.gives_up_work && self.can_restart_elsewhere(run);
+        let outlasts_outages = self.state.graces.has_work(run) && !is_given_up && !cx.lacks(Rule::WorkOutlastsOutages);
+        if let Some(store) = &mut self.store {
+            store.saves.set_outlasts_outages(run, outlasts_outages);
+        }
+    }
+
+    /// Whether the child of a run would go to a member whose loads and saves work, if the run failed.
+    fn can_restart_elsewhere(&self, run: RunId) -> bool {
+        let Some(key) = self.state.runs.get(run) else { return false };
+        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
+        run.is_some_and(|run| self.owners().next_with_store(key, run.spec(), run.version()).is_some())
+    }
+
+    /// Lets the saves of runs with work fail once this node has been unfit for a lease (F5). After a failover, it may only be the last
+    /// to find the new server.
+    fn review_work(&mut self, cx: &Context) {
+        let Some(store) = &self.store else { return };
+        let fitness = &mut self.state.fitness.store;
+        let gives_up = match fitness.standing {
+            Standing::Unfit { since, healthy_since: None, .. } => {
+                cx.now().since(since) >= store.lease.length() && !cx.lacks(Rule::CutOffWorkEnds)
+            }
+            _ => false,
+        };
+        let gave_up = std::mem::replace(&mut fitness.gives_up_work, gives_up);
+        // Meanwhile it depends on the other members, which may begin to fail too.
+        if gives_up || gave_up {
+            for run in self.state.graces.runs_with_work() {
+                self.update_patience(cx, run);
+            }
         }
     }
 
@@ -161,7 +200,7 @@ impl Kinds<'_> {
             (Standing::Suspect(since), Some((error, sent))) if now.since(*since) >= GRACE && sent >= *since => {
                 let relapse = fitness.recovered.filter(|(_, at)| now.since(*at) < RELAPSE_WITHIN);
                 let period = relapse.map_or(HEALTHY.min, |(period, _)| HEALTHY.after(period));
-                fitness.standing = Standing::Unfit { error: error.clone(), healthy_since: None, period };
+                fitness.standing = Standing::Unfit { error: error.clone(), since: now, healthy_since: None, period };
                 line!(
                     SCOPE,
                     [scope = self.table.scope_name(), error = error.clone()],

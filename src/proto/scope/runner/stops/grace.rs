@@ -11,7 +11,7 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Runner, Stops};
 use crate::proto::scope::table::Phase;
-use crate::proto::{Output, Rule, RunId, Time, Wakeup};
+use crate::proto::{Output, Rule, RunId, Time, Wakeup, Workload};
 
 /// The interval at which the waits are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -23,6 +23,8 @@ const ASKS_MISSED_MAX: u32 = 3;
 pub(in super::super) struct Graces {
     /// The grace period of each run that has one.
     periods: OrdMap<RunId, Duration>,
+    /// The workload of those that have any.
+    workloads: OrdMap<RunId, Workload>,
     /// Those that begin no new work.
     waits: OrdMap<RunId, Wait>,
     has_timer: bool,
@@ -43,7 +45,27 @@ impl Graces {
     /// Forgets a run that is stopping or has ended.
     pub(in super::super) fn remove(&mut self, run: RunId) {
         self.periods.remove(&run);
+        self.workloads.remove(&run);
         self.waits.remove(&run);
+    }
+
+    /// Records a report of a run, unless that is stopping.
+    pub(in super::super) fn set_workload(&mut self, run: RunId, workload: Workload) {
+        if workload == Workload::None {
+            self.workloads.remove(&run);
+        } else if self.periods.contains_key(&run) {
+            self.workloads.insert(run, workload);
+        }
+    }
+
+    /// Whether a run has work, and is not stopping.
+    pub(in super::super) fn has_work(&self, run: RunId) -> bool {
+        self.workloads.contains_key(&run)
+    }
+
+    /// Returns the runs for which that holds.
+    pub(in super::super) fn runs_with_work(&self) -> Vec<RunId> {
+        self.workloads.keys().copied().collect()
     }
 
     /// Whether a run finishes its work before it is stopped for the leave of this node. No member will ask for it.

@@ -18,14 +18,24 @@ use crate::proto::{Output, Time};
 /// The delay before a load or save is repeated that met a locked row.
 const BUSY_RETRY: Duration = Duration::from_millis(25);
 
+/// Why a request has failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trouble {
+    /// The store or a row is not available for now.
+    Outage,
+    /// The database works, and does not carry the request out.
+    Refusal,
+}
+
 impl Saves {
-    /// Handles the result of a request, and answers the runs.
+    /// Handles the result of a request, and answers the runs. `has_lease` says whether the store answers this node's renewals.
     pub(crate) fn handle(
         &mut self,
         cx: &mut Context,
         table: &Table,
         ticket: u64,
         result: Result<Answer, StoreError>,
+        has_lease: bool,
     ) -> Findings {
         if self.verification.channel.awaits(ticket) {
             return self.handle_verified(cx, table, result);
@@ -55,7 +65,9 @@ impl Saves {
             if let Some(class) = class.filter(|_| !matches!(error, StoreError::Corrupt(_))) {
                 self.health.note_failure(cx.now(), class, sent, &error);
             }
-            return self.expire(cx, &error);
+            // The content of one save may be the cause. Repeated for ever, it would keep failing those that share its requests.
+            let is_refusal = has_lease && matches!(error, StoreError::Corrupt(_) | StoreError::Database(_));
+            return self.expire(cx, &error, if is_refusal { Trouble::Refusal } else { Trouble::Outage });
         };
         class.into_iter().for_each(|class| self.health.note_answer(cx.now(), class, self.tried()));
         let mut late = Vec::new();
@@ -100,16 +112,17 @@ impl Saves {
     /// Notes that a request has failed without which none of these can be sent.
     pub(crate) fn note_blocked(&mut self, cx: &mut Context, sent: Time, error: &StoreError) -> Findings {
         self.health.note_failure(cx.now(), Class::Probe, sent, error);
-        self.expire(cx, error)
+        self.expire(cx, error, Trouble::Outage)
     }
 
     /// Fails the queued loads and saves that the store has failed for too long.
-    fn expire(&mut self, cx: &mut Context, error: &StoreError) -> Findings {
+    fn expire(&mut self, cx: &mut Context, error: &StoreError, trouble: Trouble) -> Findings {
         let now = cx.now();
         self.fail_where(cx, |saves, pending| {
             let blocked = saves.health.blocked_since(pending.class());
             let since = blocked.map(|(since, _)| since.max(pending.asked)).into_iter().chain(pending.stuck_since).min();
-            saves.is_overdue(now, pending, since).then(|| blocked.map_or(error, |(_, error)| error).clone())
+            let error = blocked.map_or(error, |(_, error)| error);
+            saves.is_overdue(now, pending, since, trouble).then(|| error.clone())
         })
     }
 
@@ -131,9 +144,12 @@ impl Saves {
         findings
     }
 
-    fn is_overdue(&self, now: Time, pending: &Pending, stuck_since: Option<Time>) -> bool {
-        let is_patient = || self.users.get(&pending.run).is_some_and(|user| user.is_patient && user.is_saving);
-        stuck_since.is_some_and(|since| now.since(since) >= self.timeout) && !is_patient()
+    fn is_overdue(&self, now: Time, pending: &Pending, stuck_since: Option<Time>, trouble: Trouble) -> bool {
+        if stuck_since.is_none_or(|since| now.since(since) < self.timeout) {
+            return false;
+        }
+        let saving = self.users.get(&pending.run).filter(|user| user.is_saving);
+        !saving.is_some_and(|user| user.is_patient || user.outlasts_outages && trouble == Trouble::Outage)
     }
 
     fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
@@ -162,7 +178,7 @@ impl Saves {
     /// Repeats a load or save that the store could not carry out yet.
     fn delay(&mut self, cx: &mut Context, (mut pending, sent): (Pending, Time), findings: &mut Findings) {
         let stuck_since = *pending.stuck_since.get_or_insert(sent);
-        match self.is_overdue(cx.now(), &pending, Some(stuck_since)) {
+        match self.is_overdue(cx.now(), &pending, Some(stuck_since), Trouble::Outage) {
             true => self.fail(cx, &pending, StoreError::Timeout, findings),
             false => self.delayed.push_back((cx.now() + BUSY_RETRY, pending)),
         }
