@@ -654,7 +654,9 @@ impl Cluster {
                 self.queue.push(now, Scheduled::Report(at, boot, run, self.children.read(at, &spec)));
             }
             Output::StopChild { run, shutdown, reason } => self.stop_run(at, boot, run, shutdown, &reason),
-            Output::BeginGrace { .. } | Output::CancelGrace { .. } => self.follow_grace(at, boot, &output),
+            Output::HoldWork { .. } | Output::BeginGrace { .. } | Output::CancelGrace { .. } => {
+                self.follow_grace(at, boot, &output)
+            }
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
             Output::Reply { request, reply } if self.answered_init(request, &reply) => {}
             Output::Reply { request, reply } if self.answered_watch(request, &reply) => {}

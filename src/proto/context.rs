@@ -98,6 +98,7 @@ pub(crate) struct Context {
     budget: StartBudget,
     runs: u64,
     is_draining: bool,
+    is_lingering: bool,
     is_drained: bool,
     leave_stage: i8,
 }
@@ -141,6 +142,7 @@ impl Context {
             budget: StartBudget::new(limits.starting_max),
             runs: 0,
             is_draining: false,
+            is_lingering: false,
             is_drained: false,
             leave_stage: i8::MAX,
         })
@@ -355,6 +357,15 @@ impl Context {
 
     pub(crate) fn begin_draining(&mut self) {
         self.is_draining = true;
+    }
+
+    /// Whether this leaving node waits for the work of its runs, and meanwhile runs what no other member can take.
+    pub(crate) fn is_lingering(&self) -> bool {
+        self.is_lingering
+    }
+
+    pub(crate) fn set_lingering(&mut self, is_lingering: bool) {
+        self.is_lingering = is_lingering;
     }
 
     /// Whether an operator has drained this node.

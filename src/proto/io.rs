@@ -130,6 +130,8 @@ pub enum Workload {
     /// It has none, or only some that is due later.
     #[default]
     None,
+    /// After [`Output::HoldWork`], it has only work that waits for the next run, or for which no stop waits any more.
+    Held,
     /// Some is running, may begin at any moment, or has a result that is not committed.
     Active,
 }
@@ -418,12 +420,18 @@ pub enum Output {
         /// Counted from now. `None` while the run saves.
         timeout: Option<Duration>,
     },
-    /// Tells a run that it is about to be stopped. It must begin no new work, and report [`ChildEvent::WorkEnded`].
+    /// Tells a run with a grace period that its node leaves. From now on it may begin only work that running work has asked for.
+    HoldWork {
+        /// The run.
+        run: RunId,
+    },
+    /// Tells a run that it is about to be stopped. It must report [`ChildEvent::WorkEnded`] when it has no running work. Until then it may
+    /// begin only work that running work has asked for, and afterwards none.
     BeginGrace {
         /// The run.
         run: RunId,
     },
-    /// Tells such a run that it stays, and may begin work again.
+    /// Tells such a run that it stays, and may begin work again. [`HoldWork`](Self::HoldWork) still applies.
     CancelGrace {
         /// The run.
         run: RunId,

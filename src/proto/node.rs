@@ -178,7 +178,7 @@ impl Node {
         if let Some(scope) = self.scopes.values_mut().find(|scope| scope.runner_state().child_of(run).is_some()) {
             scope.handle_child(&mut self.cx, run, event);
         }
-        if self.leave.is_drained(&self.scopes) {
+        if self.leave.can_advance(&self.cx, &self.scopes) {
             self.advance_leave();
         }
         self.after_input();

@@ -502,12 +502,26 @@ impl Scope {
     /// Publishes that this node drains its children up to the current stage, and stops those that have been asked for.
     pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
         let stage = Some(cx.leave_stage()).filter(|stage| *stage < i8::MAX);
+        let is_lingering = cx.is_lingering();
         self.roster.change_me(cx, &mut self.table, |record| {
             record.draining = true;
             record.set_leave_stage(stage);
+            record.set_lingering(is_lingering);
         });
         self.runner().begin_stage(cx);
         self.reconcile_dirty(cx);
+    }
+
+    /// Publishes that this node no longer lingers, and so owns no children.
+    pub(crate) fn end_lingering(&mut self, cx: &mut Context) {
+        self.roster.change_me(cx, &mut self.table, |record| record.set_lingering(false));
+        self.reconcile_dirty(cx);
+    }
+
+    /// Whether a child of these stages runs here that no other member can take.
+    pub(crate) fn has_stranded_runs(&self, stages: &RangeInclusive<i8>) -> bool {
+        let mut runs = self.table.runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
+        runs.any(|(key, _)| !self.table.is_owned_elsewhere(key))
     }
 
     /// See [`Runner::finish_stages`].
@@ -515,9 +529,9 @@ impl Scope {
         &mut self,
         cx: &mut Context,
         stages: &RangeInclusive<i8>,
-        expects_member: bool,
+        keeps_stranded: bool,
     ) -> usize {
-        let left = self.runner().finish_stages(cx, stages, expects_member);
+        let left = self.runner().finish_stages(cx, stages, keeps_stranded);
         self.reconcile_dirty(cx);
         left
     }

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex};
 
 use haulout::actor::{
-    Actor, ActorContext, ActorOptions, Background, Finish, Handle, Table, Task, TaskContext, TaskError,
+    Actor, ActorContext, ActorOptions, ActorRef, Background, Finish, Handle, Table, Task, TaskContext, TaskError,
 };
 use haulout::testing::{Cluster, Host};
-use haulout::{BoxError, Supervisor};
+use haulout::{BoxError, Client, Supervisor};
 use serde::{Deserialize, Serialize};
 
 use crate::secs;
@@ -52,6 +52,10 @@ pub(crate) enum Step {
     Sleep(u64),
     /// Touches the plain actor with this key.
     Touch(String),
+    /// Has the plain actor with this key run a task of 2 s with the name "tool", and waits until it has a result.
+    UseTool(String),
+    /// The same with a late actor.
+    UseLateTool(String),
 }
 
 /// Returns the order to start a task.
@@ -82,10 +86,20 @@ impl<const SORT: u8> Task<Agent<SORT>> for Errand {
             match step {
                 Step::Sleep(seconds) => tokio::time::sleep(secs(seconds)).await,
                 Step::Touch(key) => _ = task.actor::<Plain>(key).call(Order::Touch).await?,
+                Step::UseTool(key) => use_tool(task.actor::<Plain>(key)).await?,
+                Step::UseLateTool(key) => use_tool(task.actor::<Late>(key)).await?,
             }
         }
         Ok(())
     }
+}
+
+async fn use_tool<const SORT: u8>(actor: ActorRef<Agent<SORT>>) -> Result<(), BoxError> {
+    actor.call(start("tool", [Step::Sleep(2)])).await?;
+    while actor.call(Order::Count).await? == 0 {
+        tokio::time::sleep(secs(1)).await;
+    }
+    Ok(())
 }
 
 impl<const SORT: u8> Finish<Errand> for Agent<SORT> {
@@ -93,6 +107,9 @@ impl<const SORT: u8> Finish<Errand> for Agent<SORT> {
         let name = ctx.task_name().unwrap_or_default().to_owned();
         if name == "reading" {
             ctx.table(NUMBERS).get(&0).await?;
+        }
+        if name == "again" {
+            ctx.start_task("again", Errand(vec![Step::Sleep(60)]));
         }
         self.results.push(if result.is_ok() { name } else { format!("{name} failed") });
         Ok(())
@@ -121,4 +138,11 @@ impl Attempts {
 /// Returns the saved state of the actor with this id.
 pub(crate) fn saved(cluster: &Cluster, id: &str) -> Plain {
     cluster.store().saved(id).unwrap().unwrap_or_default()
+}
+
+/// Starts nodes with all three kinds, and a client.
+pub(crate) async fn start_nodes(cluster: &Cluster, nodes: usize) -> Result<(Client, Attempts), BoxError> {
+    let attempts = Attempts::default();
+    cluster.start(nodes, attempts.service()).await?;
+    Ok((cluster.client("s").await?, attempts))
 }

@@ -7,6 +7,7 @@ mod bank_example;
 mod errands;
 mod faults;
 mod history;
+mod leaves_with_tasks;
 mod messages;
 mod outages_with_tasks;
 mod reports;

@@ -1,17 +1,11 @@
 //! Tasks through an outage of the store in which no process fails.
 
-use haulout::testing::{Cluster, seeds};
-use haulout::{BoxError, CallError, Client};
+use haulout::CallError;
+use haulout::testing::seeds;
 
 use crate::errands::Step::Sleep;
-use crate::errands::{Attempts, Exclusive, Order, Plain, saved, start};
+use crate::errands::{Exclusive, Order, Plain, saved, start, start_nodes};
 use crate::secs;
-
-async fn start_nodes(cluster: &Cluster, nodes: usize) -> Result<(Client, Attempts), BoxError> {
-    let attempts = Attempts::default();
-    cluster.start(nodes, attempts.service()).await?;
-    Ok((cluster.client("s").await?, attempts))
-}
 
 #[test]
 fn tasks_run_once_whether_they_end_during_an_outage_or_after_it() {

@@ -21,6 +21,8 @@ const STORE: &str = "store=";
 const LOADS: &str = "loads=";
 /// The part that says that the member's kinds are different types, except for pairs of positions like `3:1;4:1`.
 const TYPES: &str = "types=";
+/// The part that is 1 while a leaving member waits for the work of its runs.
+const LINGERS: &str = "lingers=";
 /// The bytes that other parts leave for those that must fit.
 const SPARE_BYTES: usize = 64;
 /// A hash of the member's list of start-up children, if it has any.
@@ -60,11 +62,13 @@ pub enum Capability {
     KindChecks,
     /// Answers the wake calls that announce durable messages.
     WakeCalls,
+    /// Regards a member that lingers as the owner of the on-demand children that no other member may own.
+    Lingering,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::WakeCalls;
+    const LAST: Capability = Capability::Lingering;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -154,6 +158,18 @@ impl MemberRecord {
     /// Returns the value that [`set_drained`](Self::set_drained) has set.
     pub(crate) fn is_drained(&self) -> bool {
         self.draining && self.labels.iter().any(|(name, value)| name == FEATURES && value.starts_with(DRAINED))
+    }
+
+    /// Publishes whether this leaving member waits for the work of its runs, if there is room for that.
+    pub(crate) fn set_lingering(&mut self, is_lingering: bool) {
+        if is_lingering != self.is_lingering() {
+            self.set_part_if_room(LINGERS, if is_lingering { "1" } else { "0" });
+        }
+    }
+
+    /// Returns the value that [`set_lingering`](Self::set_lingering) has set.
+    pub(crate) fn is_lingering(&self) -> bool {
+        self.part(LINGERS) == Some("1")
     }
 
     /// Returns the member's store.
@@ -358,9 +374,11 @@ mod tests {
             let store = StoreLabel { id: 0xbf, has_lease: is_set, is_backfilling: !is_set, is_failing: is_set };
             record.set_store(store);
             record.set_drained(is_set);
+            record.set_lingering(is_set);
             record.set_loading_kinds(|kind| kinds[..2].contains(kind) || is_set && *kind == kinds[4]);
             record.set_types(&[vec![kinds[3].clone(), kinds[0].clone()], vec![kinds[1].clone()]]);
             assert_eq!((record.store(), record.is_drained()), (Some(store), is_set));
+            assert_eq!(record.is_lingering(), is_set);
             assert_eq!(record.loading_kinds().count(), 2 + usize::from(is_set));
             assert_eq!((record.types(), record.capabilities()), (Some(vec![3, 1, 2, 3, 4]), Capabilities::ALL));
         }

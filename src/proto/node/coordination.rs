@@ -13,6 +13,7 @@ use crate::proto::detector::watchers;
 use crate::proto::endpoint::handshake::Request;
 use crate::proto::membership::Change;
 use crate::proto::packet::Refused;
+use crate::proto::scope::Scope;
 use crate::proto::transport::links::Ended;
 use crate::proto::wire::{Purpose, Refusal};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Time, Wakeup};
@@ -22,7 +23,8 @@ use crate::status::{Event, RefusalReason};
 /// membership has to allow for.
 const CLOCK_JUMP_MIN: Duration = Duration::from_millis(100);
 
-// Around every input.
+// Around every input.use crate::proto::scope::Scope;
+
 impl Node {
     /// Advances the clock. Returns whether the process was paused.
     pub(super) fn before_input(&mut self, now: Time) -> bool {
@@ -270,9 +272,11 @@ impl Node {
             Purpose::Client(scope) => {
                 // A client that only asks which scopes there are names none.
                 let any = || self.scopes.values().next().filter(|_| scope == crate::proto::ScopeId::none());
+                // A client has nowhere else to go while all members leave.
+                let is_needed = |scope: &Scope| cx.is_lingering() && !scope.roster().has_staying_other();
                 let refusal = match self.scopes.get(&scope).or_else(any) {
                     None => Refusal::Scope,
-                    Some(scope) if !scope.is_settled() || cx.is_draining() => Refusal::NotReady,
+                    Some(scope) if !scope.is_settled() || cx.is_draining() && !is_needed(scope) => Refusal::NotReady,
                     Some(_) if !cx.links().has_room_for_caller(hello.purpose) => Refusal::Full,
                     Some(_) => return None,
                 };

@@ -1,5 +1,8 @@
 //! How a node leaves: it drains its children stage by stage, stops the rest, waits until the others have its last writes, and announces
 //! that it is gone.
+//!
+//! While its runs have work to finish, the node *lingers*: it stops only the children that another member asks for, and owns the on-demand
+//! ones that no other member may own. It lingers from the start of the drain or not at all, so new runs can't keep the leave from ending.
 
 mod progress;
 mod stages;
@@ -39,6 +42,8 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the last node of a scope waits for one that may be joining right now, as when a deploy starts the new process and then stops
 /// the old one. Applies only if children would otherwise be lost.
 const NEWCOMER_GRACE: Duration = Duration::from_millis(250);
+/// A node lingers until a tenth of its timeout is left, or this time if that is less. Its children need that to stop in order.
+const STOP_RESERVE_MAX: Duration = Duration::from_secs(10);
 
 /// The leave of this node, if one is in progress.
 #[derive(Debug, Default)]
@@ -132,9 +137,11 @@ impl Leave {
         self.calls != CallDrain::NotBegun && !cx.lacks(Rule::LeaveAwaitsWelcomedCallers)
     }
 
-    /// Whether the last child of a leaving node has ended. Other exits wait for the timer, because a check visits every child.
-    pub(super) fn is_drained(&self, scopes: &Scopes) -> bool {
-        self.current.is_some() && !runs_anything(scopes)
+    /// Whether the last child of a leaving node has ended, or the last work for which it lingers. Other events wait for the timer, because
+    /// a check visits every child.
+    pub(super) fn can_advance(&self, cx: &Context, scopes: &Scopes) -> bool {
+        let has_work = || scopes.values().any(|scope| scope.runner_state().has_active_work());
+        self.current.is_some() && (!runs_anything(scopes) || cx.is_lingering() && !has_work())
     }
 
     /// Notes the roots of a member. Once they equal those of this node, the member has all of its writes.
@@ -155,6 +162,9 @@ impl Leave {
         };
         if !cx.is_draining() && !leaving.begin_drain(cx, scopes) {
             return None;
+        }
+        if cx.is_lingering() && !leaving.may_linger(cx, scopes) {
+            leaving.end_lingering(cx, scopes);
         }
         leaving.discount_pause(cx);
         leaving.progress.report(cx, scopes);
@@ -184,6 +194,7 @@ impl Leave {
         leaving.done = None;
         let cannot_drain_more = is_late
             || !awaits_newcomer
+                && !cx.is_lingering()
                 && !leaving.stages.has_more()
                 && scopes.values().all(|scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other());
         leaving.pace_stops(cx, scopes, is_late);
@@ -207,11 +218,15 @@ impl Leave {
 impl Leaving {
     /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
     fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
+        for scope in scopes.values_mut() {
+            scope.runner().stops().hold_work(cx, self.began);
+        }
         if cx.now() < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
             self.schedule_check(cx, scopes);
             return false;
         }
         cx.begin_draining();
+        cx.set_lingering(self.may_linger(cx, scopes));
         let runs =
             scopes.values().flat_map(|scope| scope.table().runs().map(|(key, run)| ((scope.id(), key.clone()), run)));
         self.draining =
@@ -224,10 +239,33 @@ impl Leaving {
         true
     }
 
+    /// Whether a run has work that the leave waits for. Work in one scope may call children in all.
+    fn may_linger(&self, cx: &Context, scopes: &Scopes) -> bool {
+        let reserve = (self.deadline.since(self.began) / 10).min(STOP_RESERVE_MAX);
+        let has_work = scopes.values().any(|scope| scope.runner_state().has_work_in_grace(cx.now()));
+        let goes_on = cx.is_lingering() && cx.lacks(Rule::LingeringEnds) && runs_anything(scopes);
+        (has_work || goes_on) && cx.now() + reserve < self.deadline && !cx.lacks(Rule::LeavingNodesLinger)
+    }
+
+    fn end_lingering(&mut self, cx: &mut Context, scopes: &mut Scopes) {
+        cx.set_lingering(false);
+        for scope in scopes.values_mut() {
+            scope.end_lingering(cx);
+        }
+        // The children that no other member can take have not been stopped yet.
+        self.stages.renew_share(cx.now(), self.deadline);
+    }
+
     /// Begins every stage that no earlier one holds up.
     fn advance_stages(&mut self, cx: &mut Context, scopes: &mut Scopes, awaits_newcomer: bool) {
         while self.stages.has_more()
-            && self.stages.finish_current(cx, scopes, self.draining.values().map(|run| run.stage), awaits_newcomer)
+            && self.stages.finish_current(
+                cx,
+                scopes,
+                self.draining.values().map(|run| run.stage),
+                awaits_newcomer,
+                self.deadline,
+            )
         {
             self.begin_next_stage(cx, scopes);
         }
@@ -282,7 +320,8 @@ impl Leaving {
         if self.next_check.is_some_and(|next| next > cx.now()) {
             return;
         }
-        let children = u32::try_from(self.draining.len()).unwrap_or(u32::MAX);
+        let runs = if cx.is_lingering() { scopes.values().map(|scope| scope.table().runs_len()).sum() } else { 0 };
+        let children = u32::try_from(self.draining.len().max(runs)).unwrap_or(u32::MAX);
         let states =
             u32::try_from(scopes.values().map(|scope| scope.states().len()).sum::<usize>()).unwrap_or(u32::MAX);
         let for_states = CHECK_INTERVAL_PER_STATE.saturating_mul(states).min(SYNC_TIMEOUT / 4);

@@ -335,6 +335,7 @@ impl Nodes {
             Output::MemberDown { .. }
             | Output::CloseIfIdle { .. }
             | Output::SetShutdownTimeout { .. }
+            | Output::HoldWork { .. }
             | Output::BeginGrace { .. }
             | Output::CancelGrace { .. }
             | Output::Evict { .. }

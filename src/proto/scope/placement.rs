@@ -8,7 +8,7 @@ use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::{Dot, InstanceId, Rules};
-use crate::spec::Spec;
+use crate::spec::{Restart, Spec};
 use crate::status::Unplaced;
 
 mod groups;
@@ -40,6 +40,24 @@ pub(crate) struct Owners<'a> {
 impl Owners<'_> {
     /// Computes the owner of a child, ignoring its group.
     pub(super) fn find(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        self.find_staying(key, spec, version).or_else(|| self.find_lingering(key, spec, version))
+    }
+
+    /// Returns the first lingering member that can run an on-demand child. Running work may call it, and would fail without it.
+    fn find_lingering(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        // The end of the leave would end the only run of a temporary child.
+        if !spec.is_on_demand() || spec.restart == Restart::Temporary {
+            return None;
+        }
+        let decliners = self.table.decliners(key, version);
+        let able = self.roster.lingering().filter(|(_, member)| member.can_run(spec));
+        let is_by_name = spec.node_wait().is_some();
+        let candidates =
+            able.map(|(instance, member)| (if is_by_name { &member.by_name } else { &member.candidate }, instance));
+        rendezvous::owner_among(key.hash(), candidates, |instance| !decliners.contains(instance))
+    }
+
+    fn find_staying(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
         let decliners = self.table.decliners(key, version);
         let may_own = |instance| self.roster.is_eligible(instance, spec) && !decliners.contains(instance);
         if spec.node_wait().is_some() {
@@ -132,9 +150,10 @@ impl Placement {
             present().filter(|it| it.is_candidate() && !it.is_reserve).map(|it| &it.candidate).collect();
         // A reserve loses a child to any other member that can run it.
         let has_reserve = !roster.candidates()[1].is_empty();
-        let is_unchanged = |owner: &InstanceId| {
-            !(changed.contains(owner) || has_reserve && roster.get(*owner).is_some_and(|member| member.is_reserve))
-        };
+        // So does a member that lingers.
+        let has_stopgap = has_reserve || roster.lingering().next().is_some();
+        let is_stopgap = |owner| roster.get(owner).is_some_and(|member| member.is_reserve || member.is_lingering);
+        let is_unchanged = |owner: &InstanceId| !(changed.contains(owner) || has_stopgap && is_stopgap(*owner));
         let has_deferred = has_deferred || present().any(|member| member.record.draining);
         let (mut deferred, mut unsure) = (Vec::new(), Vec::new());
         for (key, entry) in table.iter() {

@@ -148,6 +148,21 @@ impl Roster {
         self.others().any(|(_, member)| is_staying(&member.record))
     }
 
+    /// Whether each kind of this node is known to another member that may own children.
+    pub(super) fn do_others_know_my_kinds(&self) -> bool {
+        let Some(me) = self.get(self.me) else { return true };
+        let candidates = self.others().filter(|(_, member)| member.is_candidate());
+        let is_known = |kind| candidates.clone().any(|(_, member)| member.record.kinds.binary_search(kind).is_ok());
+        me.record.kinds.iter().all(is_known)
+    }
+
+    /// Returns the leaving members that own the on-demand children which no other member may own. There are none beside a member of an
+    /// older version, which would compute other owners.
+    pub(super) fn lingering(&self) -> impl Iterator<Item = (InstanceId, &Member)> + Clone {
+        let is_agreed = self.capabilities.has(Capability::Lingering);
+        self.iter().filter(move |(_, member)| is_agreed && member.is_lingering && !member.is_shadowed)
+    }
+
     /// Whether a member has not settled yet and is not leaving.
     pub(crate) fn is_any_settling(&self) -> bool {
         self.members.values().any(Member::is_settling)
@@ -286,7 +301,7 @@ impl Roster {
         info.left |= has_released_runs && !info.drained;
         cx.event(self.scope, Event::MemberDown(info));
         self.remove_name(instance, &member.record.name);
-        self.member_changed(instance, false);
+        self.member_changed(instance, member.is_lingering);
         Some(member)
     }
 
@@ -305,8 +320,13 @@ impl Roster {
         self.has_changed = true;
         let present = self.members.values().filter(|member| !member.record.left);
         let capabilities = present.fold(Capabilities::ALL, |all, member| all.and(member.capabilities));
-        if std::mem::replace(&mut self.capabilities, capabilities).knows_options() != capabilities.knows_options() {
+        let before = std::mem::replace(&mut self.capabilities, capabilities);
+        if before.knows_options() != capabilities.knows_options() {
             self.succession.mark_all();
+        }
+        if before.has(Capability::Lingering) != capabilities.has(Capability::Lingering) {
+            let lingering = self.members.iter().filter(|(_, member)| member.is_lingering);
+            self.dirty_members.extend(lingering.map(|(instance, _)| *instance));
         }
         self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());
         let member = self.members.get(&instance).filter(|member| member.is_candidate());
@@ -343,7 +363,8 @@ impl Roster {
                     continue;
                 }
                 let loser = member.addr;
-                self.member_changed(instance, false);
+                let is_lingering = member.is_lingering;
+                self.member_changed(instance, is_lingering);
                 if is_shadowed {
                     cx.count().name_conflicts += 1;
                     line!(

@@ -587,6 +587,16 @@ pub enum Rule {
     GracesAreLimited,
     /// A run whose move is called off may begin work again.
     UnwantedGracesEnd,
+    /// From the start of a leave, no ordinary work begins on that node, in any stage or later run.
+    LeavesHoldWork,
+    /// All grace periods of a leave count from its start.
+    LeavesShareDeadline,
+    /// While a leaving node has running work, it keeps the children that no other member can take, and starts those that are on demand.
+    LeavingNodesLinger,
+    /// It stops doing so when that work has ended, or its grace periods have.
+    LingeringEnds,
+    /// Until a run of a leaving node is about to be stopped, it may begin work that running work has asked for.
+    AwaitedWorkBegins,
     /// The saves and reads of a run that has work are repeated until the store answers.
     WorkOutlastsOutages,
     /// They fail after all if only this node can't reach the store, and another one can take the child.

@@ -222,6 +222,13 @@ impl Tasks {
         self.set_deadline(run, abort_at);
     }
 
+    /// Holds back the ordinary work of a run, because this node leaves.
+    pub(crate) fn hold_work(&self, run: RunId) {
+        if let Some(run) = self.runs.get(run) {
+            run.ctx.hold_work();
+        }
+    }
+
     /// Begins or cancels the grace period of a run.
     pub(crate) fn set_grace(&self, run: RunId, is_in_grace: bool) {
         self.runs.get(run).inspect(|run| run.ctx.set_grace(is_in_grace));

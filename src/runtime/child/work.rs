@@ -22,6 +22,8 @@ struct Counts {
     working: usize,
     /// Whether the run is about to be stopped. Only the protocol loop changes it.
     is_in_grace: bool,
+    /// Whether its node leaves.
+    is_held: bool,
 }
 
 impl Work {
@@ -30,7 +32,7 @@ impl Work {
     }
 }
 
-/// Decides whether work may begin in a grace period.
+/// Decides whether work may begin in a grace period, or on a node that leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Urgency {
     /// It can wait for the next run.
@@ -41,12 +43,25 @@ pub(crate) enum Urgency {
 
 impl Counts {
     fn admits(&self, urgency: Urgency) -> bool {
-        // A run whose work has ended has reported that, and may be stopped at any moment.
-        !self.is_in_grace || urgency == Urgency::Awaited && self.working > 0
+        match urgency {
+            Urgency::Ordinary => !self.is_winding_down(),
+            // A run whose work has ended has reported that, and may be stopped at any moment.
+            Urgency::Awaited => !self.is_in_grace || self.working > 0,
+        }
+    }
+
+    fn is_winding_down(&self) -> bool {
+        self.is_in_grace || self.is_held
     }
 
     fn workload(&self) -> Workload {
-        if self.awake > 0 || self.begun > 0 { Workload::Active } else { Workload::None }
+        if self.awake == 0 && self.begun == 0 {
+            Workload::None
+        } else if self.is_held && self.working == 0 {
+            Workload::Held
+        } else {
+            Workload::Active
+        }
     }
 }
 
@@ -89,7 +104,7 @@ impl ChildContext {
         Awake(self.clone())
     }
 
-    /// Returns `None` if the run is about to be stopped, or has been.
+    /// Returns `None` if the work has to wait for the next run.
     pub(crate) fn begin_work(&self, urgency: Urgency) -> Option<Working> {
         let has_begun = self.change_counts(|counts| {
             let may_begin = counts.admits(urgency) && !self.is_stopping();
@@ -112,6 +127,15 @@ impl ChildContext {
         match self.work() {
             Some(work) => work.wait_for(|counts| counts.admits(urgency) && !self.is_stopping()).await,
             None => std::future::pending().await,
+        }
+    }
+
+    /// Lets only awaited work begin from now on.
+    pub(super) fn hold_work(&self) {
+        self.change_counts(|counts| counts.is_held = true);
+        if let Some(work) = self.work() {
+            // This wakes the work that has a shorter grace period.
+            work.update(|_| ());
         }
     }
 
@@ -156,8 +180,8 @@ impl Working {
         let ctx = self.ctx.clone();
         let Some(work) = ctx.work() else { return std::future::pending().await };
         loop {
-            work.wait_for(|counts| counts.is_in_grace).await;
-            let is_cancelled = |counts: &Counts| !counts.is_in_grace;
+            work.wait_for(Counts::is_winding_down).await;
+            let is_cancelled = |counts: &Counts| !counts.is_winding_down();
             tokio::select! {
                 biased;
                 () = work.wait_for(is_cancelled) => continue,

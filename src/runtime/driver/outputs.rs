@@ -122,6 +122,7 @@ impl Driver {
             Output::SetShutdownTimeout { run, timeout } => {
                 self.tasks.set_stop_deadline(run, timeout.map(|it| now + it))
             }
+            Output::HoldWork { run } => self.tasks.hold_work(run),
             Output::BeginGrace { run } => self.tasks.set_grace(run, true),
             Output::CancelGrace { run } => self.tasks.set_grace(run, false),
             Output::RevokeChild { run } => self.tasks.revoke(now, run),

@@ -204,6 +204,11 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::KindsAreMovedApart, include_str!("../../../regressions/outside-backlog-of-one-kind.toml")),
     (Rule::GracesAreLimited, include_str!("../../../regressions/on-demand-jobs-meet-a-join-and-a-leave.toml")),
     (Rule::UnwantedGracesEnd, include_str!("../../../regressions/on-demand-job-stays-when-its-new-owner-leaves.toml")),
+    (Rule::LeavesHoldWork, include_str!("../../../regressions/on-demand-jobs-meet-the-leave-of-all-nodes.toml")),
+    (Rule::LeavingNodesLinger, include_str!("../../../regressions/on-demand-jobs-meet-the-leave-of-all-nodes.toml")),
+    (Rule::AwaitedWorkBegins, include_str!("../../../regressions/on-demand-jobs-meet-the-leave-of-all-nodes.toml")),
+    (Rule::LingeringEnds, include_str!("../../../regressions/on-demand-jobs-meet-the-leave-of-all-nodes.toml")),
+    (Rule::LeavesShareDeadline, include_str!("../../../regressions/on-demand-jobs-outlast-two-stages.toml")),
     (Rule::WorkOutlastsOutages, include_str!("../../../regressions/on-demand-job-outlasts-an-outage.toml")),
     (Rule::CutOffWorkEnds, include_str!("../../../regressions/on-demand-job-is-cut-off-from-the-store.toml")),
 ];

@@ -7,6 +7,7 @@ use haulout::proto::rpc::LINGER;
 use haulout::proto::{Command, Reply, Time};
 use haulout::{CallError, Event, InDoubt, Undelivered};
 
+use super::jobs::is_lingering;
 use super::{Demands, answered, check, of_call};
 use crate::checker::history::Life;
 use crate::checker::store_log::AccessResult;
@@ -19,7 +20,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
         for (_, ask, _) in all.calls() {
             let Some((ended, result)) = &ask.ended else { continue };
             let is_disturbed = *ended >= all.calm_until
-                || all.is_leaving(ask.instance, *ended)
+                || all.is_leaving(ask.instance, *ended) && !is_lingering(all, ask.instance, *ended)
                 || all.is_being_ended(&ask.to.1, ask.asked, *ended)
                 || all.ambiguous.contains(&ask.to.1)
                 || all.failing.contains(&ask.to.1);

@@ -1,14 +1,15 @@
-//! The work of runs that have a grace period: stops wait for it, but not for ever, and it is not held back without a stop.
+//! The work of runs that have a grace period: stops wait for it, but not for ever, and it is not held back without a stop. A node
+//! that leaves begins only awaited work, and serves for as long as it waits for work.
 
 use std::time::Duration;
 
 use haulout::StopReason;
-use haulout::proto::{Command, Time};
+use haulout::proto::{Command, InstanceId, Time};
 
 use super::{Demands, check, of_run};
 use crate::checker::history::FaultKind;
 use crate::checker::journal::Run;
-use crate::invariants::{Checked, Evidence};
+use crate::invariants::{Checked, END, Evidence};
 
 /// Returns how long a span has lasted by the clock of a run's node, or `None` if that clock has jumped.
 fn local_span(all: &Demands<'_>, run: &Run, from: Time, to: Time) -> Option<Duration> {
@@ -28,6 +29,99 @@ fn is_leave_late(all: &Demands<'_>, run: &Run, at: Time) -> bool {
     })
 }
 
+/// Returns when the grace period of a run began: when it was told so, or when its node began to leave.
+fn grace_start(all: &Demands<'_>, run: &Run, told: Option<Time>) -> Option<Time> {
+    told.into_iter().chain(all.leaves.get(&run.instance).copied()).min()
+}
+
+/// Returns the time for the asks that a node waits for, its checks, and the turn of a stop.
+fn slack(evidence: &Evidence<'_>) -> Duration {
+    evidence.bounds.permission * 3 + Duration::from_secs(1)
+}
+
+/// Returns until when a leave has waited for the jobs of its node that had begun by `begun_by`, or its start if it had none.
+fn waited_until(all: &Demands<'_>, instance: InstanceId, leave: Time, begun_by: Time) -> Time {
+    let mut until = leave;
+    for (entry, jobs) in &all.cluster.jobs {
+        let run = &all.cluster.journal().runs()[*entry];
+        let begun = jobs.began.partition_point(|began| *began <= begun_by);
+        if run.instance == instance && begun > 0 {
+            let ended = jobs.ended.get(begun - 1).copied().or(run.signalled).or(run.ended).unwrap_or(END);
+            until = until.max(ended.min(leave + jobs.grace));
+        }
+    }
+    until
+}
+
+/// Whether a leaving node is sure to have waited for a job up to `at`, with more than a tenth of its timeout left.
+pub(super) fn is_lingering(all: &Demands<'_>, instance: InstanceId, at: Time) -> bool {
+    let Some(&leave) = all.leaves.get(&instance) else { return false };
+    let calls = all.cluster.history().calls.iter().filter(|call| call.instance == Some(instance));
+    let limits = calls.filter_map(|call| match call.command {
+        Command::Leave { timeout } => Some(call.called + timeout.mul_f64(0.85)),
+        _ => None,
+    });
+    // The grace periods follow the node's clock, which may be 5 % fast.
+    let lasted = waited_until(all, instance, leave, leave).since(leave).mul_f64(0.95);
+    (leave..leave + lasted).contains(&at) && limits.min().is_some_and(|limit| at < limit)
+}
+
+pub(in crate::invariants) fn leaves_hold_work(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        for (entry, jobs) in all.cluster.jobs.iter().filter(|(_, jobs)| !jobs.is_awaited) {
+            let run = &all.cluster.journal().runs()[*entry];
+            let Some(&leave) = all.leaves.get(&run.instance) else { continue };
+            if jobs.asked.last().is_none_or(|asked| *asked <= leave) {
+                continue;
+            }
+            // Such a node handles the command late.
+            let late = [FaultKind::Paused(run.node), FaultKind::Slow(run.node)];
+            let is_late = all.cluster.history().faults_between(leave, leave).any(|fault| late.contains(&fault.kind));
+            if cases.judges(is_late)
+                && let Some(&began) = jobs.began.last().filter(|began| **began > leave)
+            {
+                return Err(of_run("leaves-hold-work", began, run, "began a job after its node had begun to leave"));
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn awaited_work_begins(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        for (entry, jobs) in all.cluster.jobs.iter().filter(|(_, jobs)| jobs.is_awaited) {
+            let run = &all.cluster.journal().runs()[*entry];
+            for (number, &asked) in jobs.asked.iter().enumerate() {
+                if !is_lingering(all, run.instance, asked) {
+                    continue;
+                }
+                let due = asked + slack(evidence);
+                let waited_until = jobs.began.get(number).copied().or(run.signalled).or(run.ended).unwrap_or(END);
+                if cases.judges(due >= all.calm_until) && waited_until > due && is_lingering(all, run.instance, due) {
+                    return Err(of_run("awaited-work-begins", due, run, "neither begins an awaited job nor moves"));
+                }
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn lingering_ends(evidence: &Evidence<'_>) -> Checked {
+    /// The interval of the checks of a leave, with room for a start that was permitted just before.
+    const NOTICED_WITHIN: Duration = Duration::from_secs(1);
+    check(evidence, |all, cases| {
+        // A child that has failed restarts in place, also on a node that leaves.
+        for (_, run) in all.runs().filter(|(_, run)| !all.failing.contains(&run.id)) {
+            let Some(&leave) = all.leaves.get(&run.instance).filter(|leave| **leave < run.began) else { continue };
+            let until = waited_until(all, run.instance, leave, run.began) + NOTICED_WITHIN;
+            if cases.judges(run.began >= all.calm_until) && run.began > until {
+                return Err(of_run("lingering-ends", run.began, run, "began on a leaving node whose work had ended"));
+            }
+        }
+        Ok(())
+    })
+}
+
 pub(in crate::invariants) fn stops_await_work(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (entry, jobs) in &all.cluster.jobs {
@@ -37,7 +131,8 @@ pub(in crate::invariants) fn stops_await_work(evidence: &Evidence<'_>) -> Checke
             let (is_excused, is_cut) = match reason {
                 StopReason::Idle => (false, jobs.running.or(jobs.waiting).is_some()),
                 StopReason::Moved { .. } | StopReason::Leaving { .. } => {
-                    (is_leave_late(all, run, at), jobs.running.is_some() && !jobs.grace_began.is_some_and(is_over))
+                    let began = grace_start(all, run, jobs.grace_began).filter(|began| *began <= at);
+                    (is_leave_late(all, run, at), jobs.running.is_some() && !began.is_some_and(is_over))
                 }
                 _ => continue,
             };
@@ -50,8 +145,6 @@ pub(in crate::invariants) fn stops_await_work(evidence: &Evidence<'_>) -> Checke
 }
 
 pub(in crate::invariants) fn graces_end(evidence: &Evidence<'_>) -> Checked {
-    // The asks that the node waits for, its checks, and the turn of the stop.
-    let slack = evidence.bounds.permission * 3 + Duration::from_secs(1);
     check(evidence, |all, cases| {
         for (entry, jobs) in &all.cluster.jobs {
             let run = &all.cluster.journal().runs()[*entry];
@@ -63,7 +156,9 @@ pub(in crate::invariants) fn graces_end(evidence: &Evidence<'_>) -> Checked {
             let until = ended.unwrap_or(all.cluster.now());
             // On a node that leaves, a run whose work has ended may still wait for a new owner.
             let may_wait = jobs.running.is_none() && all.leaves.contains_key(&run.instance);
-            let is_late = if may_wait { jobs.job_ended } else { until }.since(began) > jobs.grace + slack;
+            let job_ended = jobs.ended.last().copied().unwrap_or(Time::ZERO);
+            let due = began.max(grace_start(all, run, Some(began)).unwrap_or(began) + jobs.grace);
+            let is_late = if may_wait { job_ended } else { until } > due + slack(evidence);
             if cases.judges(until >= all.calm_until) && is_late {
                 return Err(of_run(
                     "graces-end",

@@ -18,15 +18,22 @@ pub(super) const KINDS: [&str; 2] = ["room", "cart"];
 /// The time that a cluster without faults gets to form before the first call.
 pub(super) const FORMED: Duration = Duration::from_secs(3);
 
-/// Jobs that end within their grace period, and one that does not.
-const JOBS: [&str; 3] = ["job:100ms grace:1s ", "job:700ms grace:1s ", "job:3s grace:200ms "];
+/// Jobs that end within their grace period, one that does not, and two that count as awaited by other work.
+const JOBS: [&str; 6] = [
+    "job:100ms grace:1s ",
+    "job:700ms grace:1s ",
+    "job:3s grace:200ms ",
+    "job:4s grace:5s ",
+    "job:700ms grace:2s awaited:yes ",
+    "job:100ms grace:1s awaited:yes ",
+];
 
 /// What happens to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Faults {
     /// Nothing.
     None,
-    /// Nodes leave and return, one at a time.
+    /// Nodes leave and return, one at a time. If children have jobs, sometimes all leave together.
     Deploy,
     /// The faults of the profile `store` if there is a store, and otherwise those of `swarm`.
     All,
@@ -187,6 +194,12 @@ impl Draw {
         while setup.faults == Faults::Deploy && at < self.duration {
             let node = format!("node-{}", random.below(setup.nodes));
             scenario.events.push(Timed::new(at, Act::leave(&node, Duration::from_millis(1))));
+            if setup.has_jobs && random.chance(0.3) {
+                for other in scenario.cluster.nodes.iter().filter(|other| other.name != node) {
+                    let at = (at + round(random.duration(Range::millis(0, 300)))).min(self.duration);
+                    scenario.events.push(Timed::new(at, Act::leave(&other.name, Duration::from_millis(1))));
+                }
+            }
             at += round(random.duration(Range::millis(3_000, 6_000)));
         }
         if setup.has_store { scenario.with_store(STORE.lease) } else { scenario }
@@ -242,7 +255,7 @@ impl Users<'_> {
             1 | 2 if setup.has_chains => (format!("caller-{number}"), format!("calls:called-{} ", number / 2)),
             3 if setup.has_two_kinds => (format!("shared-{}", number % 2), String::new()),
             4 | 5 if setup.has_deletes => (format!("deleted-{}", number % 2), String::new()),
-            6..=8 if setup.has_jobs => (format!("worker-{}", number % 6), JOBS[number % 3].into()),
+            6..=8 if setup.has_jobs => (format!("worker-{}", number % 6), JOBS[number % 6].into()),
             _ => (format!("room-{number}"), String::new()),
         }
     }

@@ -34,10 +34,15 @@ impl Stages {
     /// Begins the next stage, with an equal share of the time until `deadline`.
     pub(super) fn begin_next(&mut self, cx: &mut Context, scopes: &mut Scopes, deadline: Time) {
         let (stage, left) = (self.later.pop_first(), self.later.len());
-        self.until = cx.now() + deadline.since(cx.now()) / (left as u32 + 1);
+        self.renew_share(cx.now(), deadline);
         // The last stage takes all that is left, including children that arrived after the leave began.
         cx.set_leave_stage(stage.filter(|_| left > 0).unwrap_or(i8::MAX));
         scopes.values_mut().for_each(|scope| scope.begin_stage(cx));
+    }
+
+    /// Gives the current stage an equal share of the time that is left.
+    pub(super) fn renew_share(&mut self, now: Time, deadline: Time) {
+        self.until = now + deadline.since(now) / (self.later.len() as u32 + 1);
     }
 
     /// Does what remains of the current stage, and returns whether the next may begin. `draining` has the stages of the children that
@@ -48,18 +53,25 @@ impl Stages {
         scopes: &mut Scopes,
         mut draining: impl Iterator<Item = i8>,
         awaits_newcomer: bool,
+        deadline: Time,
     ) -> bool {
         let stage = cx.leave_stage();
+        let stages = self.awaited_from..=stage;
+        // A stage whose children this node keeps on purpose has not had its turn.
+        if cx.now() >= self.until && cx.is_lingering() && scopes.values().any(|scope| scope.has_stranded_runs(&stages))
+        {
+            self.renew_share(cx.now(), deadline);
+        }
         if cx.now() >= self.until {
             line!(NODE, [stage], info!(stage, "a stage of the leave timed out, so the next one begins"));
             self.awaited_from = stage.saturating_add(1);
             return true;
         }
-        let stages = self.awaited_from..=stage;
         if draining.any(|stage| stages.contains(&stage)) {
             return false;
         }
-        let awaits_newcomer = awaits_newcomer || scopes.values().any(|scope| scope.roster().is_any_settling());
-        scopes.values_mut().map(|scope| scope.finish_stages(cx, &stages, awaits_newcomer)).sum::<usize>() == 0
+        let is_any_settling = scopes.values().any(|scope| scope.roster().is_any_settling());
+        let keeps_stranded = awaits_newcomer || is_any_settling || cx.is_lingering();
+        scopes.values_mut().map(|scope| scope.finish_stages(cx, &stages, keeps_stranded)).sum::<usize>() == 0
     }
 }

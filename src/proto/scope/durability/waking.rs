@@ -44,7 +44,8 @@ impl Durability<'_> {
 
     /// Whether this node wakes children for the messages of others. A poll that it could not follow up would delay them.
     pub(super) fn may_poll(&self, cx: &Context) -> bool {
-        self.sync.is_settled() && !cx.is_draining()
+        let is_needed = || cx.is_lingering() && !self.roster.do_others_know_my_kinds();
+        self.sync.is_settled() && (!cx.is_draining() || is_needed())
     }
 
     pub(super) fn handle_polled(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {

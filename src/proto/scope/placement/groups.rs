@@ -163,6 +163,11 @@ impl Owners<'_> {
             |(instance, _): &&(InstanceId, Candidate)| self.roster.is_eligible(*instance, &first.value.spec);
         let [candidates, reserve] = self.roster.candidates();
         let candidates = if candidates.iter().any(|it| is_eligible(&it)) { candidates } else { reserve };
+        if !candidates.iter().any(|candidate| is_eligible(&candidate)) {
+            // Members that linger spread no groups.
+            let place = |(key, version): &(ChildKey, Dot)| (key.clone(), self.find(key, &first.value.spec, *version));
+            return children.iter().map(place).collect();
+        }
         let (instances, candidates): (Vec<InstanceId>, Vec<&Candidate>) =
             candidates.iter().filter(is_eligible).map(|(instance, candidate)| (*instance, candidate)).unzip();
         let hashes: Vec<_> = children.iter().map(|(key, _)| key.hash()).collect();

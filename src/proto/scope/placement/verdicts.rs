@@ -59,6 +59,8 @@ impl Owners<'_> {
             Verdict::TooOld
         } else if let Some((_, claim)) = declined {
             Verdict::Declined(claim.last_error.as_ref().map_or("no reason is known", |it| it.as_str()).into())
+        } else if member.is_lingering && self.table.owner(key) == Some(instance) {
+            return None;
         } else if member.is_drained {
             Verdict::Drained
         } else if member.is_leaving() {

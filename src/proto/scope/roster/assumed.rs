@@ -77,6 +77,7 @@ impl Roster {
             is_shadowed: false,
             is_reserve: false,
             is_drained: false,
+            is_lingering: false,
             ..model.clone()
         }
     }

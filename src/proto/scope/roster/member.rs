@@ -32,6 +32,8 @@ pub(crate) struct Member {
     pub(crate) is_reserve: bool,
     /// Whether it is draining on request, and not because it leaves.
     pub(crate) is_drained: bool,
+    /// Whether it is leaving, and waits for the work of its runs.
+    pub(crate) is_lingering: bool,
     /// The serial number of its record.
     pub(super) serial: u64,
     /// The serial number of this node's record that it is known to have.
@@ -78,6 +80,7 @@ impl Member {
             is_shadowed: false,
             is_reserve: old.map_or(record.place() == Some(""), |old| old.is_reserve),
             is_drained: record.is_drained(),
+            is_lingering: record.is_lingering() && record.settled && record.draining && !record.left,
             serial,
             echoed: old.map_or(0, |old| old.echoed),
         }
@@ -87,6 +90,7 @@ impl Member {
     pub(super) fn runs_the_same_as(&self, new: &Member) -> bool {
         self.record.kinds == new.record.kinds
             && (self.capabilities, self.store, self.is_drained) == (new.capabilities, new.store, new.is_drained)
+            && self.is_lingering == new.is_lingering
             && self.record.labels_but_features().eq(new.record.labels_but_features())
     }
 
@@ -97,7 +101,12 @@ impl Member {
 
     /// Whether it may own children of this spec.
     pub(crate) fn is_eligible(&self, spec: &Spec) -> bool {
-        self.is_candidate() && self.knows_kind(spec) && self.is_selected(spec) && self.has_lease_for(spec)
+        self.is_candidate() && self.can_run(spec)
+    }
+
+    /// Whether it has what children of this spec need, even if it is leaving.
+    pub(crate) fn can_run(&self, spec: &Spec) -> bool {
+        self.knows_kind(spec) && self.is_selected(spec) && self.has_lease_for(spec)
     }
 
     /// Whether it has a lease, if children of this spec need one.

@@ -210,7 +210,7 @@ impl Runner<'_> {
                 Some(store) => store.reads.push(cx.now(), run, key, number, queries),
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
             },
-            ChildEvent::HasGrace(period) => self.state.graces.insert(run, period),
+            ChildEvent::HasGrace(period) => self.stops().add_grace(cx, run, period),
             ChildEvent::Work(workload) => {
                 self.state.graces.set_workload(run, workload);
                 self.update_patience(cx, run);

@@ -135,6 +135,11 @@ impl Table {
         self.owner(key) == Some(self.me)
     }
 
+    /// Whether another member owns a child.
+    pub(crate) fn is_owned_elsewhere(&self, key: &ChildKey) -> bool {
+        self.owner(key).is_some_and(|owner| owner != self.me())
+    }
+
     pub(crate) fn set_owner(&mut self, key: &ChildKey, owner: Option<InstanceId>) {
         let Some(child) = self.child_mut(key) else { return };
         let before = std::mem::replace(&mut child.owner, owner);

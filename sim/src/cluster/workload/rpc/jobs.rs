@@ -1,6 +1,7 @@
 //! Runs with work of their own, like the tasks of an actor. With the words `job:DURATION` and `grace:DURATION` in its arguments, a run does
 //! one job at a time, and each request that it takes between two jobs asks for another. If the run is saving when a job's time is
-//! up, the job lasts until that save has ended, like a task whose result is being committed.
+//! up, the job lasts until that save has ended, like a task whose result is being committed. With the word `awaited:`, its jobs
+//! count as asked for by running work.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,15 +21,19 @@ use crate::scenario::span;
 pub(crate) struct Jobs {
     run: RunId,
     pub(crate) length: Duration,
-    /// When each job began.
+    /// When each job began, and when those ended that have.
     pub(crate) began: Vec<Time>,
+    pub(crate) ended: Vec<Time>,
+    /// When each was asked for, including the one that waits.
+    pub(crate) asked: Vec<Time>,
+    pub(crate) is_awaited: bool,
+    /// Whether its node leaves.
+    is_held: bool,
     pub(crate) grace: Duration,
     /// Since when it may begin no job.
     pub(crate) grace_began: Option<Time>,
     /// Since when a job has been under way.
     pub(crate) running: Option<Time>,
-    /// When the latest job ended.
-    pub(crate) job_ended: Time,
     /// Since when a job has waited for the next run.
     pub(crate) waiting: Option<Time>,
     /// Whether the job under way only waits for a save.
@@ -51,10 +56,13 @@ impl Cluster {
             run,
             length,
             began: Vec::new(),
+            ended: Vec::new(),
+            asked: Vec::new(),
+            is_awaited: word(spec, "awaited:").is_some(),
+            is_held: false,
             grace,
             grace_began: None,
             running: None,
-            job_ended: Time::ZERO,
             waiting: None,
             awaits_save: false,
             workload: Workload::None,
@@ -68,7 +76,10 @@ impl Cluster {
     pub(super) fn ask_for_job(&mut self, at: NodeIdx, boot: u32, entry: usize) {
         let may_work = !self.awaits_first_load(entry);
         if let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| may_work && jobs.running.is_none()) {
-            jobs.waiting.get_or_insert(self.now);
+            if jobs.waiting.is_none() {
+                jobs.waiting = Some(self.now);
+                jobs.asked.push(self.now);
+            }
             self.advance_jobs(at, boot, entry);
         }
     }
@@ -85,7 +96,7 @@ impl Cluster {
         }
         jobs.awaits_save = false;
         jobs.running = None;
-        jobs.job_ended = self.now;
+        jobs.ended.push(self.now);
         self.advance_jobs(at, boot, entry);
     }
 
@@ -99,13 +110,19 @@ impl Cluster {
         }
     }
 
-    /// Carries out [`Output::BeginGrace`] or [`Output::CancelGrace`].
+    /// Carries out [`Output::HoldWork`], [`Output::BeginGrace`] or [`Output::CancelGrace`].
     pub(in crate::cluster) fn follow_grace(&mut self, at: NodeIdx, boot: u32, output: &Output) {
         self.trace.show(self.now, at, "grace", output);
-        let (Output::BeginGrace { run } | Output::CancelGrace { run }) = *output else { return };
+        let (Output::HoldWork { run } | Output::BeginGrace { run } | Output::CancelGrace { run }) = *output else {
+            return;
+        };
         let Some(entry) = self.entry_of(at, run).filter(|entry| self.is_working(*entry)) else { return };
-        let began = matches!(output, Output::BeginGrace { .. }).then_some(self.now);
-        self.jobs.entry(entry).and_modify(|jobs| jobs.grace_began = began);
+        let Some(jobs) = self.jobs.get_mut(&entry) else { return };
+        match output {
+            Output::HoldWork { .. } => jobs.is_held = true,
+            Output::BeginGrace { .. } => jobs.grace_began = Some(self.now),
+            _ => jobs.grace_began = None,
+        }
         self.advance_jobs(at, boot, entry);
     }
 
@@ -116,14 +133,19 @@ impl Cluster {
 
     fn advance_jobs(&mut self, at: NodeIdx, boot: u32, entry: usize) {
         let Some(jobs) = self.jobs.get_mut(&entry) else { return };
-        if jobs.grace_began.is_none() && jobs.running.is_none() && jobs.waiting.take().is_some() {
+        let may_begin = jobs.grace_began.is_none() && (jobs.is_awaited || !jobs.is_held);
+        if may_begin && jobs.running.is_none() && jobs.waiting.take().is_some() {
             jobs.running = Some(self.now);
             jobs.began.push(self.now);
             self.queue.push(self.now + jobs.length, Scheduled::Call(at, boot, Due::JobEnds(entry)));
         }
         let (run, has_work) = (jobs.run, jobs.running.or(jobs.waiting).is_some());
         let has_ended = jobs.grace_began.is_some() && jobs.running.is_none();
-        let workload = if has_work { Workload::Active } else { Workload::None };
+        let workload = match (jobs.running, jobs.waiting) {
+            (None, None) => Workload::None,
+            (None, Some(_)) if jobs.is_held => Workload::Held,
+            _ => Workload::Active,
+        };
         if std::mem::replace(&mut jobs.workload, workload) != workload {
             self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::Work(workload)));
         }

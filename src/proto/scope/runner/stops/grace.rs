@@ -2,14 +2,17 @@
 //!
 //! The run keeps its claim and its inbox, so it goes on answering. It begins no new work, and is stopped when it reports that its work
 //! has ended, or when its grace period is over. If the move is called off, it is told so.
+//!
+//! A leave first holds back the ordinary work of all runs, and their grace periods count from then. A run may stay for long after that, in
+//! a later stage or on a node that lingers, so it may begin work that running work waits for until its own stop is due.
 
 use std::time::Duration;
 
 use super::paced_stops::Purpose;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::{Runner, Stops};
+use crate::proto::scope::runner::{Runner, RunnerState, Stops};
 use crate::proto::scope::table::Phase;
 use crate::proto::{Output, Rule, RunId, Time, Wakeup, Workload};
 
@@ -23,10 +26,13 @@ const ASKS_MISSED_MAX: u32 = 3;
 pub(in super::super) struct Graces {
     /// The grace period of each run that has one.
     periods: OrdMap<RunId, Duration>,
-    /// The workload of those that have any.
-    workloads: OrdMap<RunId, Workload>,
-    /// Those that begin no new work.
+    /// Those that have work, and the ones among them whose work is [active](Workload::Active).
+    with_work: OrdSet<RunId>,
+    active: OrdSet<RunId>,
+    /// Those that are about to be stopped.
     waits: OrdMap<RunId, Wait>,
+    /// When this node began to leave.
+    leave_began: Option<Time>,
     has_timer: bool,
 }
 
@@ -38,34 +44,34 @@ struct Wait {
 }
 
 impl Graces {
-    pub(in super::super) fn insert(&mut self, run: RunId, period: Duration) {
-        self.periods.insert(run, period);
-    }
-
     /// Forgets a run that is stopping or has ended.
     pub(in super::super) fn remove(&mut self, run: RunId) {
         self.periods.remove(&run);
-        self.workloads.remove(&run);
+        self.set_workload(run, Workload::None);
         self.waits.remove(&run);
     }
 
     /// Records a report of a run, unless that is stopping.
     pub(in super::super) fn set_workload(&mut self, run: RunId, workload: Workload) {
-        if workload == Workload::None {
-            self.workloads.remove(&run);
-        } else if self.periods.contains_key(&run) {
-            self.workloads.insert(run, workload);
+        self.with_work.remove(&run);
+        self.active.remove(&run);
+        if workload == Workload::None || !self.periods.contains_key(&run) {
+            return;
+        }
+        self.with_work.insert(run);
+        if workload == Workload::Active {
+            self.active.insert(run);
         }
     }
 
     /// Whether a run has work, and is not stopping.
     pub(in super::super) fn has_work(&self, run: RunId) -> bool {
-        self.workloads.contains_key(&run)
+        self.with_work.contains(&run)
     }
 
     /// Returns the runs for which that holds.
     pub(in super::super) fn runs_with_work(&self) -> Vec<RunId> {
-        self.workloads.keys().copied().collect()
+        self.with_work.iter().copied().collect()
     }
 
     /// Whether a run finishes its work before it is stopped for the leave of this node. No member will ask for it.
@@ -76,6 +82,20 @@ impl Graces {
     /// Whether that holds for any run.
     pub(in super::super) fn holds_leave(&self) -> bool {
         self.waits.values().any(|wait| wait.purpose == Purpose::Leave && wait.until.is_some())
+    }
+}
+
+impl RunnerState {
+    /// Whether any run has active work. It takes constant time.
+    pub(crate) fn has_active_work(&self) -> bool {
+        !self.graces.active.is_empty()
+    }
+
+    /// Whether a run has active work, and a grace period that is longer than the leave has lasted.
+    pub(crate) fn has_work_in_grace(&self, now: Time) -> bool {
+        let Graces { periods, active, leave_began, .. } = &self.graces;
+        let lasted = leave_began.map_or(Duration::ZERO, |began| now.since(began));
+        active.iter().any(|run| periods.get(run).is_some_and(|period| *period > lasted))
     }
 }
 
@@ -94,8 +114,12 @@ impl Runner<'_> {
         let patience = cx.config().profile.ask_ttl() * ASKS_MISSED_MAX;
         for (run, wait) in Vec::from_iter(self.state.graces.waits.iter().map(|(run, wait)| (*run, *wait))) {
             // A run begins no attempts during its grace period, so its tasks would be stuck if the owner has stopped asking.
-            let is_unwanted = matches!(wait.purpose, Purpose::Move(asked) if cx.now().since(asked) >= patience);
-            if is_unwanted && !cx.is_draining() && !cx.lacks(Rule::UnwantedGracesEnd) {
+            let is_unwanted = match wait.purpose {
+                Purpose::Move(_) if cx.is_draining() && cx.lacks(Rule::AwaitedWorkBegins) => false,
+                Purpose::Move(asked) => cx.now().since(asked) >= patience || cx.is_draining() && self.is_stranded(run),
+                Purpose::Idle(_) | Purpose::Leave => false,
+            };
+            if is_unwanted && !cx.lacks(Rule::UnwantedGracesEnd) {
                 self.state.graces.waits.remove(&run);
                 cx.output(Output::CancelGrace { run });
             } else if wait.until.is_some_and(|until| until <= cx.now()) && !cx.lacks(Rule::GracesAreLimited) {
@@ -106,9 +130,40 @@ impl Runner<'_> {
             self.stops().set_grace_timer(cx);
         }
     }
+
+    /// Whether no other member will ask for the child of a run, for example because its owner has begun to leave too.
+    fn is_stranded(&self, run: RunId) -> bool {
+        self.state.runs.get(run).is_some_and(|key| !self.table.is_owned_elsewhere(key))
+    }
 }
 
 impl Stops<'_> {
+    /// Records the grace period of a run.
+    pub(in super::super) fn add_grace(&mut self, cx: &mut Context, run: RunId, period: Duration) {
+        let is_stopping = self.state.runs.get(run).is_some_and(|key| self.table.is_stopping(key, run));
+        if is_stopping {
+            return;
+        }
+        self.state.graces.periods.insert(run, period);
+        if self.state.graces.leave_began.is_some() && !cx.lacks(Rule::LeavesHoldWork) {
+            cx.output(Output::HoldWork { run });
+        }
+    }
+
+    /// Holds back the ordinary work of all runs, and of those that start later, because this node has begun to leave at this time.
+    pub(crate) fn hold_work(&mut self, cx: &mut Context, began: Time) {
+        let graces = &mut self.state.graces;
+        if graces.leave_began.is_some() {
+            return;
+        }
+        graces.leave_began = Some(began);
+        if !cx.lacks(Rule::LeavesHoldWork) {
+            for &run in graces.periods.keys() {
+                cx.output(Output::HoldWork { run });
+            }
+        }
+    }
+
     /// Whether a run has to keep running for its work. If so, its stop continues when that has ended.
     pub(in super::super) fn waits_for_work(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
         let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
@@ -117,9 +172,11 @@ impl Stops<'_> {
         let Some((&period, run)) = run.and_then(|run| Some((graces.periods.get(&run.id())?, run.id()))) else {
             return false;
         };
+        // Otherwise the grace periods of the stages would add up, and outlast the leave.
+        let began = graces.leave_began.filter(|_| !cx.lacks(Rule::LeavesShareDeadline)).unwrap_or(cx.now());
         let wait = graces.waits.entry(run).or_insert_with(|| {
             cx.output(Output::BeginGrace { run });
-            Wait { purpose, until: Some(cx.now() + period) }
+            Wait { purpose, until: Some(began + period) }
         });
         if wait.purpose != Purpose::Leave {
             wait.purpose = purpose;
@@ -129,8 +186,12 @@ impl Stops<'_> {
         must_wait
     }
 
-    /// Begins the grace periods in the stages of the leave that have begun, so that they do not wait for the asks of the new owners.
+    /// Prepares the stops in the stages of the leave that have begun, so that the asks of the new owners need not wait for the runs.
     pub(in super::super) fn begin_graces(&mut self, cx: &mut Context) {
+        // Running work may still ask any of them for more.
+        if cx.is_lingering() && !cx.lacks(Rule::AwaitedWorkBegins) {
+            return;
+        }
         let keys = self.state.graces.periods.keys().filter_map(|run| self.state.runs.get(*run));
         let has_begun =
             |key: &&ChildKey| self.table.run(key).is_some_and(|it| it.spec().leave_stage() <= cx.leave_stage());

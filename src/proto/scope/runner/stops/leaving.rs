@@ -38,17 +38,17 @@ impl Runner<'_> {
         }
     }
 
-    /// Stops the children of these stages that no other member can run, unless one that can is expected. The next stage waits for them
-    /// too. Returns how many children of these stages are still here.
+    /// Stops the children of these stages that no other member can run, unless the node keeps those for now. The next stage waits for
+    /// them too. Returns how many children of these stages are still here.
     pub(crate) fn finish_stages(
         &mut self,
         cx: &mut Context,
         stages: &RangeInclusive<i8>,
-        expects_member: bool,
+        keeps_stranded: bool,
     ) -> usize {
         let left = self.runs_where(|run| stages.contains(&run.spec().leave_stage()));
         for key in &left {
-            if !expects_member && self.table.owner(key).is_none() {
+            if !keeps_stranded && self.table.owner(key).is_none() {
                 self.stop_for_leave(cx, key);
             }
         }
