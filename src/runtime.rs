@@ -44,7 +44,7 @@ pub use store::{OutsideMessage, PendingMessage, PendingMessages, StoredKey, Stor
 
 /// What actors use beyond the public interface.
 pub(crate) mod for_actors {
-    pub(crate) use super::actor_tasks::{LOOKAHEAD, Start, SuspectTurn, TaskKind, Timer, Timetable};
+    pub(crate) use super::actor_tasks::{LOOKAHEAD, Start, SuspectTurn, TaskKind, Ticket, Tickets, Timer, Timetable};
     pub(crate) use super::child::handler_monitor::{abridged, with_sources};
     pub(crate) use super::child::inbox::Conditions;
     pub(crate) use super::child::state_codec::StateType;
@@ -54,7 +54,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::codec::jsonb;
     pub(crate) use super::codec::values::read as read_request;
     pub(crate) use super::codec::{bodies, depth, json, outline};
-    pub(crate) use super::observe::tasks::{QueueWait, Wait};
+    pub(crate) use super::observe::tasks::QueueWait;
     pub(crate) use super::rpc::actor_requests::{ChangeTasks, StartActor, TaskChange, WaitForTask};
     pub(crate) use super::rpc::request::write as write_reply;
     pub(crate) use super::store::task_rows;

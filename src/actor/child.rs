@@ -41,7 +41,8 @@ impl ScopeBuilder {
         if let Ok(name) = Kind::new(actor.kind) {
             let types =
                 kind.task_types.iter().map(|task_type| (task_type.name, task_type.options.grace_period)).collect();
-            scope = scope.task_kind(TaskKind { kind: name, types, spec, timetable: kind.timetable.clone() });
+            let timetable = kind.timetable.clone();
+            scope = scope.task_kind(TaskKind { kind: name, types, spec, timetable, tickets: kind.tickets.clone() });
         }
         let specs = Specs::new(actor, &options).map_err(|error| scope.fail(error.into())).ok().flatten();
         if let Some(specs) = &specs {

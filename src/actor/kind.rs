@@ -10,7 +10,7 @@ use tracing::warn;
 use super::actor_type::ActorType;
 use super::tasks::{Listings, TaskType};
 use crate::ChildId;
-use crate::for_actors::Timetable;
+use crate::for_actors::{Tickets, Timetable};
 
 /// The most fields that are reported for a kind, and the most characters of each. They may be the keys of a map.
 const FIELDS_MAX: usize = 64;
@@ -23,6 +23,7 @@ pub(super) struct KindState {
     pub(super) task_types: Vec<Arc<TaskType>>,
     pub(super) listings: Listings,
     pub(super) timetable: Arc<Timetable>,
+    pub(super) tickets: Arc<Tickets>,
     dropped_fields: Mutex<BTreeSet<String>>,
     has_had_unreadable: AtomicBool,
     has_had_unknown_task: AtomicBool,
@@ -38,6 +39,7 @@ impl KindState {
             task_types,
             listings: Listings::new(),
             timetable: Arc::default(),
+            tickets: Arc::default(),
             dropped_fields: Mutex::default(),
             has_had_unreadable: AtomicBool::new(false),
             has_had_unknown_task: AtomicBool::new(false),

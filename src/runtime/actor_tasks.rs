@@ -1,6 +1,7 @@
-//! What the tasks of all actors on a node share: their kinds, the times at which they are due, and their turns after crashes.
+//! What the tasks of all actors on a node share: their kinds, the times at which they are due, and their turns.
 
 mod suspects;
+mod tickets;
 mod timetable;
 
 use std::sync::{Arc, Mutex};
@@ -11,6 +12,7 @@ use crate::error::SpecError;
 use crate::proto::ScopeId;
 use crate::spec::{ChildId, ChildSpec, Kind, is_actor_of};
 pub(crate) use suspects::{SuspectTurn, Suspects};
+pub(crate) use tickets::{Ticket, Tickets};
 pub(crate) use timetable::{LOOKAHEAD, Start, Timer, Timetable};
 
 /// A kind of actor that a node has registered.
@@ -20,6 +22,7 @@ pub(crate) struct TaskKind {
     pub(crate) types: Vec<(&'static str, Duration)>,
     pub(crate) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
     pub(crate) timetable: Arc<Timetable>,
+    pub(crate) tickets: Arc<Tickets>,
 }
 
 impl TaskKind {

@@ -115,6 +115,8 @@ pub(super) struct Progress {
     pub(super) outcome: Option<Outcome>,
     /// When it was started, or a little later if the store's clock would put it before an earlier task.
     pub(super) arrival: u64,
+    /// The `held_until` of the stored head. That of `head` is 0 while the actor runs, because the queue decides then.
+    pub(super) stored_hold: u64,
     /// K1: whether the commit that creates it is done.
     pub(super) is_committed: bool,
     /// Whether a running attempt has asked for it, so that it may begin in a grace period.

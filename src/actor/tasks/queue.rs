@@ -9,7 +9,10 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use super::job::{Job, Owner, TaskType};
 use super::limits::{ActorLimits, Full, Slot};
 use crate::for_actors::task_rows::Serial;
-use crate::for_actors::{BoxCall, QueueWait, TaskWait, Urgency, Wait, to_system_time};
+use crate::for_actors::{BoxCall, QueueWait, TaskWait, Ticket, Urgency, to_system_time};
+
+/// An actor may stop while it waits for its rate, if that saves a second for this many heads. It has to rewrite them all.
+const HELD_PER_SECOND_MAX: u64 = 100;
 
 /// The place of a job in its queue: when it has become due or will, and then the order in which handlers have started the tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,21 +44,17 @@ impl BeginOrder {
     }
 }
 
-/// What a queue does next.
-pub(super) enum Next {
-    Begin(Arc<Job>, Turn),
-    /// A job is due and has to wait, at most until this time if there is one.
-    Held(Option<u64>),
+/// Why a queue gives no further turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pause {
     /// No job is due before this time, or there is none.
     Idle(Option<u64>),
-}
-
-/// The wait of a queue for the node: for the end of a grace period, and then for room within `running_max`.
-///
-/// Each actor has only one, and the node's semaphore is first come, first served. So actors take turns, whatever their backlog is.
-struct Admission {
-    urgency: Urgency,
-    permit: BoxCall<Option<OwnedSemaphorePermit>>,
+    /// The actor's rate has no room before this time, which is far enough for the actor to stop.
+    Rate(u64),
+    /// It has a ticket for the node's limit.
+    NodeLimit,
+    /// It waits for something that only a running actor notices, and at most until this time if there is one.
+    Held(Option<u64>),
 }
 
 /// See the module.
@@ -66,7 +65,12 @@ pub(super) struct Queue {
     /// Those of them that a running attempt has asked for. Only they begin in a grace period.
     awaited: BTreeSet<Rank>,
     limits: Option<Arc<ActorLimits>>,
-    admission: Option<Admission>,
+    /// Waits for the end of a grace period.
+    grace: Option<(Urgency, BoxCall<()>)>,
+    /// Each actor has only one, and the node's semaphore is first come, first served. So actors take turns, whatever their backlog is.
+    pub(super) ticket: Option<Ticket>,
+    /// The result of the last poll.
+    pub(super) pause: Pause,
     /// Resolves when the attempt with the last turn has begun.
     last_begun: Option<oneshot::Receiver<()>>,
     pub(super) wait: Arc<QueueWait>,
@@ -91,7 +95,9 @@ impl Queue {
             jobs: BTreeMap::new(),
             awaited: BTreeSet::new(),
             limits: ActorLimits::new(owner, task_type),
-            admission: None,
+            grace: None,
+            ticket: None,
+            pause: Pause::Idle(None),
             last_begun: None,
             wait: Arc::default(),
         }
@@ -125,91 +131,101 @@ impl Queue {
         room - due.count()
     }
 
-    /// Returns the next job that may begin, or else why none does. `cx` is woken when the node lets one begin.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: u64) -> Next {
-        let Some((&first, job)) = self.jobs.first_key_value() else { return self.rest(None) };
-        if job.not_before() > now {
-            return self.rest(Some(job.not_before()));
-        }
-        if self.owner.child.may_begin_work(Urgency::Ordinary) {
-            return self.poll_job(cx, first, now);
-        }
-        let awaited = self.awaited.first().map(|rank| (*rank, self.jobs[rank].not_before()));
-        match awaited {
-            Some((rank, not_before)) if not_before <= now => self.poll_job(cx, rank, now),
-            later => {
-                // This waits for the move to be called off. A permit is of no use to a queue that has just been refused.
-                if self.poll_admission(cx, Urgency::Ordinary).is_ready() {
-                    cx.waker().wake_by_ref();
-                }
-                self.hold(Some((TaskWait::Move, None)), later.map(|(_, not_before)| not_before))
+    /// Adds the jobs that may begin to `turns`, and notes why the next may not. `cx` is woken when the node lets it begin.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: u64, turns: &mut Vec<(Arc<Job>, Turn)>) {
+        self.pause = loop {
+            match self.next_turn(cx, now) {
+                Ok(turn) => turns.push(turn),
+                Err(pause) => break pause,
             }
-        }
-    }
-
-    fn rest(&mut self, until: Option<u64>) -> Next {
-        self.admission = None;
-        Next::Idle(until)
-    }
-
-    fn hold(&self, wait: Option<Wait>, until: Option<u64>) -> Next {
-        self.wait.set(wait);
-        Next::Held(until)
-    }
-
-    /// Gives a due job its turn if all limits allow that.
-    fn poll_job(&mut self, cx: &mut Context<'_>, rank: Rank, now: u64) -> Next {
-        if !self.jobs[&rank].progress().is_committed {
-            self.admission = None;
-            return self.hold(None, None);
-        }
-        if let Some(Err(full)) = self.limits.as_ref().map(|limits| limits.room(now)) {
-            self.admission = None;
-            return match full {
-                Full::Running => self.hold(Some((TaskWait::ActorLimit, None)), None),
-                Full::Rate(until) => self.hold(Some((TaskWait::Rate, until.map(to_system_time))), until),
-            };
-        }
-        let urgency = if self.awaited.contains(&rank) { Urgency::Awaited } else { Urgency::Ordinary };
-        let Poll::Ready(permit) = self.poll_admission(cx, urgency) else {
-            let reason = if self.owner.child.may_begin_work(urgency) { TaskWait::NodeLimit } else { TaskWait::Move };
-            return self.hold(Some((reason, None)), None);
         };
-        self.awaited.remove(&rank);
-        let Some(job) = self.jobs.remove(&rank) else { return Next::Held(None) };
+        // A ticket that nothing polls would keep its permit from other actors.
+        if self.pause != Pause::NodeLimit {
+            self.ticket = None;
+        }
+    }
+
+    fn next_turn(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Arc<Job>, Turn), Pause> {
+        let (rank, urgency) = self.next_job(cx, now)?;
+        if !self.jobs[&rank].progress().is_committed {
+            self.wait.set(None);
+            return Err(Pause::Held(None));
+        }
+        self.check_limits(now)?;
+        let permit = self.poll_permit(cx)?;
+
         self.wait.set(None);
+        self.awaited.remove(&rank);
+        let job = self.jobs.remove(&rank).ok_or(Pause::Held(None))?;
         let (own, begun) = oneshot::channel();
         let order = BeginOrder { previous: self.last_begun.replace(begun), _own: Some(own) };
         let slot = self.limits.as_ref().map(ActorLimits::take);
-        Next::Begin(job, Turn { urgency, slot, _permit: permit, order })
+        Ok((job, Turn { urgency, slot, _permit: permit, order }))
     }
 
-    fn poll_admission(&mut self, cx: &mut Context<'_>, urgency: Urgency) -> Poll<Option<OwnedSemaphorePermit>> {
-        let child = &self.owner.child;
-        let may_begin = child.may_begin_work(urgency);
-        if may_begin && self.task_type.limit.is_none() {
-            self.admission = None;
-            return Poll::Ready(None);
+    /// Returns the first job if it is due, or in a grace period the first that is awaited.
+    fn next_job(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Rank, Urgency), Pause> {
+        let (&first, job) = self.jobs.first_key_value().ok_or(Pause::Idle(None))?;
+        if job.not_before() > now {
+            return Err(Pause::Idle(Some(job.not_before())));
         }
-        // A wait that has begun with another urgency keeps its place at the semaphore, unless it may be stuck before that.
-        self.admission.take_if(|admission| admission.urgency != urgency && !child.may_begin_work(admission.urgency));
-        let admission = self.admission.get_or_insert_with(|| {
-            let child = child.clone();
-            let limit = self.task_type.limit.clone();
-            let permit = Box::pin(async move {
-                child.until_work_may_begin(urgency).await;
-                limit?.acquire_owned().await.ok()
-            });
-            Admission { urgency, permit }
+        if self.owner.child.may_begin_work(Urgency::Ordinary) {
+            self.grace = None;
+            let urgency = if self.awaited.contains(&first) { Urgency::Awaited } else { Urgency::Ordinary };
+            return Ok((first, urgency));
+        }
+
+        let awaited = self.awaited.first().map(|rank| (*rank, self.jobs[rank].not_before()));
+        let (urgency, until) = match awaited {
+            Some((rank, time)) if time <= now && self.owner.child.may_begin_work(Urgency::Awaited) => {
+                return Ok((rank, Urgency::Awaited));
+            }
+            Some((_, time)) if time <= now => (Urgency::Awaited, None),
+            later => (Urgency::Ordinary, later.map(|(_, time)| time)),
+        };
+        self.await_end_of_grace(cx, urgency);
+        self.wait.set(Some((TaskWait::Move, None)));
+        Err(Pause::Held(until))
+    }
+
+    /// Has `cx` woken when work of this urgency may begin, because the move is called off.
+    fn await_end_of_grace(&mut self, cx: &mut Context<'_>, urgency: Urgency) {
+        self.grace.take_if(|(awaited, _)| *awaited != urgency);
+        let (_, end) = self.grace.get_or_insert_with(|| {
+            let child = self.owner.child.clone();
+            (urgency, Box::pin(async move { child.until_work_may_begin(urgency).await }))
         });
-        let permit = std::task::ready!(admission.permit.as_mut().poll(cx));
-        self.admission = None;
-        if !may_begin {
-            // The grace period has begun during the wait for the permit, so the next poll waits for its end.
+        if end.as_mut().poll(cx).is_ready() {
+            self.grace = None;
             cx.waker().wake_by_ref();
-            return Poll::Pending;
         }
-        Poll::Ready(permit)
+    }
+
+    fn check_limits(&self, now: u64) -> Result<(), Pause> {
+        let Some(Err(full)) = self.limits.as_ref().map(|limits| limits.room(now)) else { return Ok(()) };
+        let Full::Rate(until) = full else {
+            self.wait.set(Some((TaskWait::ActorLimit, None)));
+            return Err(Pause::Held(None));
+        };
+        self.wait.set(Some((TaskWait::Rate, until.map(to_system_time))));
+        let is_far =
+            |until: &u64| until.saturating_sub(now) / 1_000_000 * HELD_PER_SECOND_MAX >= self.jobs.len() as u64;
+        Err(until.filter(is_far).map_or(Pause::Held(until), Pause::Rate))
+    }
+
+    fn poll_permit(&mut self, cx: &mut Context<'_>) -> Result<Option<OwnedSemaphorePermit>, Pause> {
+        let Some(limit) = &self.task_type.limit else { return Ok(None) };
+        let ticket = self.ticket.get_or_insert_with(|| {
+            let limit = limit.clone();
+            // tokio's budget must not refuse a poll, because the ticket would then have no place in the queue.
+            Box::pin(tokio::task::unconstrained(async move { limit.acquire_owned().await.ok() }))
+        });
+        let Poll::Ready(permit) = ticket.as_mut().poll(cx) else {
+            self.wait.set(Some((TaskWait::NodeLimit, None)));
+            return Err(Pause::NodeLimit);
+        };
+        self.ticket = None;
+        Ok(permit)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::BoxError;
 
 /// An error that says when a [`Task`](super::Task) runs again, in place of its [backoff](super::TaskOptions::backoff).
 ///
-/// Return it from [`Task::run`](super::Task::run), also as the source of another error. A delay counts from the end of the attempt, has no
+/// Return it from [`Task::run`](super::Task::run), also inside `anyhow::Error` or as the source of another error. A delay counts from the end of the attempt, has no
 /// jitter, and is cut to a year. The task costs no memory meanwhile, because its actor may become idle.
 ///
 /// # Example
@@ -30,7 +30,11 @@ use crate::BoxError;
 /// ```
 #[derive(Debug)]
 #[doc(alias = "snooze", alias = "discard", alias = "retry_after", alias = "permanent")]
-pub struct Retry {
+pub struct Retry(Chosen);
+
+/// The source of a [`Retry`]. A transparent wrapper, such as `anyhow::Error`, hides the error that it holds, and shows only its sources.
+#[derive(Debug)]
+struct Chosen {
     choice: Choice,
     cause: BoxError,
 }
@@ -49,18 +53,18 @@ impl Retry {
     /// The attempt has failed with this error, and the next begins after `delay`. It counts towards
     /// [`attempts_max`](super::TaskOptions::attempts_max), so it may be the last.
     pub fn after(delay: Duration, error: impl Into<BoxError>) -> Self {
-        Retry { choice: Choice::After(delay.min(TIME_MAX)), cause: error.into() }
+        Retry(Chosen { choice: Choice::After(delay.min(TIME_MAX)), cause: error.into() })
     }
 
     /// The attempt has not failed, and the next begins after `delay`. Nothing limits how often a task does that, and the status does not
     /// report it. Use it to poll, or to wait for a rate limit.
     pub fn later(delay: Duration) -> Self {
-        Retry { choice: Choice::Later(delay.min(TIME_MAX)), cause: "the task has asked to run later".into() }
+        Retry(Chosen { choice: Choice::Later(delay.min(TIME_MAX)), cause: "the task has asked to run later".into() })
     }
 
     /// The attempt has failed with this error, and is the last. [`Finish`](super::Finish) gets [`TaskError::Failed`](super::TaskError::Failed).
     pub fn never(error: impl Into<BoxError>) -> Self {
-        Retry { choice: Choice::Never, cause: error.into() }
+        Retry(Chosen { choice: Choice::Never, cause: error.into() })
     }
 }
 
@@ -69,18 +73,57 @@ impl Choice {
     pub(super) fn of(error: &(dyn Error + 'static)) -> Choice {
         // A chain of sources may be a cycle.
         let mut chain = std::iter::successors(Some(error), |error| (*error).source()).take(64);
-        chain.find_map(|error| error.downcast_ref::<Retry>()).map_or(Choice::Backoff, |retry| retry.choice)
+        chain.find_map(|error| error.downcast_ref::<Chosen>()).map_or(Choice::Backoff, |chosen| chosen.choice)
     }
 }
 
 impl fmt::Display for Retry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.cause.fmt(f)
+        self.0.fmt(f)
     }
 }
 
 impl Error for Retry {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&self.0)
+    }
+}
+
+impl fmt::Display for Chosen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.cause.fmt(f)
+    }
+}
+
+impl Error for Chosen {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
         self.cause.source()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::for_actors::with_sources;
+
+    #[derive(Debug, thiserror::Error)]
+    enum Wrapper {
+        #[error(transparent)]
+        Transparent(Retry),
+        #[error("posting")]
+        WithContext(#[source] Retry),
+    }
+
+    #[test]
+    fn a_choice_is_found_through_wrappers_and_its_text_is_shown_once() {
+        let errors: [(BoxError, &str); 3] = [
+            (Retry::never("gone").into(), "gone"),
+            (Wrapper::Transparent(Retry::never("gone")).into(), "gone"),
+            (Wrapper::WithContext(Retry::never("gone")).into(), "posting: gone"),
+        ];
+        for (error, text) in errors {
+            assert!(matches!(Choice::of(&*error), Choice::Never));
+            assert_eq!(with_sources(&*error), text);
+        }
     }
 }

@@ -1,31 +1,38 @@
-//! The tasks of one run that wait for an attempt. It keeps the run awake while one is due, and has a timer for the next that is not.
+//! The tasks of one run that wait for an attempt. It has a timer for the next, and decides whether the run has to stay in memory for them.
 
 use std::sync::Arc;
 use std::task::Context;
 
 use super::job::{Job, Note, Owner, TaskType};
-use super::queue::{Next, Queue, Turn};
-use crate::for_actors::{Awake, Timer, Timetable};
+use super::queue::{Pause, Queue, Turn};
+use crate::actor::kind::KindState;
+use crate::for_actors::{Awake, Ticket, Timer};
 
 /// See the module.
 pub(super) struct Schedule {
     owner: Arc<Owner>,
-    timetable: Arc<Timetable>,
+    kind: Arc<KindState>,
     /// One for each type that has had a job in this run.
     queues: Vec<Queue>,
+    /// The tickets of the actor's last run, until the queues have taken them.
+    tickets: Vec<(&'static str, Ticket)>,
     timer: Option<Timer>,
     awake: Option<Awake>,
+    postpones_idle: bool,
 }
 
 impl Schedule {
-    pub(super) fn new(owner: Arc<Owner>, timetable: Arc<Timetable>) -> Self {
-        Schedule { owner, timetable, queues: Vec::new(), timer: None, awake: None }
+    pub(super) fn new(owner: Arc<Owner>, kind: Arc<KindState>) -> Self {
+        let tickets = kind.tickets.take(owner.child.id());
+        Schedule { owner, kind, queues: Vec::new(), tickets, timer: None, awake: None, postpones_idle: false }
     }
 
     pub(super) fn queue(&mut self, task_type: &Arc<TaskType>) -> &mut Queue {
         let known = self.queues.iter().position(|queue| Arc::ptr_eq(&queue.task_type, task_type));
         let at = known.unwrap_or(self.queues.len());
         if known.is_none() {
+            // The usual growth of a vector would reserve room for four in every actor.
+            self.queues.reserve_exact(1);
             self.queues.push(Queue::new(&self.owner, task_type));
         }
         &mut self.queues[at]
@@ -38,44 +45,63 @@ impl Schedule {
 
     /// Returns the jobs that may begin now. Call it again after every change, and when `cx` is woken.
     pub(super) fn take_turns(&mut self, cx: &mut Context<'_>) -> Vec<(Arc<Job>, Turn)> {
+        for (task_type, ticket) in self.tickets.drain(..) {
+            if let Some(queue) = self.queues.iter_mut().find(|queue| queue.task_type.name == task_type) {
+                queue.ticket = Some(ticket);
+            }
+        }
         let mut turns = Vec::new();
         if self.queues.is_empty() {
             return turns;
         }
         let now = self.owner.now();
-        let mut is_any_due = false;
-        let mut next_time = None;
         for queue in &mut self.queues {
-            let time = loop {
-                match queue.poll(cx, now) {
-                    Next::Begin(job, turn) => turns.push((job, turn)),
-                    Next::Held(time) => {
-                        is_any_due = true;
-                        break time;
-                    }
-                    Next::Idle(time) => break time,
-                }
-            };
-            next_time = next_time.into_iter().chain(time).min();
+            queue.poll(cx, now, &mut turns);
         }
-        self.set_awake(is_any_due);
-        self.set_timer(next_time);
+        self.stay_as_needed();
+        self.set_timer();
         turns
     }
 
-    fn set_awake(&mut self, is_awake: bool) {
+    fn pauses(&self) -> impl Iterator<Item = Pause> {
+        self.queues.iter().map(|queue| queue.pause)
+    }
+
+    fn stay_as_needed(&mut self) {
+        let is_awake = self.pauses().any(|pause| matches!(pause, Pause::Held(_)));
         if is_awake != self.awake.is_some() {
             self.awake = is_awake.then(|| self.owner.child.keep_awake());
         }
+        // Such an actor makes room if that is needed. Otherwise it stays, because the next scan would only start it again.
+        let postpones_idle = self.pauses().any(|pause| pause == Pause::NodeLimit);
+        if postpones_idle != self.postpones_idle {
+            self.postpones_idle = postpones_idle;
+            self.owner.child.postpone_idle_timeout(postpones_idle);
+        }
     }
 
-    fn set_timer(&mut self, time: Option<u64>) {
+    fn set_timer(&mut self) {
+        let time_of = |pause| match pause {
+            Pause::Idle(time) | Pause::Held(time) => time,
+            Pause::Rate(time) => Some(time),
+            Pause::NodeLimit => None,
+        };
+        let time = self.pauses().filter_map(time_of).min();
         if self.timer.as_ref().map(Timer::time) == time {
             return;
         }
         self.timer = time.map(|time| {
             let owner = self.owner.clone();
-            self.timetable.set_timer(time, Box::new(move || owner.send(Note::TimerFired)))
+            self.kind.timetable.set_timer(time, Box::new(move || owner.send(Note::TimerFired)))
         });
+    }
+
+    /// Leaves the tickets with the node, because the actor is stopped to make room.
+    pub(super) fn leave_tickets(&mut self) {
+        for queue in &mut self.queues {
+            if let Some(ticket) = queue.ticket.take() {
+                self.kind.tickets.keep(&self.kind.timetable, self.owner.child.id(), queue.task_type.name, ticket);
+            }
+        }
     }
 }

@@ -1,9 +1,10 @@
 //! The tasks of one run, as its handlers have left them. It turns their changes and the notes of their workers into effects to commit.
 //!
-//! `resuming` takes over the tasks in the store, and `requests` answers callers that wait for a task, and operators.
+//! `resuming` takes over the tasks in the store, and `stopping` leaves them there. `requests` answers waiting callers and operators.
 
 mod requests;
 mod resuming;
+mod stopping;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -16,13 +17,13 @@ use tokio::task::AbortHandle;
 use super::job::{Job, Note, Outcome, Owner, Progress, TaskType};
 use super::schedule::Schedule;
 use super::worker;
+use crate::ChildContext;
 use crate::actor::ActorOptions;
 use crate::actor::effects::Effects;
 use crate::actor::kind::KindState;
 use crate::actor::streams::Subscribers;
 use crate::for_actors::task_rows::{Head, INLINE_BYTES_MAX, Part, Row, Serial, Value};
-use crate::for_actors::{LOOKAHEAD, Metadata, Start, TaskMonitor, micros};
-use crate::{ChildContext, StopReason};
+use crate::for_actors::{Metadata, TaskMonitor};
 pub(in crate::actor) use requests::TaskRequest;
 use requests::Waiters;
 use resuming::Listing;
@@ -108,7 +109,7 @@ impl TaskTable {
         let (sender, notes) = mpsc::unbounded_channel();
         let owner = Arc::new(Owner { child: child.clone(), key, options, grace_period, notes: sender });
         TaskTable {
-            schedule: Schedule::new(owner.clone(), kind.timetable.clone()),
+            schedule: Schedule::new(owner.clone(), kind.clone()),
             listing: has_state.then(|| Listing::begin(&owner, &kind)),
             owner,
             kind,
@@ -305,7 +306,8 @@ impl TaskTable {
 
     /// Begins the attempts whose turn has come. New tasks wait for the listing, so that they don't overtake stored ones (K11).
     pub(in crate::actor) fn begin_attempts(&mut self, cx: &mut Context<'_>) {
-        if self.listing.is_some() {
+        // A run that stops can begin nothing, and its queues must still say what they were waiting for.
+        if self.listing.is_some() || self.owner.child.is_stopping() {
             return;
         }
         for (job, turn) in self.schedule.take_turns(cx) {
@@ -321,6 +323,9 @@ impl TaskTable {
         let entry = self.entry_of(job)?;
         let mut effects = Effects::default();
         for row in rows {
+            if row.key.part == Part::Head {
+                job.progress().stored_hold = 0;
+            }
             entry.rows[row.key.part as usize] = true;
             effects.put_task_row(row);
         }
@@ -336,52 +341,5 @@ impl TaskTable {
             }
         }
         None
-    }
-
-    /// Drops all work, because the run stops. Returns what keeps the outcomes (K3), and tells the next run that this was no crash (K4).
-    pub(in crate::actor) fn stop(mut self) -> Vec<Effects> {
-        let reason = self.owner.child.stop_reason();
-        let is_idle = reason == Some(StopReason::Idle);
-        self.leave_start(is_idle);
-        let continues = matches!(
-            reason,
-            Some(StopReason::Moved { .. } | StopReason::Leaving { .. } | StopReason::Restart | StopReason::Updated)
-        );
-        // After any other stop, the store would refuse the commit, or is about to delete the actor.
-        if !is_idle && !continues {
-            return Vec::new();
-        }
-        let mut to_commit = Vec::new();
-        for Entry { job, worker, .. } in std::mem::take(&mut self.entries).into_values() {
-            drop(worker);
-            let Some(job) = job else { continue };
-            job.monitor.stop();
-            if is_idle {
-                job.monitor.outlast_run();
-            }
-            let mut effects = Effects::default();
-            if let Some(row) = job.outcome_row() {
-                effects.put_task_row(row);
-            }
-            if job.progress().close() {
-                effects.put_task_row(job.head_row());
-            }
-            if effects.need_commit() {
-                to_commit.push(effects);
-            }
-        }
-        to_commit
-    }
-
-    /// K10: has the node start the actor for its next task, if that is so near that the nodes may have looked past its time already.
-    fn leave_start(&mut self, is_idle: bool) {
-        let now = self.owner.now();
-        let jobs = self.entries.values().filter_map(|entry| entry.job.as_ref());
-        let times = jobs.filter(|job| !job.progress().is_unreadable).map(|job| job.progress().head.not_before);
-        // A task can become due just as its actor is stopped as idle. After any other stop, the next run or a scan finds those.
-        let next = times.filter(|time| is_idle || *time > now).min();
-        if let Some(at) = next.filter(|at| *at <= now + micros(2 * LOOKAHEAD)) {
-            self.kind.timetable.add_start(self.owner.child.id().clone(), Start { at, is_for_owner: false, misses: 0 });
-        }
     }
 }

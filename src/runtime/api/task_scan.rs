@@ -192,8 +192,7 @@ impl Scanner {
         while let Some(page) = heads.next(&self.messages).await? {
             for task in page {
                 if let Some(kind) = self.kind_of(&task) {
-                    kind.timetable
-                        .add_start(task.actor, Start { at: task.head.not_before, is_for_owner: true, misses: 0 });
+                    kind.timetable.add_start(task.actor, Start { at: task.head.due(), is_for_owner: true, misses: 0 });
                 }
             }
         }

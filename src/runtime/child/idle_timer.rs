@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
@@ -22,6 +23,19 @@ pub(super) struct IdleTimer {
     sleep: Pin<Box<Sleep>>,
 }
 
+impl ChildContext {
+    /// Sets whether the run ignores its idle timeout. It may still be stopped to make room.
+    pub(crate) fn postpone_idle_timeout(&self, is_postponed: bool) {
+        if let Some(store) = self.store_use() {
+            store.postpones_idle.store(is_postponed, Ordering::Relaxed);
+        }
+    }
+
+    fn postpones_idle_timeout(&self) -> bool {
+        self.store_use().is_some_and(|store| store.postpones_idle.load(Ordering::Relaxed))
+    }
+}
+
 impl IdleTimer {
     pub(super) fn new(ctx: &ChildContext, timeout: Duration) -> Self {
         ctx.send_event(ChildEvent::MayIdle);
@@ -34,6 +48,7 @@ impl IdleTimer {
             let dispatcher = ctx.dispatcher();
             let next = match dispatcher.with(|calls, now| calls.idle_at(to, self.timeout).map(|at| at.since(now))) {
                 None => self.timeout.max(CHECK_MIN),
+                Some(Duration::ZERO) if ctx.postpones_idle_timeout() => self.timeout.max(REPORT_MAX),
                 Some(Duration::ZERO) => {
                     ctx.send_event(ChildEvent::Idle(self.timeout));
                     self.timeout.clamp(CHECK_MIN, REPORT_MAX)

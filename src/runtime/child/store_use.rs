@@ -94,6 +94,8 @@ pub(crate) struct StoreUse {
     is_revoked: AtomicBool,
     is_executing: AtomicBool,
     aborts_process: AtomicBool,
+    /// Whether the run ignores its idle timeout for now. It may still be stopped to make room.
+    pub(super) postpones_idle: AtomicBool,
     /// Has a permit while no load or save is in progress. Closed when the run has ended.
     turn: Semaphore,
     inner: Mutex<Inner>,
@@ -111,6 +113,7 @@ impl StoreUse {
             is_revoked: AtomicBool::new(false),
             is_executing: AtomicBool::new(false),
             aborts_process: AtomicBool::new(false),
+            postpones_idle: AtomicBool::new(false),
             turn: Semaphore::new(1),
             inner: Mutex::default(),
         }

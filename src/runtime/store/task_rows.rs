@@ -112,6 +112,10 @@ pub(crate) struct Head {
     /// How many of the crashes have cut off such an attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) lone_crashes: u32,
+    /// When the actor's rate has room again, if the actor has stopped while the task was waiting for that. It only says when to start the
+    /// actor, so the task keeps its place in the queue.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) held_until: u64,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -148,10 +152,17 @@ impl Head {
         )
     }
 
-    /// Returns why it waits until `not_before`, or `None` if it does not.
+    /// Returns the time from which the task needs its actor to run.
+    pub(crate) fn due(&self) -> u64 {
+        self.not_before.max(self.held_until)
+    }
+
+    /// Returns why it waits for that time, or `None` if it does not.
     pub(crate) fn wait_at(&self, now: u64) -> Option<TaskWait> {
-        if self.is_open || self.not_before <= now {
+        if self.is_open || self.due() <= now {
             None
+        } else if self.not_before <= now {
+            Some(TaskWait::Rate)
         } else if self.attempts == 0 {
             Some(TaskWait::StartTime)
         } else if self.crashes > 0 {
@@ -174,7 +185,7 @@ impl Head {
             age: Duration::from_micros(now.saturating_sub(self.created)),
             error: self.problem(),
             wait,
-            until: wait.map(|_| to_system_time(self.not_before)),
+            until: wait.map(|_| to_system_time(self.due())),
             crashes: self.crashes,
         }
     }
@@ -200,10 +211,10 @@ pub(crate) struct Row {
 impl Row {
     /// Its label is the name of the task's type. The head of a task that waits for a time is deferred, so scans pass it over (K10).
     pub(crate) fn head(name: &Arc<str>, task_type: &str, head: &Head) -> Row {
-        let waits = !head.is_open && head.not_before > 0;
+        let waits = !head.is_open && head.due() > 0;
         Row {
             key: RowKey { task: name.clone(), part: Part::Head },
-            deferred_until: waits.then_some(head.not_before),
+            deferred_until: waits.then_some(head.due()),
             label: task_type.into(),
             body: values::write_compact(head).unwrap_or_default().into(),
         }
@@ -350,6 +361,10 @@ mod tests {
         let name = Arc::from("turn");
         let waiting = Head { not_before: 9, ..Head::default() };
         assert_eq!(sent(Row::head(&name, "answer", &waiting)).deferred_until, Some(9));
+
+        let held = sent(Row::head(&name, "answer", &Head { held_until: 12, ..waiting.clone() }));
+        assert_eq!(held.deferred_until, Some(12));
+        assert!(held.content.body.ends_with(b"\xaaheld_until\x0c"));
 
         let open = Head { is_open: true, is_alone: true, lone_crashes: 2, ..waiting };
         let written = sent(Row::head(&name, "answer", &open));

@@ -2,11 +2,12 @@
 
 use haulout::actor::TaskOptions;
 use haulout::admin::TaskWait;
-use haulout::testing::{Cluster, seeds};
+use haulout::testing::{Cluster, Host, seeds};
 
 use super::foreman::Order::*;
 use super::foreman::Step::*;
 use super::foreman::{Foreman, Outside, orders, saved, start, task};
+use super::results::gauges;
 use crate::{millis, secs};
 
 fn names(outside: &Outside) -> Vec<u32> {
@@ -128,6 +129,53 @@ fn a_crash_counts_no_attempt_of_the_tasks_that_were_waiting_for_a_limit() {
         cluster.advance(secs(5)).await;
         let begins = Vec::from_iter(outside.events().into_iter().filter(|event| event.ends_with("begins")));
         assert_eq!(begins, ["a1 begins", "a2 begins", "b1 begins", "c1 begins"]);
+        Ok(())
+    });
+}
+
+/// Method: the wait is longer than the interval of the scan, which starts the actors meanwhile.
+#[test]
+fn actors_behind_the_limit_of_their_node_make_room_and_keep_their_place() {
+    seeds(1, async |cluster| {
+        let outside = Outside::default();
+        let options = outside.options(TaskOptions::default().running_max(1));
+        let service = async move |host: Host| {
+            Ok(host.scope("s").await?.on_demand_max("foreman", 4).actor_with::<Foreman>(options.clone()).join().await?)
+        };
+        cluster.start(1, service).await?;
+        let client = cluster.client("s").await?;
+        for key in 0..25 {
+            client.actor::<Foreman>(key).call(orders([task('a', [Sleep(3_000)])])).within(millis(500)).await?;
+        }
+        client.actor::<Foreman>(20).call(orders([])).within(millis(500)).await?;
+        client.delete_child("foreman/5").await?;
+        cluster.advance(secs(2)).await;
+        assert_eq!(gauges(&cluster).await.children_running, 4, "they are not idle");
+
+        cluster.advance(secs(74)).await;
+        let keys = Vec::from_iter(outside.begun().iter().map(|begun| begun.key.parse::<u32>().unwrap()));
+        assert_eq!((keys, outside.count("1 ends")), (Vec::from_iter((0..25).filter(|key| *key != 5)), 24));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_actor_is_idle_during_a_long_wait_for_its_rate_and_its_tasks_keep_their_order() {
+    seeds(1, async |cluster| {
+        let (f, outside) = start(&cluster, 1, TaskOptions::default().rate_max_per_actor(2, secs(150))).await?;
+        f.call(orders([StartEach(0..5, vec![])])).await?;
+        cluster.advance(secs(5)).await;
+        f.call(orders([StartEach(5..6, vec![])])).await?;
+        cluster.advance(secs(3)).await;
+        assert_eq!(waits(&cluster).await, (Some(TaskWait::Rate), 4));
+        for _ in 0..140 {
+            assert_eq!(gauges(&cluster).await.children_running, 0);
+            cluster.advance(secs(1)).await;
+        }
+        assert!(cluster.skip_in_steps(secs(200)).await);
+        let begun = outside.begun();
+        let periods = begun.iter().map(|later| later.at.duration_since(begun[0].at).unwrap().as_secs() / 3 * 3);
+        assert_eq!((names(&outside), Vec::from_iter(periods)), (Vec::from_iter(0..6), vec![0, 0, 150, 150, 300, 300]));
         Ok(())
     });
 }

@@ -108,7 +108,8 @@ impl TaskTable {
             (None, _) => return None,
         };
         count_crash(&mut head);
-        let mut progress = Progress { arrival, is_committed: true, ..Progress::default() };
+        let stored_hold = std::mem::take(&mut head.held_until);
+        let mut progress = Progress { arrival, stored_hold, is_committed: true, ..Progress::default() };
         match task.value(Part::Progress, &head.id) {
             Some(Value::Checkpoint(checkpoint)) => progress.checkpoint = Some(checkpoint),
             Some(Value::Output(output)) => progress.outcome = Some(Ok(output)),

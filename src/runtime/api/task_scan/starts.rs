@@ -86,6 +86,7 @@ impl Starter {
             }
         }
         let result = self.access.clone().on_demand(spec).send(StartActor {}).await;
+        self.kind.tickets.drop_unclaimed(&actor);
         // Any other failure is left to the next scan.
         if result.is_err_and(|error| error.is_temporary()) {
             let at = self.store.now().unwrap_or(0) + micros(RETRY.nth(start.misses));

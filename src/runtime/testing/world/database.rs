@@ -110,8 +110,7 @@ impl Database {
             for name in scopes.iter() {
                 for row in store.scope(ScopeId::of(name)).messages.rows().values() {
                     let task = StoredHead::of(row).map(|stored| stored.head);
-                    let until =
-                        task.as_ref().map_or(row.next_at, |head| if head.is_open { 0 } else { head.not_before });
+                    let until = task.as_ref().map_or(row.next_at, |head| if head.is_open { 0 } else { head.due() });
                     all.push(Waiting { id: row.id, is_task: task.is_some(), until });
                 }
             }

@@ -1,0 +1,79 @@
+//! Keeps the places that stopped actors have in the queues for `running_max`, and starts each actor when its turn has come (K11).
+//!
+//! So an actor whose tasks only wait for the node's limit can make room for others, and loses nothing by that.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
+
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{Start, Timetable};
+use crate::proto::base::ordered::OrdMap;
+use crate::runtime::sync::{BoxCall, lock};
+use crate::spec::ChildId;
+
+/// A place in the queue for the limit of a type of task. Once its turn has come, it holds a permit until it is polled or dropped.
+pub(crate) type Ticket = BoxCall<Option<OwnedSemaphorePermit>>;
+
+/// The tickets of one kind's stopped actors.
+#[derive(Default)]
+pub(crate) struct Tickets(Mutex<OrdMap<ChildId, Vec<Kept>>>);
+
+struct Kept {
+    task_type: &'static str,
+    ticket: Ticket,
+    call: Arc<Call>,
+}
+
+/// What a ticket wakes in place of its actor.
+struct Call {
+    actor: ChildId,
+    timetable: Arc<Timetable>,
+    has_come: AtomicBool,
+}
+
+impl Wake for Call {
+    fn wake(self: Arc<Self>) {
+        self.has_come.store(true, Ordering::SeqCst);
+        self.timetable.add_start(self.actor.clone(), Start { at: 0, is_for_owner: false, misses: 0 });
+    }
+}
+
+impl Tickets {
+    /// Keeps the ticket of an actor that stops.
+    pub(crate) fn keep(
+        &self,
+        timetable: &Arc<Timetable>,
+        actor: &ChildId,
+        task_type: &'static str,
+        mut ticket: Ticket,
+    ) {
+        let call =
+            Arc::new(Call { actor: actor.clone(), timetable: timetable.clone(), has_come: AtomicBool::new(false) });
+        let waker = Waker::from(call.clone());
+        // The lock is held during the poll, so that a start which it causes finds the ticket.
+        let mut all = lock(&self.0);
+        let polled = ticket.as_mut().poll(&mut Context::from_waker(&waker));
+        if let Poll::Ready(permit) = polled {
+            ticket = Box::pin(std::future::ready(permit));
+            waker.wake();
+        }
+        all.entry(actor.clone()).or_default().push(Kept { task_type, ticket, call });
+    }
+
+    /// Returns the tickets of an actor that starts, each with its type of task.
+    pub(crate) fn take(&self, actor: &ChildId) -> Vec<(&'static str, Ticket)> {
+        let kept = lock(&self.0).remove(actor).unwrap_or_default();
+        kept.into_iter().map(|kept| (kept.task_type, kept.ticket)).collect()
+    }
+
+    /// Frees the permits of an actor that has not taken them when it was started: it runs on another node, or has failed to start.
+    pub(crate) fn drop_unclaimed(&self, actor: &ChildId) {
+        let mut all = lock(&self.0);
+        let has_permit = |kept: &Kept| kept.call.has_come.load(Ordering::SeqCst);
+        if all.get(actor).is_some_and(|tickets| tickets.iter().any(has_permit)) {
+            all.remove(actor);
+        }
+    }
+}
