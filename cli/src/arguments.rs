@@ -366,7 +366,7 @@ pub(crate) struct Tasks {
 
 #[derive(Subcommand)]
 pub(crate) enum TaskChange {
-    /// Ends a task's wait for its retry or its start time. --all leaves start times alone
+    /// Ends a task's wait for its retry or its start time. --all and --type leave start times alone
     Retry(TaskSelection),
     /// Ends a task. Its actor gets an error as the result
     Cancel(TaskSelection),
@@ -375,13 +375,19 @@ pub(crate) enum TaskChange {
 #[derive(Args)]
 pub(crate) struct TaskSelection {
     /// The actor, such as order/42
-    pub(crate) id: String,
+    #[arg(required_unless_present = "task_type")]
+    pub(crate) id: Option<String>,
     /// The name of the task
-    #[arg(required_unless_present = "all")]
+    #[arg(required_unless_present_any = ["all", "task_type"])]
     pub(crate) name: Option<String>,
     /// All tasks of the actor
     #[arg(long, conflicts_with = "name")]
     all: bool,
+    /// The tasks of all actors whose type has this name. It reads them from the store
+    #[arg(long = "type", value_name = "NAME", conflicts_with_all = ["id", "all"])]
+    pub(crate) task_type: Option<String>,
+    #[command(flatten)]
+    pub(crate) database: Database,
 }
 
 #[derive(Args)]

@@ -5,7 +5,8 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use super::actor_type::spec;
-use super::{Actor, Lists, SendToActor, Streamed, trace};
+use super::tasks::{Caller, REPEAT_INTERVAL};
+use super::{Actor, Lists, SendToActor, Streamed};
 use crate::for_actors::Metadata;
 use crate::messages::Message;
 use crate::{
@@ -33,8 +34,8 @@ pub struct ActorRef<A> {
     child: ChildRef,
     /// What a handler or a task attaches to its calls.
     metadata: Metadata,
-    /// Whether a running attempt waits for its calls.
-    is_for_attempt: bool,
+    /// `None` unless a running attempt waits for its calls.
+    caller: Option<Caller>,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -47,19 +48,22 @@ impl<A: Actor> ActorRef<A> {
     ) -> Self {
         let id = format!("{}/{key}", A::KIND);
         let child = spec(id.as_bytes(), A::KIND, A::EXCLUSIVE).map_or_else(|_| plain(&id), on_demand);
-        ActorRef { child, metadata: Metadata::default(), is_for_attempt: false, actor: PhantomData }
+        ActorRef { child, metadata: Metadata::default(), caller: None, actor: PhantomData }
     }
 
     pub(super) fn with_metadata(self, metadata: Metadata) -> Self {
         ActorRef { metadata, ..self }
     }
 
-    pub(super) fn for_attempt(self, is_for_attempt: bool) -> Self {
-        ActorRef { is_for_attempt, ..self }
+    pub(super) fn with_caller(self, caller: Option<Caller>) -> Self {
+        ActorRef { caller, ..self }
     }
 
     fn call_metadata(&self) -> Metadata {
-        if self.is_for_attempt { trace::with_attempt_mark(&self.metadata) } else { self.metadata.clone() }
+        match &self.caller {
+            Some(caller) => caller.add_to(&self.metadata),
+            None => self.metadata.clone(),
+        }
     }
 
     /// Returns a handle whose requests are only for an actor that exists: one with a saved state. They never create one.
@@ -156,7 +160,7 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// The actor goes on answering meanwhile, and stays in memory. The wait outlasts moves and crashes. It returns at once if there is no
     /// such task, so start that with a call, and not with [`send`](Self::send). If `finish` starts another task with this name, it waits
-    /// for that too.
+    /// for that too. A waiting call counts towards the 1,024 that one node or client can have open at one actor.
     ///
     /// # Errors
     /// [`InDoubt::TimeUp`](crate::InDoubt::TimeUp) if the task has not ended `within` this time, and otherwise as for [`call`](Self::call).
@@ -176,10 +180,10 @@ impl<A: Actor> ActorRef<A> {
         name: &str,
         within: Duration,
     ) -> impl Future<Output = Result<(), CallError>> + Send + use<A> {
-        let child = self.child.clone();
-        let metadata = self.call_metadata();
+        let actor = self.clone();
         let name = name.to_owned();
-        async move { child.wait_for_task(&name, &metadata, within).await }
+        let call_max = if self.caller.is_some() { REPEAT_INTERVAL } else { within };
+        async move { actor.child.wait_for_task(&name, &|| actor.call_metadata(), within, call_max).await }
     }
 
     /// Returns the handle without its type, for example for its [id](ChildRef::id) or for a [commit](crate::messages::Commit::send).
@@ -254,7 +258,7 @@ impl<A> Clone for ActorRef<A> {
         ActorRef {
             child: self.child.clone(),
             metadata: self.metadata.clone(),
-            is_for_attempt: self.is_for_attempt,
+            caller: self.caller.clone(),
             actor: PhantomData,
         }
     }

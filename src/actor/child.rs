@@ -116,6 +116,9 @@ async fn run(
         match run.commits.next(&mut inbox).await? {
             Next::Request(None) => break,
             Next::Request(Some(mut received)) => {
+                if let Some(tasks) = &run.commits.tasks {
+                    tasks.note_request(&received);
+                }
                 if let Some(request) = TaskRequest::read(&mut received) {
                     run.handle_task_request(request);
                 } else if received.read::<StartActor>().is_none() {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
+use super::tasks::Caller;
 use super::{Actor, ActorContext, ActorRef, Lists};
 use crate::messages::Message;
 use crate::{CallError, Request, Undelivered};
@@ -63,7 +64,7 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
         self.ctx.earlier_commits().await;
         let run = &self.ctx.run;
         let to = self.to.clone().with_metadata(run.attached().clone());
-        let call = to.for_attempt(run.is_for_attempt()).call(request);
+        let call = to.with_caller(run.asker().map(Caller::Handler)).call(request);
         if let Some(time) = self.within { call.within(time).await } else { call.await }
     }
 }

@@ -8,7 +8,7 @@ use tracing::Span;
 use super::confirmation::Confirmation;
 use super::effects::Effects;
 use super::tables::Tables;
-use super::tasks::{Job, NewTask, checked_depth};
+use super::tasks::{ASKER_NAME, Asker, Job, NewTask, checked_depth};
 use super::{ActorOptions, trace};
 use crate::for_actors::{Metadata, task_rows};
 use crate::messages::{Delivery, Message, MessageError};
@@ -55,12 +55,12 @@ impl RunContext {
     pub(super) fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
         let of_task = self.finished.iter().flat_map(|job| job.metadata.iter());
         let of_request = self.received.iter().flat_map(Received::metadata);
-        of_request.filter(|(name, _)| *name != trace::ATTEMPT_MARK).chain(of_task)
+        of_request.filter(|(name, _)| *name != ASKER_NAME).chain(of_task)
     }
 
-    /// Whether a running attempt has made the call that is being handled.
-    pub(super) fn is_for_attempt(&self) -> bool {
-        self.received.as_ref().is_some_and(trace::is_from_attempt)
+    /// Returns the task whose attempt has made the call that is being handled.
+    pub(super) fn asker(&self) -> Option<Asker> {
+        self.received.as_ref().and_then(Asker::of)
     }
 
     pub(super) fn attached(&self) -> MutexGuard<'_, Metadata> {
@@ -125,7 +125,7 @@ impl RunContext {
             Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
             Ok(input) => {
                 let metadata = self.attached().clone();
-                let new = NewTask { task_type, input, metadata, not_before, is_awaited: self.is_for_attempt() };
+                let new = NewTask { task_type, input, metadata, not_before, asker: self.asker() };
                 self.effects().set_task(name, Some(new));
             }
         }

@@ -3,6 +3,7 @@
 //! `table` has the tasks of a run, and is the only place that commits their rows. Each has a `job`, which waits in a `queue` of the run's
 //! `schedule` until its time and the `limits` give it a turn. A `worker` then carries out one attempt.
 
+mod askers;
 mod context;
 mod job;
 mod limits;
@@ -12,6 +13,7 @@ mod queue;
 mod retry;
 mod schedule;
 mod table;
+mod timeout;
 mod worker;
 
 use std::time::Duration;
@@ -22,6 +24,7 @@ use thiserror::Error;
 
 use super::{Actor, ActorContext};
 use crate::BoxError;
+pub(super) use askers::{ASKER_NAME, Asker, Caller, REPEAT_INTERVAL};
 pub use context::TaskContext;
 pub(super) use job::{Begin, Job, Outcome, TaskType, begin, checked_depth};
 pub(super) use listing::Listings;

@@ -1,4 +1,4 @@
-//! The spans of handlers and tasks, and what passes from a request to what its handler sends: the trace context, and the mark of a task.
+//! The spans of handlers and tasks, and the trace context that passes from a request to what its handler sends.
 
 #![allow(
     clippy::disallowed_types,
@@ -12,14 +12,10 @@ use tracing::field::Empty;
 use tracing::{Span, info_span};
 
 use super::ActorOptions;
-use crate::Received;
 use crate::for_actors::Metadata;
 
 /// The fields of the W3C trace context. Other metadata may hold credentials.
 const INHERITED: [&str; 2] = ["traceparent", "tracestate"];
-
-/// The name of the metadata that marks a call from a running attempt. Handlers do not see it, and it is not stored.
-pub(super) const ATTEMPT_MARK: &str = "haulout-task";
 
 /// See [`ActorOptions::link_spans`].
 pub(super) type Link = Arc<dyn Fn(&Span, &mut HashMap<String, String>) + Send + Sync>;
@@ -62,16 +58,4 @@ pub(super) fn with(metadata: &Metadata, name: &str, value: &str) -> Result<Metad
 
 pub(super) fn has_only_trace(metadata: &Metadata) -> bool {
     metadata.iter().all(|(name, _)| INHERITED.contains(&name))
-}
-
-/// Returns metadata with the mark of a call from a running attempt, if there is room for that.
-pub(super) fn with_attempt_mark(metadata: &Metadata) -> Metadata {
-    let mut marked = metadata.clone();
-    _ = marked.push(ATTEMPT_MARK, "1");
-    marked
-}
-
-/// Whether a running attempt has made this call, directly or through the handlers of other actors.
-pub(super) fn is_from_attempt(received: &Received) -> bool {
-    received.metadata().any(|(name, _)| name == ATTEMPT_MARK)
 }

@@ -623,10 +623,16 @@ impl Node {
         Some(self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?.value.spec.clone())
     }
 
-    /// Whether it is up to this node to start a child that every node knows of: it has no record, and no other member would own it.
+    /// Whether it is up to this node to start a child that every node knows of: it has no record, and this is the first member in its
+    /// order whose store works.
     pub fn would_start(&self, scope: ScopeId, child: &ChildSpec) -> bool {
         let key = ChildKey::new(child.id().clone());
         self.settled_scope(scope).is_some_and(|scope| scope.would_start(&key, child.spec()))
+    }
+
+    /// Returns the members among which [`would_start`](Self::would_start) chooses.
+    pub fn able_members(&self, scope: ScopeId) -> Vec<InstanceId> {
+        self.settled_scope(scope).map(|scope| scope.able_members()).unwrap_or_default()
     }
 
     /// Returns one page of the children that a plan would move, or why the plan is invalid.

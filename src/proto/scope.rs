@@ -32,7 +32,7 @@ use super::stats::nanos;
 use super::store::StoreSetup;
 use super::wire::ScopeMessage;
 use super::{
-    ChildEvent, Dot, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
+    ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
 };
 use crate::admin::Explanation;
 use crate::logging::line;
@@ -136,12 +136,16 @@ impl Scope {
         Listing(self.placement.owners(&self.table, &self.roster))
     }
 
-    /// Whether a child has no record, and no other member would own it.
+    /// Whether a child has no record, and no other member with a working store comes before this one in its order.
     pub(crate) fn would_start(&self, key: &ChildKey, spec: &Spec) -> bool {
-        let me = self.table.me();
-        // No member has declined a version that does not exist.
-        let owner = || self.placement.owners(&self.table, &self.roster).find(key, spec, Dot { writer: me, n: 0 });
-        self.table.live(key).is_none() && owner().is_none_or(|owner| owner == me)
+        let first = || self.placement.owners(&self.table, &self.roster).first_with_store(key, spec);
+        self.table.live(key).is_none() && first().is_none_or(|first| first == self.table.me())
+    }
+
+    /// Returns the members that may own children and whose store works, as far as they have said.
+    pub(crate) fn able_members(&self) -> Vec<InstanceId> {
+        let able = self.roster.iter().filter(|(_, member)| member.is_candidate() && member.is_store_working());
+        able.map(|(instance, _)| instance).collect()
     }
 
     pub(crate) fn syncer(&mut self) -> Syncer<'_> {

@@ -52,6 +52,10 @@ impl ActorTasks {
         self.registered().into_iter().filter(|(own, _)| *own == scope).map(|(_, kind)| kind).collect()
     }
 
+    pub(crate) fn kind_of(&self, scope: ScopeId, actor: &ChildId) -> Option<Arc<TaskKind>> {
+        self.kinds(scope).into_iter().find(|own| is_actor_of(&own.kind, actor))
+    }
+
     /// Returns the kind and the name of each type of task in a scope.
     pub(crate) fn types(&self, scope: ScopeId) -> Vec<(Kind, Arc<str>)> {
         let mut types = Vec::new();

@@ -240,8 +240,8 @@ macro_rules! admin_methods {
             /// cancelled, when that is committed.
             ///
             /// A running attempt is dropped, and `finish` gets an error that [says so](crate::actor::TaskError::is_cancelled). A task
-            /// whose type the node does not know, or whose `finish` has failed, is removed without a handler. Any other task that has its
-            /// result is left to finish.
+            /// whose type the node does not know, or whose `finish` has failed or keeps crashing, is removed without a handler. Any other
+            /// task that has its result is left to finish.
             ///
             /// # Errors
             /// As for [`retry_tasks`](Self::retry_tasks).

@@ -17,6 +17,9 @@ use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{Output, age, children, clock, moment, row, span};
 
+/// The most tasks in a description.
+const DESCRIBED_TASKS_MAX: usize = 100;
+
 pub(super) async fn list(
     context: &Context,
     Children { text, ignore_case, kind, node, condition, sort, reverse, limit, quiet }: Children,
@@ -201,5 +204,8 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     let details = details.into_iter().filter_map(|(name, value)| Some(row![name, value?]));
     let handlers = description.handlers.iter().map(|it| row![if it.is_hung() { "hangs in" } else { "handling" }, it]);
     let tasks = description.tasks.iter().map(|task| row!["task", format!("{}: {task}", task.id)]);
-    failure_times(failures).into_iter().chain(handlers).chain(tasks).chain(details).collect()
+    let is_cut = description.tasks.len() >= DESCRIBED_TASKS_MAX;
+    let more =
+        is_cut.then(|| row!["tasks", "these are the failing and the oldest ones; haulout tasks --child counts all"]);
+    failure_times(failures).into_iter().chain(handlers).chain(details).chain(tasks).chain(more).collect()
 }

@@ -152,6 +152,11 @@ async fn an_operator_sees_what_a_task_waits_for_and_retries_or_cancels_it() {
     cluster.run("haulout tasks cancel nothing/b pay").await.expect(5, &["KIND/KEY"]);
     let state = async || cluster.run("haulout state get report/b").await.text;
     until("the actor has the error", async || has(&state().await, "an operator has cancelled the task")).await;
+
+    cluster.client("printing").await.actor::<Report>("c").call(OrderTomorrow {}).within(DEADLINE).await.unwrap();
+    cluster.run("haulout tasks retry --type other").await.expect(3, &["no such task waits"]);
+    cluster.run("haulout tasks cancel --type render").await.expect(0, &["Cancelled"]);
+    until("none is left", async || has(&cluster.run("haulout tasks").await.text, "No task is open")).await;
 }
 
 #[tokio::test]

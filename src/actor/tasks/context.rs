@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::checked_depth;
 use super::job::{Job, Note, UNREADABLE_CHECKPOINT};
+use super::{Caller, checked_depth};
 use crate::actor::{Actor, ActorRef, HandleStream};
 use crate::for_actors::Metadata;
 use crate::for_actors::task_rows;
@@ -74,9 +74,10 @@ impl<A: Actor> TaskContext<A> {
 
     /// Returns a handle to an actor of this scope, whose calls carry the task's trace context. A task may call its own actor too.
     ///
-    /// A task that such a call starts may begin during a deploy, because this attempt may be waiting for it.
+    /// While a deploy waits for this attempt, a task that such a call has started may begin too, for as long as the attempt keeps calling.
     pub fn actor<B: Actor>(&self, key: impl Display) -> ActorRef<B> {
-        self.job.owner.child.actor(key).with_metadata(self.attached.clone()).for_attempt(true)
+        let actor = self.job.owner.child.actor(key).with_metadata(self.attached.clone());
+        actor.with_caller(Some(Caller::Attempt(Arc::downgrade(&self.job))))
     }
 
     /// Sends an item to the actor's streams of the request `R` that are [kept open](crate::actor::Subscriber::keep_open), at once and also
@@ -92,7 +93,8 @@ impl<A: Actor> TaskContext<A> {
     /// the actor, does not wait for a handler, and does not write the state. With
     /// [`reset_on_checkpoint`](super::TaskOptions::reset_on_checkpoint), a new value restarts the timeout.
     ///
-    /// If the task is cancelled or the commit fails, the attempt is dropped here. If this future is dropped, the value may still be stored.
+    /// If the store is slow or away, the wait beyond a second does not count towards the timeout. If the task is cancelled or the commit
+    /// is refused, the attempt is dropped here. If this future is dropped, the value may still be stored.
     ///
     /// # Errors
     /// If the value is too large, has more than 127 levels or can't be serialized. The last checkpoint stays.

@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use super::askers::PressedAskers;
 use super::limits::PastStarts;
+use super::timeout::Checkpoints;
 use super::{Task, TaskContext, TaskError, TaskOptions};
 use crate::actor::streams::Subscribers;
 use crate::actor::{Actor, ActorOptions};
@@ -64,6 +66,7 @@ pub(super) struct Owner {
     pub(super) options: Arc<ActorOptions>,
     /// The longest of all types of task.
     pub(super) grace_period: Duration,
+    pub(super) pressed: PressedAskers,
     pub(super) notes: mpsc::UnboundedSender<Box<Note>>,
 }
 
@@ -119,10 +122,9 @@ pub(super) struct Progress {
     pub(super) stored_hold: u64,
     /// K1: whether the commit that creates it is done.
     pub(super) is_committed: bool,
-    /// Whether a running attempt has asked for it, so that it may begin in a grace period.
-    pub(super) is_awaited: bool,
-    /// Whether the attempt has saved a checkpoint that restarts its timeout.
-    pub(super) has_advanced: bool,
+    /// The id of the task whose attempt has last asked for it.
+    pub(super) asker: Option<Arc<str>>,
+    pub(super) checkpoints: Checkpoints,
     /// K8: whether it waits for a version that can read it.
     pub(super) is_unreadable: bool,
     /// Whether `finish` has failed in this run.

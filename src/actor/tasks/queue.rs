@@ -15,7 +15,7 @@ use crate::for_actors::{BoxCall, QueueWait, TaskWait, Ticket, Urgency, to_system
 const HELD_PER_SECOND_MAX: u64 = 100;
 
 /// The place of a job in its queue: when it has become due or will, and then the order in which handlers have started the tasks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     due: u64,
     serial: Serial,
@@ -62,8 +62,8 @@ pub(super) struct Queue {
     owner: Arc<Owner>,
     pub(super) task_type: Arc<TaskType>,
     jobs: BTreeMap<Rank, Arc<Job>>,
-    /// Those of them that a running attempt has asked for. Only they begin in a grace period.
-    awaited: BTreeSet<Rank>,
+    /// Those of them that an attempt has asked for, by the id of its task.
+    asked: BTreeSet<(Arc<str>, Rank)>,
     limits: Option<Arc<ActorLimits>>,
     /// Waits for the end of a grace period.
     grace: Option<(Urgency, BoxCall<()>)>,
@@ -93,7 +93,7 @@ impl Queue {
             owner: owner.clone(),
             task_type: task_type.clone(),
             jobs: BTreeMap::new(),
-            awaited: BTreeSet::new(),
+            asked: BTreeSet::new(),
             limits: ActorLimits::new(owner, task_type),
             grace: None,
             ticket: None,
@@ -103,11 +103,11 @@ impl Queue {
         }
     }
 
-    /// Adds a job, whose time must not change until it is removed.
+    /// Adds a job, whose time and asker must not change until it is removed.
     pub(super) fn push(&mut self, job: Arc<Job>) {
         let rank = job.rank();
-        if job.progress().is_awaited {
-            self.awaited.insert(rank);
+        if let Some(asker) = job.progress().asker.clone() {
+            self.asked.insert((asker, rank));
         }
         self.jobs.insert(rank, job);
     }
@@ -115,7 +115,9 @@ impl Queue {
     /// Returns whether it had the job.
     pub(super) fn remove(&mut self, job: &Job) -> bool {
         let rank = job.rank();
-        self.awaited.remove(&rank);
+        if let Some(asker) = job.progress().asker.clone() {
+            self.asked.remove(&(asker, rank));
+        }
         self.jobs.remove(&rank).is_some()
     }
 
@@ -155,8 +157,8 @@ impl Queue {
         let permit = self.poll_permit(cx)?;
 
         self.wait.set(None);
-        self.awaited.remove(&rank);
-        let job = self.jobs.remove(&rank).ok_or(Pause::Held(None))?;
+        let job = self.jobs[&rank].clone();
+        self.remove(&job);
         let (own, begun) = oneshot::channel();
         let order = BeginOrder { previous: self.last_begun.replace(begun), _own: Some(own) };
         let slot = self.limits.as_ref().map(ActorLimits::take);
@@ -171,11 +173,11 @@ impl Queue {
         }
         if self.owner.child.may_begin_work(Urgency::Ordinary) {
             self.grace = None;
-            let urgency = if self.awaited.contains(&first) { Urgency::Awaited } else { Urgency::Ordinary };
+            let urgency = if job.is_awaited() { Urgency::Awaited } else { Urgency::Ordinary };
             return Ok((first, urgency));
         }
 
-        let awaited = self.awaited.first().map(|rank| (*rank, self.jobs[rank].not_before()));
+        let awaited = self.first_awaited(now).map(|rank| (rank, self.jobs[&rank].not_before()));
         let (urgency, until) = match awaited {
             Some((rank, time)) if time <= now && self.owner.child.may_begin_work(Urgency::Awaited) => {
                 return Ok((rank, Urgency::Awaited));
@@ -186,6 +188,15 @@ impl Queue {
         self.await_end_of_grace(cx, urgency);
         self.wait.set(Some((TaskWait::Move, None)));
         Err(Pause::Held(until))
+    }
+
+    /// Returns the first job that a pressed attempt has asked for.
+    fn first_awaited(&self, now: u64) -> Option<Rank> {
+        let first_of = |asker: Arc<str>| {
+            let (first_asker, rank) = self.asked.range((asker.clone(), Rank::default())..).next()?;
+            (*first_asker == asker).then_some(*rank)
+        };
+        self.owner.pressed.current(now).into_iter().filter_map(first_of).min()
     }
 
     /// Has `cx` woken when work of this urgency may begin, because the move is called off.

@@ -21,7 +21,7 @@ use crate::BoxError;
 /// fn check(status: u16, retry_after: Duration) -> Result<(), BoxError> {
 ///     match status {
 ///         200 => Ok(()),
-///         202 => Err(Retry::later(Duration::from_secs(30)).into()),
+///         202 => Err(Retry::postpone(Duration::from_secs(30)).into()),
 ///         410 => Err(Retry::never("the endpoint is gone").into()),
 ///         429 => Err(Retry::after(retry_after, "too many requests").into()),
 ///         _ => Err(format!("status {status}").into()), // with the usual backoff
@@ -45,7 +45,7 @@ pub(super) enum Choice {
     /// It has failed, and the type's backoff applies.
     Backoff,
     After(Duration),
-    Later(Duration),
+    Postpone(Duration),
     Never,
 }
 
@@ -58,8 +58,8 @@ impl Retry {
 
     /// The attempt has not failed, and the next begins after `delay`. Nothing limits how often a task does that, and the status does not
     /// report it. Use it to poll, or to wait for a rate limit.
-    pub fn later(delay: Duration) -> Self {
-        Retry(Chosen { choice: Choice::Later(delay.min(TIME_MAX)), cause: "the task has asked to run later".into() })
+    pub fn postpone(delay: Duration) -> Self {
+        Retry(Chosen { choice: Choice::Postpone(delay.min(TIME_MAX)), cause: "the task has postponed itself".into() })
     }
 
     /// The attempt has failed with this error, and is the last. [`Finish`](super::Finish) gets [`TaskError::Failed`](super::TaskError::Failed).

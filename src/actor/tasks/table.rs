@@ -14,16 +14,17 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
+use super::askers::{Asker, PressedAskers};
 use super::job::{Job, Note, Outcome, Owner, Progress, TaskType};
 use super::schedule::Schedule;
 use super::worker;
-use crate::ChildContext;
 use crate::actor::ActorOptions;
 use crate::actor::effects::Effects;
 use crate::actor::kind::KindState;
 use crate::actor::streams::Subscribers;
 use crate::for_actors::task_rows::{Head, INLINE_BYTES_MAX, Part, Row, Serial, Value};
 use crate::for_actors::{Metadata, TaskMonitor};
+use crate::{ChildContext, Received};
 pub(in crate::actor) use requests::TaskRequest;
 use requests::Waiters;
 use resuming::Listing;
@@ -35,8 +36,8 @@ pub(in crate::actor) struct NewTask {
     pub(in crate::actor) metadata: Metadata,
     /// Its start time by the store's clock, or 0.
     pub(in crate::actor) not_before: u64,
-    /// Whether a running attempt has made the request that the handler serves.
-    pub(in crate::actor) is_awaited: bool,
+    /// The task whose attempt has made the call that the handler serves.
+    pub(in crate::actor) asker: Option<Asker>,
 }
 
 /// A task whose outcome waits for its handler.
@@ -107,7 +108,8 @@ impl TaskTable {
     ) -> Self {
         let grace_period = kind.grace_period().unwrap_or_default();
         let (sender, notes) = mpsc::unbounded_channel();
-        let owner = Arc::new(Owner { child: child.clone(), key, options, grace_period, notes: sender });
+        let pressed = PressedAskers::default();
+        let owner = Arc::new(Owner { child: child.clone(), key, options, grace_period, pressed, notes: sender });
         TaskTable {
             schedule: Schedule::new(owner.clone(), kind.clone()),
             listing: has_state.then(|| Listing::begin(&owner, &kind)),
@@ -119,6 +121,13 @@ impl TaskTable {
             waiters: Waiters::default(),
             started: 0,
             last_arrival: 0,
+        }
+    }
+
+    /// Notes a request that the actor has taken, which may show that an attempt is waiting for its tasks.
+    pub(in crate::actor) fn note_request(&self, received: &Received) {
+        if let Some(asker) = Asker::of(received) {
+            self.owner.pressed.note_call(&asker, self.owner.now());
         }
     }
 
@@ -212,7 +221,7 @@ impl TaskTable {
         self.last_arrival = self.last_arrival.max(head.created);
         let progress = Progress {
             is_first_pending: head.is_open,
-            is_awaited: new.is_awaited,
+            asker: new.asker.map(|asker| asker.id),
             arrival: self.last_arrival,
             head,
             ..Progress::default()

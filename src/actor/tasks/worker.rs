@@ -4,7 +4,7 @@
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -17,6 +17,7 @@ use twox_hash::XxHash3_64;
 use super::job::{Attempt, Job, Note, Outcome, UNREADABLE_CHECKPOINT};
 use super::queue::{BeginOrder, Turn};
 use super::retry::Choice;
+use super::timeout::{Checkpoints, Saving, poll_timeout};
 use super::{TaskError, TaskOptions};
 use crate::actor::panics::{catch, guarded};
 use crate::actor::trace;
@@ -198,12 +199,12 @@ impl Job {
         delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
     }
 
-    /// Counts a failure, unless the attempt has only asked to run later. Returns the wait until the next, or `None` if it was the last.
+    /// Counts a failure, unless the attempt has only postponed the job. Returns the wait until the next, or `None` if it was the last.
     fn note_failure(&self, error: &TaskError, choice: Choice) -> Option<Duration> {
         let earlier = self.progress().head.failures;
         let has_more = earlier.saturating_add(1) < self.task_type.options.attempts_max;
         let wait = match choice {
-            Choice::Later(wait) => return Some(wait),
+            Choice::Postpone(wait) => return Some(wait),
             Choice::After(wait) if has_more => Some(wait),
             Choice::Backoff if has_more => Some(self.backoff(earlier)),
             Choice::After(_) | Choice::Backoff | Choice::Never => None,
@@ -225,10 +226,8 @@ impl Job {
             self.monitor.recover();
             rows.push(self.head_row());
         }
-        // The timeout restarts twice, so that a slow commit neither ends the attempt nor uses up the time for its next step.
-        self.progress().has_advanced |= resets;
+        let _saving = Saving::begin(self, resets);
         self.commit(rows).await;
-        self.progress().has_advanced |= resets;
     }
 
     /// Forgets the job's failures and crashes. Returns whether it had any.
@@ -251,6 +250,7 @@ impl Job {
         suspect_turn: Option<SuspectTurn>,
     ) -> Result<Outcome, Failure> {
         let TaskOptions { timeout, grace_period, .. } = self.task_type.options;
+        self.progress().checkpoints = Checkpoints::default();
         let mut timer = pin!(self.owner.child.sleep(timeout));
         let mut grace = (grace_period < self.owner.grace_period).then(|| Box::pin(working.limit_to(grace_period)));
         let mut suspect_turn = suspect_turn.map(|turn| Box::pin(self.clone().end_suspect_turn(turn)) as BoxCall<_>);
@@ -264,10 +264,7 @@ impl Job {
             if let Poll::Ready(result) = self.poll_attempt(&mut attempt, &span, cx) {
                 return Poll::Ready(result);
             }
-            if std::mem::take(&mut self.progress().has_advanced) {
-                timer.set(self.owner.child.sleep(timeout));
-            }
-            poll_timer(timer.as_mut(), cx).map(|()| Err(TaskError::TimedOut(timeout).into()))
+            poll_timeout(self, timer.as_mut(), cx).map(|()| Err(TaskError::TimedOut(timeout).into()))
         })
         .await;
         _ = guarded(|| span.in_scope(|| drop(attempt)));
@@ -322,9 +319,4 @@ impl Job {
         }
         pending().await
     }
-}
-
-/// Polls a timer even if the attempt has used up the budget of the tokio task, as one that is always ready does.
-fn poll_timer(timer: Pin<&mut impl Future<Output = ()>>, cx: &mut Context<'_>) -> Poll<()> {
-    pin!(tokio::task::unconstrained(timer)).poll(cx)
 }

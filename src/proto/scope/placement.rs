@@ -82,6 +82,12 @@ impl Owners<'_> {
         rendezvous::owner_among(key.hash(), working.map(|(id, it)| (&it.candidate, id)), |id| !decliners.contains(id))
     }
 
+    /// Returns the first member in placement order that may own a new child, and whose loads and saves work.
+    pub(super) fn first_with_store(self, key: &ChildKey, spec: &Spec) -> Option<InstanceId> {
+        let working = self.roster.iter().filter(|(_, member)| member.is_store_working() && member.is_eligible(spec));
+        rendezvous::owner_among(key.hash(), working.map(|(instance, member)| (&member.candidate, instance)), |_| true)
+    }
+
     /// Returns the other members that are most likely to own an id, whatever its kind.
     pub(super) fn likely(self, key: &ChildKey, count: usize) -> Vec<InstanceId> {
         let mut order = rendezvous::order(key.hash(), self.roster.others().map(|(id, it)| (&it.candidate, id)));

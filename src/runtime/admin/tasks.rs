@@ -15,6 +15,7 @@ use crate::proto::InstanceId;
 use crate::proto::base::sort::sort_by;
 use crate::runtime::rpc::Access;
 use crate::runtime::rpc::actor_requests::{ChangeTasks, TaskChange};
+use crate::runtime::store::task_rows::Serial;
 use crate::spec::{ChildId, is_actor_of};
 
 /// How many tasks a description has.
@@ -27,7 +28,8 @@ fn keep_telling(tasks: &mut Vec<TaskInfo>) {
     let is_stored = |task: &TaskInfo| task.state == TaskState::Stored;
     sort_by(tasks, |a, b| a.name.cmp(&b.name).then(is_stored(a).cmp(&is_stored(b))).then(a.age.cmp(&b.age)));
     tasks.dedup_by(|next, first| next.name == first.name);
-    sort_by(tasks, |a, b| (a.error.is_none(), is_stored(a), b.age).cmp(&(b.error.is_none(), is_stored(b), a.age)));
+    let rank = |task: &TaskInfo| (task.error.is_none(), is_stored(task), Serial::of_id(&task.id));
+    sort_by(tasks, |a, b| rank(a).cmp(&rank(b)));
     tasks.truncate(TASKS_MAX);
 }
 
@@ -36,7 +38,7 @@ impl Answers<'_> {
         let (now, messages) = self.in_loop(move |access| (access.clocks(scope), access.messages(scope))).await?;
         let mut tasks = self.0.tasks.of_child(now, scope, &id);
         if reads_store && let Some(messages) = messages {
-            let kind = self.0.actor_tasks.kinds(scope).into_iter().find(|own| is_actor_of(&own.kind, &id));
+            let kind = self.0.actor_tasks.kind_of(scope, &id);
             for mut task in messages.tasks(Some(&id)).await.unwrap_or_default() {
                 if kind.as_ref().is_some_and(|kind| !kind.runs(&id, &task.task_type)) {
                     task.wait = Some(TaskWait::UnknownType);
@@ -51,7 +53,7 @@ impl Answers<'_> {
 
     pub(super) async fn change_tasks(&self, request: ChangeActorTasks) -> Answer<usize> {
         let ChangeActorTasks { scope, id, changes, by } = request;
-        let kind = self.0.actor_tasks.kinds(scope).into_iter().find(|own| is_actor_of(&own.kind, &id));
+        let kind = self.0.actor_tasks.kind_of(scope, &id);
         let kind = kind.ok_or("its kind is not an actor on this node")?;
         let spec = (kind.spec)(id.as_bytes()).map_err(|error| error.to_string())?;
         let actor = Access::of_node(self.0, scope).on_demand(spec);

@@ -31,7 +31,7 @@ use starts::Starter;
 /// The interval at which the members and the store's clock are checked, and the wait after a read that has failed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// The mean time between two scans of a whole cluster in which nothing happens.
+/// The time between two scans of a whole cluster in which nothing happens.
 const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval at which a node looks ahead. It is far shorter than the distance, so that a slow read delays no task.
 const LOOKAHEAD_INTERVAL: Duration = Duration::from_secs(30);
@@ -89,55 +89,73 @@ async fn run(access: Access, me: InstanceId, members: watch::Receiver<Vec<Member
     }
 
     let mut is_ready = false;
-    let mut scanner = Scanner { access: access.clone(), messages, shared, kinds, plan: Plan::default() };
+    let mut scanner = Scanner { access: access.clone(), messages, shared, kinds, plan: Plan::new(me) };
     while members.has_changed().is_ok() {
         if !is_ready {
             is_ready = matches!(dispatcher.command(Command::AwaitReady { scope }, None).await, Ok(Reply::Ready));
         }
-        let current = Vec::from_iter(members.borrow().iter().filter_map(|member| scanner.role_of(member)));
-        scanner.plan.note_members(me, current);
+        let Ok(able) = dispatcher.read(move |node| node.able_members(scope)).await else { return };
+        let with_kinds = scanner.with_own_kinds(&members.borrow());
+        scanner.plan.note_members(with_kinds, able);
         let has_failed = is_ready && scanner.read_what_is_due().await.is_err();
         let pause = if has_failed { RETRY_PAUSE } else { CHECK_INTERVAL };
         dispatcher.timers.sleep(pause).await;
-        scanner.plan.note_pause(pause);
+        scanner.plan.since_reported += pause;
     }
 }
 
-/// A member with one of the kinds, and whether it may own actors.
-type Role = (InstanceId, bool);
-
 /// When the next reads are due.
-#[derive(Default)]
 struct Plan {
-    members: Vec<Role>,
-    /// The time since the last scan, or `None` if one is due now.
-    since_scan: Option<Duration>,
+    me: InstanceId,
+    /// The members that have one of the kinds, and those that can start actors.
+    members: Vec<InstanceId>,
+    able: Vec<InstanceId>,
+    /// The number of the last interval in which the node has scanned, or `None` if a scan is due now.
+    scanned: Option<u64>,
     since_reported: Duration,
     /// The last second that the node has looked ahead to, or `None` if it has to begin anew.
     looked_until: Option<u64>,
 }
 
+/// Returns the number of the interval of scans in which a time of the store's clock lies.
+fn interval_of(time: u64) -> u64 {
+    time / micros(SCAN_INTERVAL)
+}
+
 impl Plan {
-    fn note_members(&mut self, me: InstanceId, current: Vec<Role>) {
-        let has_gone = |(known, _): &Role| current.iter().all(|(member, _)| member != known);
-        let is_scanner = current.iter().filter(|(other, _)| *other < me).count() < SCANNERS_MAX;
-        if is_scanner && self.members.iter().any(has_gone) {
-            self.since_scan = None;
+    fn new(me: InstanceId) -> Self {
+        Plan {
+            me,
+            members: Vec::new(),
+            able: Vec::new(),
+            scanned: None,
+            since_reported: Duration::ZERO,
+            looked_until: None,
         }
-        // Starts that only a former owner knew of are read again.
-        if current != self.members {
+    }
+
+    fn note_members(&mut self, members: Vec<InstanceId>, able: Vec<InstanceId>) {
+        let has_any_gone = self.members.iter().any(|known| !members.contains(known));
+        // Starts that were left to another member, or that only it knew of, are read again.
+        if members != self.members || able != self.able {
             self.looked_until = None;
         }
-        self.members = current;
+        self.members = members;
+        self.able = able;
+        if has_any_gone && self.rank() < SCANNERS_MAX {
+            self.scanned = None;
+        }
     }
 
-    fn note_pause(&mut self, pause: Duration) {
-        self.since_scan = self.since_scan.map(|since| since + pause);
-        self.since_reported += pause;
+    fn rank(&self) -> usize {
+        self.members.iter().filter(|other| **other < self.me).count()
     }
 
-    fn is_scan_due(&self) -> bool {
-        self.since_scan.is_none_or(|since| since >= SCAN_INTERVAL * self.members.len().max(1) as u32)
+    /// The members take turns by the store's clock, so the scans are evenly spread however they have started.
+    fn is_scan_due(&self, now: u64) -> bool {
+        let interval = interval_of(now);
+        let is_own = interval % self.members.len().max(1) as u64 == self.rank() as u64;
+        self.scanned.is_none_or(|last| is_own && last != interval)
     }
 
     /// Returns the first and the last second to look at, if that is due.
@@ -160,10 +178,9 @@ struct Scanner {
 }
 
 impl Scanner {
-    fn role_of(&self, member: &MemberInfo) -> Option<Role> {
-        let has_kind = self.kinds.iter().any(|own| member.kinds.contains(&own.kind));
-        let may_own = member.settled && !member.draining && !member.waits_for_place;
-        has_kind.then_some((member.instance, may_own))
+    fn with_own_kinds(&self, members: &[MemberInfo]) -> Vec<InstanceId> {
+        let has_kind = |member: &&MemberInfo| self.kinds.iter().any(|own| member.kinds.contains(&own.kind));
+        members.iter().filter(has_kind).map(|member| member.instance).collect()
     }
 
     async fn read_what_is_due(&mut self) -> Result<(), BoxError> {
@@ -173,9 +190,9 @@ impl Scanner {
             self.look_ahead(HeadScan::deferred(first, last)).await?;
             self.plan.looked_until = Some(last);
         }
-        if self.plan.is_scan_due() {
+        if self.plan.is_scan_due(now) {
             self.scan(now).await?;
-            self.plan.since_scan = Some(Duration::ZERO);
+            self.plan.scanned = Some(interval_of(now));
         }
         if self.plan.since_reported >= REPORTED_INTERVAL {
             self.plan.since_reported = Duration::ZERO;

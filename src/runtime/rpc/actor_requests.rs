@@ -52,12 +52,14 @@ impl Request for ChangeTasks {
 }
 
 impl ChildRef {
-    /// Makes the call of [`WaitForTask`] again for as long as it ends without an answer, until the time is up.
+    /// Makes the call of [`WaitForTask`] again for as long as it ends without an answer, until the time is up. One call takes
+    /// up to `call_max`, and has the metadata of that moment.
     pub(crate) async fn wait_for_task(
         &self,
         name: &str,
-        metadata: &Metadata,
+        metadata: &(dyn Fn() -> Metadata + Sync),
         within: Duration,
+        call_max: Duration,
     ) -> Result<(), CallError> {
         let handle = self.handle.as_ref().map_err(|error| Undelivered::from(error.clone()))?;
         let dispatcher = &handle.access.dispatcher;
@@ -67,7 +69,7 @@ impl ChildRef {
         let actor = self.with_if_exists(false);
         loop {
             let call = actor.call(WaitForTask { name: name.into() });
-            match call.with_all_metadata(metadata).within(time_left()).await {
+            match call.with_all_metadata(&metadata()).within(time_left().min(call_max)).await {
                 Err(error) if error.is_temporary() && time_left() > 2 * WAIT_PAUSE => {}
                 result => return result,
             }

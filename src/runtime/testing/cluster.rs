@@ -20,6 +20,7 @@ use crate::proto::ScopeId;
 use crate::proto::store::messages::to_system_time;
 use crate::runtime::api::supervisor::Supervisor;
 use crate::runtime::client::Client;
+use crate::spec::ChildId;
 
 /// The nodes, the network, the store and the clock of one run of a test. Cheap to clone.
 ///
@@ -108,7 +109,7 @@ impl Cluster {
     }
 
     /// Returns the node on which a child is starting or running. If there are several, as in a partition, it is the one with the latest
-    /// run.
+    /// run. For an idle actor with a task that waits, it is the node that will start the actor.
     ///
     /// # Panics
     /// If there is none. Call the child or wait for it first.
@@ -120,10 +121,27 @@ impl Cluster {
                 node.try_supervisor()?.node().dispatcher().view.peek(|it| it.own_run(ScopeId::of(scope), &id))??;
             Some((run.epoch, node))
         });
-        let Some((_, node)) = runs.max_by_key(|(epoch, _)| *epoch) else {
+        let running = runs.max_by_key(|(epoch, _)| *epoch).map(|(_, node)| node);
+        let Some(node) = running.or_else(|| self.node_for_tasks(ScopeId::of(scope), &id)) else {
             panic!("no node runs {id} in the scope {scope}: call the child or wait for it first")
         };
         node
+    }
+
+    /// Returns the node that would start an idle actor, if that has a task.
+    fn node_for_tasks(&self, scope: ScopeId, id: &ChildId) -> Option<TestNode> {
+        let waiting = self.store().database.waiting();
+        if !waiting.iter().any(|row| row.is_task && row.scope == scope && row.to == *id) {
+            return None;
+        }
+        let would_start = |node: &TestNode| {
+            let supervisor = node.try_supervisor()?;
+            let dispatcher = supervisor.node().dispatcher();
+            let kind = dispatcher.actor_tasks.kind_of(scope, id)?;
+            let spec = (kind.spec)(id.as_bytes()).ok()?;
+            dispatcher.view.peek(|node| node.would_start(scope, &spec))
+        };
+        self.nodes().into_iter().find(|node| node.is_running() && would_start(node) == Some(true))
     }
 
     /// Cuts these nodes off from all other nodes, until [`heal`](Self::heal). Packets between the sides are dropped silently. Both sides

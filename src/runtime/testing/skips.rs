@@ -57,8 +57,9 @@ impl Cluster {
     /// Moves the store's clock forward by `duration` like [`skip`](Self::skip), but stops at each time that an alarm, a message or a task
     /// waits for, until that work is done. So a week of chained alarms and retries all happen, in order and each within 2 s of its time.
     ///
-    /// Each stop costs about a second of virtual time, plus what its attempts take, and counts towards `duration`. Work that is not done
-    /// after a minute goes on, but is not waited for again. Returns whether nothing is due or running at the end.
+    /// Each stop costs up to 2 s of virtual time, plus what its attempts take. That counts towards `duration`, and towards the test's
+    /// [`time_limit`](super::Test::time_limit), so raise that for more than about 400 stops. Work that is not done after a minute goes on, but
+    /// is not waited for again. Returns whether nothing is due or running at the end.
     ///
     /// # Panics
     /// As for `skip`.

@@ -1,14 +1,15 @@
 //! Tasks that crashes cut off, and those that cause them.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use haulout::BoxError;
 use haulout::actor::TaskOptions;
-use haulout::testing::{Cluster, seeds};
+use haulout::testing::{Cluster, Host, seeds};
 
 use super::foreman::Order::*;
 use super::foreman::Step::*;
-use super::foreman::{Foreman, Outside, orders, saved, start, task};
+use super::foreman::{Foreman, Outside, orders, rows, saved, start, task};
 use super::results::problems;
 use crate::actors::monitoring::warnings;
 use crate::{millis, secs};
@@ -66,11 +67,27 @@ fn healthy_tasks_end_beside_one_that_ends_its_process_and_that_one_is_named() {
 #[test]
 fn crashes_max_ends_the_task_that_crashes_alone_and_not_those_beside_it() {
     seeds(2, async |cluster| {
+        warnings("");
         let (f, outside) = start(&cluster, 1, TaskOptions::default().crashes_max(2)).await?;
         f.call(orders([StartEach(0..5, vec![Sleep(25_000)]), task('p', [Sleep(1_000), Crash])])).await?;
         crash_on_request(&cluster, &outside, secs(400), || saved(&cluster, 'f').len() == 6).await?;
         let failed = Vec::from_iter(saved(&cluster, 'f').into_iter().filter(|note| !note.ends_with("done")));
         assert_eq!(failed, ["p: the task was given up, because its process has crashed too often while it ran"]);
+        assert!(warnings("the last attempt at a task").iter().any(|line| line.contains("was given up")));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_operator_can_remove_a_task_whose_finish_keeps_crashing() {
+    seeds(1, async |cluster| {
+        let (f, outside) = start(&cluster, 1, TaskOptions::default()).await?;
+        outside.crashes_in_finish.store(true, Ordering::Relaxed);
+        f.call(orders([task('a', [])])).await?;
+        let began = cluster.elapsed();
+        crash_on_request(&cluster, &outside, secs(60), || cluster.elapsed() > began + secs(40)).await?;
+        assert_eq!(cluster.client("s").await?.cancel_tasks("foreman/f", Some("a")).await?, 1);
+        assert_eq!((outside.count("begins"), saved(&cluster, 'f'), rows(&cluster).await), (1, vec![], 0));
         Ok(())
     });
 }
@@ -96,9 +113,8 @@ fn tasks_resume_with_their_actors_beside_many_that_have_none() {
     seeds(1, async |cluster| {
         let outside = Outside::default();
         let options = outside.options(TaskOptions::default()).idle_timeout(secs(120));
-        let service = async move |host: haulout::testing::Host| {
-            Ok(host.scope("s").await?.actor_with::<Foreman>(options.clone()).join().await?)
-        };
+        let service =
+            async move |host: Host| Ok(host.scope("s").await?.actor_with::<Foreman>(options.clone()).join().await?);
         cluster.start(1, service).await?;
         let client = cluster.client("s").await?;
         let mut calls = tokio::task::JoinSet::new();

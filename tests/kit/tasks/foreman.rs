@@ -23,6 +23,7 @@ pub(super) struct Outside {
     pub(super) crashing: Arc<Mutex<Vec<String>>>,
     pub(super) ids: Arc<Mutex<Vec<String>>>,
     pub(super) breaks_finish: Arc<AtomicBool>,
+    pub(super) crashes_in_finish: Arc<AtomicBool>,
     /// Whether `finish` takes 10 ms, and starts its task again.
     pub(super) repeats_tasks: Arc<AtomicBool>,
     /// Whether tasks take their checkpoints for text, as another version might.
@@ -203,7 +204,7 @@ pub(super) enum Step {
     FailBefore(u32),
     /// Ends the attempts before this one with a `Retry` after this time: as failed, or as not failed.
     RetryBefore(u32, u64),
-    LaterBefore(u32, u64),
+    PostponeBefore(u32, u64),
     Never,
     /// Has the test crash the process.
     Crash,
@@ -255,8 +256,8 @@ impl Task<Foreman> for Job {
                 Step::RetryBefore(first, time) if task.attempt() < first => {
                     Err(Retry::after(millis(time), "as scripted"))?
                 }
-                Step::LaterBefore(first, time) if task.attempt() < first => Err(Retry::later(millis(time)))?,
-                Step::FailBefore(_) | Step::RetryBefore(..) | Step::LaterBefore(..) => {}
+                Step::PostponeBefore(first, time) if task.attempt() < first => Err(Retry::postpone(millis(time)))?,
+                Step::FailBefore(_) | Step::RetryBefore(..) | Step::PostponeBefore(..) => {}
                 Step::Never => Err(Retry::never("for good"))?,
                 Step::Crash => {
                     attempt.0.crashing.lock().unwrap().push(task.child_context().node().into());
@@ -301,6 +302,12 @@ impl Finish<Job> for Foreman {
         let (name, outside) = (ctx.task_name().ok_or("no name")?, ctx.resource::<Outside>()?);
         let is_cancelled = result.as_ref().is_err_and(TaskError::is_cancelled);
         assert!(is_cancelled || outside.ids.lock().unwrap().iter().rev().any(|id| Some(&**id) == ctx.task_id()));
+        if outside.crashes_in_finish.load(Ordering::Relaxed) {
+            // The result is stored meanwhile.
+            tokio::time::sleep(millis(1_500)).await;
+            outside.crashing.lock().unwrap().push(ctx.child_context().node().into());
+            std::future::pending::<()>().await;
+        }
         if outside.repeats_tasks.load(Ordering::Relaxed) {
             tokio::time::sleep(millis(10)).await;
             ctx.start_task(name, Job { steps: Vec::new() });

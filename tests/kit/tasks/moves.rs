@@ -143,7 +143,9 @@ fn after_a_crash_a_task_runs_again_without_a_caller_and_repeated_crashes_back_of
 #[test]
 fn a_scan_finds_the_tasks_of_an_actor_that_nothing_else_would_start() {
     seeds(1, async |cluster| {
-        let ((f, _), client) = (start(&cluster, 1, TaskOptions::default()).await?, cluster.client("s").await?);
+        let ((f, _), client) = (start(&cluster, 3, TaskOptions::default()).await?, cluster.client("s").await?);
+        // Each node scans when it becomes ready.
+        cluster.advance(secs(2)).await;
         f.call(orders([task('a', [Sleep(2_000)])])).await?;
         client.terminate_child("foreman/f").await?;
         cluster.advance(secs(5)).await;

@@ -40,6 +40,19 @@ fn a_retry_ends_backoffs_and_a_start_time_only_by_name() {
 }
 
 #[test]
+fn a_retry_goes_behind_the_tasks_that_are_due() {
+    seeds(1, async |cluster| {
+        let (f, _) = start(&cluster, 1, TaskOptions::default().running_max_per_actor(1)).await?;
+        f.call(orders([task('a', [RetryBefore(2, 3_600_000)]), task('b', [Sleep(2_000)]), task('c', [])])).await?;
+        cluster.advance(secs(1)).await;
+        assert_eq!(cluster.client("s").await?.retry_tasks("foreman/f", Some("a")).await?, 1);
+        cluster.advance(secs(2)).await;
+        assert_eq!(saved(&cluster, 'f'), ["b: done", "c: done", "a: done"]);
+        Ok(())
+    });
+}
+
+#[test]
 fn finish_learns_of_a_cancellation_once_also_if_the_node_crashes_first() {
     seeds(1, async |cluster| {
         let (f, outside) = start(&cluster, 1, TaskOptions::default().running_max_per_actor(1)).await?;

@@ -65,7 +65,7 @@ fn a_start_time_is_kept_through_a_crash_a_deploy_and_a_full_stop() {
             }
             cluster.advance(secs(3)).await;
             match fault {
-                "crash" => cluster.nodes()[0].crash(),
+                "crash" => cluster.node_of("s", "foreman/0").crash(),
                 "deploy" => drop(cluster.deploy(outside.service(TaskOptions::default())).await?),
                 _ => {
                     cluster.crash_all();
@@ -91,6 +91,41 @@ fn a_task_that_becomes_due_in_an_outage_of_the_store_begins_soon_after_it() {
         cluster.store().up();
         cluster.advance(secs(15)).await;
         assert_eq!(outside.events(), ["a1 begins", "a1 ends"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn other_nodes_start_the_actors_of_one_that_is_cut_off_from_the_store() {
+    seeds(2, async |cluster| {
+        let (_, outside) = start(&cluster, 3, TaskOptions::default()).await?;
+        let client = cluster.client("s").await?;
+        let time = cluster.now() + secs(125);
+        for key in 0..12 {
+            client.actor::<Foreman>(key).call(orders([StartAt('a', time, vec![])])).await?;
+        }
+        cluster.advance(secs(110)).await;
+        cluster.store().cut_off(&cluster.nodes()[cluster.random(0..3) as usize]);
+        cluster.advance(secs(25)).await;
+        let delays = delays(&outside, time);
+        // That node first has to find that its load fails, which takes 2 s.
+        assert!(delays.len() == 12 && delays.iter().all(|delay| *delay < 3_000), "{delays:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_checkpoint_that_waits_for_the_store_does_not_use_up_the_timeout() {
+    seeds(1, async |cluster| {
+        let (f, outside) = start(&cluster, 1, TaskOptions::default().timeout(secs(8)).attempts_max(1)).await?;
+        f.call(orders([task('a', [Count(5)]), task('b', [Count(50)])])).await?;
+        cluster.advance(millis(2_500)).await;
+        cluster.store().down();
+        cluster.advance(secs(20)).await;
+        cluster.store().up();
+        cluster.advance(secs(12)).await;
+        assert_eq!(saved(&cluster, 'f'), ["a: from 0", "b: the task has exceeded its timeout of 8s"]);
+        assert_eq!(outside.count("begins"), 2);
         Ok(())
     });
 }
@@ -138,7 +173,7 @@ fn an_attempt_chooses_its_retry() {
     seeds(1, async |cluster| {
         let (f, outside) = start(&cluster, 1, TaskOptions::default().attempts_max(2)).await?;
         let first = cluster.now();
-        f.call(orders([task('l', [LaterBefore(4, 3_000)])])).await?;
+        f.call(orders([task('l', [PostponeBefore(4, 3_000)])])).await?;
         cluster.advance(secs(5)).await;
         assert_eq!(problems(&cluster).await?, []);
         cluster.advance(secs(5)).await;

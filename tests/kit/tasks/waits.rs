@@ -70,3 +70,29 @@ fn in_a_deploy_only_the_tasks_begin_that_a_running_attempt_has_asked_for() {
         Ok(())
     });
 }
+
+/// Method: an attempt has left a backlog, and attempts on another node keep adding to it.
+#[test]
+fn tasks_that_no_attempt_in_a_grace_period_has_asked_for_do_not_hold_up_a_leave() {
+    seeds(2, async |cluster| {
+        let (f, outside) = start(&cluster, 2, TaskOptions::default().running_max_per_actor(2)).await?;
+        let backlog = |numbers| orders([StartEach(numbers, vec![Sleep(3_000)])]);
+        f.call(orders([task('a', [Ask('f', backlog(0..100))])])).await?;
+        let old = cluster.node_of("s", "foreman/f");
+        let client = cluster.client("s").await?;
+        let adding = Vec::from_iter((100..160).flat_map(|number| [Sleep(500), Ask('f', backlog(number..number + 1))]));
+        for key in 0..20 {
+            client.actor::<Foreman>(key).call(orders([])).await?;
+            if cluster.node_of("s", format!("foreman/{key}")).name() != old.name() {
+                client.actor::<Foreman>(key).call(orders([task('b', adding)])).await?;
+                break;
+            }
+        }
+        cluster.advance(secs(2)).await;
+        let began = cluster.elapsed();
+        old.leave().await?;
+        assert!(cluster.elapsed() - began < secs(4));
+        assert_eq!((outside.count("b1 begins"), outside.count("is dropped")), (1, 0));
+        Ok(())
+    });
+}

@@ -2,12 +2,13 @@
 
 use std::cmp::Reverse;
 
-use haulout::admin::TaskInfo;
+use haulout::ChildId;
+use haulout::admin::{TaskInfo, TaskWait};
 use haulout_console::json::{self, id_json, id_text};
 use serde_json::json;
 
 use super::{connect, scopes};
-use crate::arguments::{TaskChange, TaskSelection, Tasks};
+use crate::arguments::{Database, TaskChange, TaskSelection, Tasks};
 use crate::context::{Context, only};
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{clock, row, span};
@@ -17,30 +18,62 @@ pub(in crate::commands) async fn run(context: &Context, options: Tasks) -> Resul
     match options.change {
         None => list(context, options).await,
         Some(_) if has_filter => {
-            Err(Failure::usage("--child, --type and --failing only filter the list: name the actor and the task"))
+            Err(Failure::usage("--child, --type and --failing before retry or cancel only filter the list: see --help"))
         }
         Some(TaskChange::Retry(selection)) => retry(context, selection).await,
         Some(TaskChange::Cancel(selection)) => cancel(context, selection).await,
     }
 }
 
-async fn retry(context: &Context, TaskSelection { id, name, .. }: TaskSelection) -> Result {
-    let count = context.client().await?.retry_tasks(&context.id(&id)?, name.as_deref()).await?;
+/// An actor with the name of one of its tasks, or with `None` for all of them.
+type Target = (ChildId, Option<String>);
+
+/// Returns what a command names. Of the tasks of a type, it takes those that `is_wanted` accepts.
+async fn targets(context: &Context, selection: TaskSelection, is_wanted: fn(&TaskInfo) -> bool) -> Result<Vec<Target>> {
+    let TaskSelection { id, name, task_type, database, .. } = selection;
+    if let Some(id) = id {
+        return Ok(vec![(context.id(&id)?, name)]);
+    }
+    let mut tasks = stored(context, database, None).await?;
+    tasks.retain(|task| Some(&*task.task_type) == task_type.as_deref() && is_wanted(task));
+    Ok(tasks.into_iter().map(|task| (task.child, Some(task.name.to_string()))).collect())
+}
+
+async fn retry(context: &Context, selection: TaskSelection) -> Result {
+    let client = context.client().await?;
+    let is_backing_off = |task: &TaskInfo| matches!(task.wait, Some(TaskWait::Backoff | TaskWait::Crashes));
+    let mut count = 0;
+    for (id, name) in targets(context, selection, is_backing_off).await? {
+        count += client.retry_tasks(&id, name.as_deref()).await?;
+    }
     if count == 0 {
-        return Err(Failure::new(Exit::NotFound, "no such task waits for a time: see haulout describe"));
+        return Err(Failure::new(Exit::NotFound, "no such task waits for a retry: see haulout tasks"));
     }
     let text = format!("{} will run now, as far as the limits allow.", counted(count));
     context.out.either(&json!({"result": "retried", "tasks": count}), text)?;
     Ok(Exit::Fine)
 }
 
-async fn cancel(context: &Context, TaskSelection { id, name, .. }: TaskSelection) -> Result {
-    let count = context.client().await?.cancel_tasks(&context.id(&id)?, name.as_deref()).await?;
+async fn cancel(context: &Context, selection: TaskSelection) -> Result {
+    let client = context.client().await?;
+    let mut count = 0;
+    for (id, name) in targets(context, selection, |_| true).await? {
+        count += client.cancel_tasks(&id, name.as_deref()).await?;
+    }
     if count == 0 {
-        return Err(Failure::new(Exit::NotFound, "there is no such task, or it has its result already"));
+        let why =
+            "there is no such task, or it has its result already: check the actor's id and the name with haulout tasks";
+        return Err(Failure::new(Exit::NotFound, why));
     }
     context.out.either(&json!({"result": "cancelled", "tasks": count}), format!("Cancelled {}.", counted(count)))?;
     Ok(Exit::Fine)
+}
+
+async fn stored(context: &Context, database: Database, actor: Option<&ChildId>) -> Result<Vec<TaskInfo>> {
+    let cluster = context.config()?.cluster;
+    let store = connect(context, database).await?;
+    let scope = only(scopes(context, &store, &cluster).await?)?;
+    Ok(store.messages(&cluster, &scope).tasks(actor).await?)
 }
 
 fn counted(count: usize) -> String {
@@ -58,10 +91,7 @@ fn wait_text(task: &TaskInfo) -> String {
 async fn list(context: &Context, Tasks { child, task_type, failing, limit, database, .. }: Tasks) -> Result {
     let out = &context.out;
     let child = child.map(|id| context.id(&id)).transpose()?;
-    let cluster = context.config()?.cluster;
-    let store = connect(context, database).await?;
-    let scope = only(scopes(context, &store, &cluster).await?)?;
-    let mut tasks = store.messages(&cluster, &scope).tasks(child.as_ref()).await?;
+    let mut tasks = stored(context, database, child.as_ref()).await?;
     tasks.retain(|task| !failing || task.error.is_some());
     tasks.retain(|task| task_type.as_deref().is_none_or(|wanted| *task.task_type == *wanted));
     tasks.sort_by_key(|task| Reverse(task.age));
@@ -78,8 +108,8 @@ async fn list(context: &Context, Tasks { child, task_type, failing, limit, datab
         out.text(match (failing, task_type.is_some()) {
             (false, false) => "No task is open.",
             (false, true) => "No task of this type is open.",
-            (true, false) => "No task has had a failed attempt.",
-            (true, true) => "No task of this type has had a failed attempt.",
+            (true, false) => "No task is failing.",
+            (true, true) => "No task of this type is failing.",
         })?;
     } else {
         let row = |task: &TaskInfo| {

@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use super::TaskTable;
 use crate::actor::effects::Effects;
-use crate::actor::tasks::TaskError;
 use crate::actor::tasks::job::{Job, Progress};
-use crate::actor::trace;
-use crate::for_actors::task_rows::Part;
+use crate::actor::tasks::{Asker, TaskError};
+use crate::for_actors::task_rows::{Part, REPORTED_CRASHES_MIN};
 use crate::for_actors::{ChangeTasks, TaskChange, WaitForTask};
 use crate::{Received, ReplyTo};
 
 /// See the module.
 pub(in crate::actor) enum TaskRequest {
-    Wait { name: Arc<str>, is_from_attempt: bool, reply: ReplyTo<WaitForTask> },
+    Wait { name: Arc<str>, asker: Option<Asker>, reply: ReplyTo<WaitForTask> },
     Change(ChangeTasks, ReplyTo<ChangeTasks>),
 }
 
@@ -22,7 +21,7 @@ impl TaskRequest {
     /// Takes the request if it is one of these.
     pub(in crate::actor) fn read(received: &mut Received) -> Option<Self> {
         if let Some((WaitForTask { name }, reply)) = received.read() {
-            return Some(TaskRequest::Wait { name, is_from_attempt: trace::is_from_attempt(received), reply });
+            return Some(TaskRequest::Wait { name, asker: Asker::of(received), reply });
         }
         let (changes, reply) = received.read()?;
         Some(TaskRequest::Change(changes, reply))
@@ -73,9 +72,9 @@ impl TaskTable {
             return Vec::new();
         }
         match request {
-            TaskRequest::Wait { name, is_from_attempt, reply } if self.entries.contains_key(&name) => {
-                if is_from_attempt {
-                    self.mark_awaited(&name);
+            TaskRequest::Wait { name, asker, reply } if self.entries.contains_key(&name) => {
+                if let Some(asker) = asker {
+                    self.set_asker(&name, asker);
                 }
                 self.waiters.add(name, reply);
                 Vec::new()
@@ -101,10 +100,12 @@ impl TaskTable {
         self.entries.get(name)?.job.clone()
     }
 
-    fn mark_awaited(&mut self, name: &str) {
-        let Some(job) = self.job_named(name) else { return };
-        job.progress().is_awaited = true;
-        if self.dequeue(&job) {
+    /// A pressed asker is kept, so that the waits of other attempts do not hide it.
+    fn set_asker(&mut self, name: &str, asker: Asker) {
+        let Some(job) = self.job_named(name).filter(|job| !job.is_awaited()) else { return };
+        let was_queued = self.dequeue(&job);
+        job.progress().asker = Some(asker.id);
+        if was_queued {
             self.enqueue(job);
         }
     }
@@ -130,7 +131,7 @@ impl TaskTable {
         if !is_waiting || !self.dequeue(&job) {
             return None;
         }
-        job.progress().head.not_before = 0;
+        job.progress().head.not_before = self.owner.now();
         job.show_wait();
         self.enqueue(job.clone());
         self.row_effects(&job, vec![job.head_row()])
@@ -139,12 +140,13 @@ impl TaskTable {
     fn cancel(&mut self, name: &Arc<str>) -> Option<Effects> {
         let Some(job) = self.job_named(name) else { return self.discard(name) };
         let progress = job.progress();
-        let has_finish_failed = progress.has_finish_failed;
         let has_outcome = progress.outcome.is_some();
+        let has_finish_crashed = has_outcome && progress.head.crashes >= REPORTED_CRASHES_MIN;
+        let is_finish_broken = progress.has_finish_failed || has_finish_crashed;
         let mut replacement = Progress { head: progress.head.clone(), is_committed: true, ..Progress::default() };
         replacement.is_first_pending = progress.is_first_pending;
         drop(progress);
-        if has_finish_failed {
+        if is_finish_broken {
             return self.discard(name);
         } else if has_outcome {
             return None;

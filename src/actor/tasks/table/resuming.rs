@@ -107,6 +107,7 @@ impl TaskTable {
             (None, Some(Value::Input(input))) => input,
             (None, _) => return None,
         };
+        let has_crashed_alone = head.is_open && head.is_alone;
         count_crash(&mut head);
         let stored_hold = std::mem::take(&mut head.held_until);
         let mut progress = Progress { arrival, stored_hold, is_committed: true, ..Progress::default() };
@@ -117,15 +118,24 @@ impl TaskTable {
             Some(Value::Input(_)) | None => {}
         }
         let has_crashed_too_often = task_type.options.crashes_max.is_some_and(|max| head.lone_crashes >= max);
-        if has_crashed_too_often && progress.outcome.is_none() {
+        let is_given_up = has_crashed_too_often && progress.outcome.is_none();
+        if is_given_up {
             progress.outcome = Some(Err(TaskError::crashed()));
+            // That backoff was for another attempt. After any other crash, `finish` may have been the cause.
+            if has_crashed_alone {
+                head.not_before = 0;
+            }
         }
         let has_outcome = progress.outcome.is_some();
         // K10: scans would find the task again and again, and no node would look ahead to it.
         let must_be_deferred = !has_outcome && !is_deferred && head.not_before > now;
         progress.head = head.clone();
         let job = self.new_job(&name, task_type, input, progress);
-        job.monitor.report_crashes(&head);
+        if is_given_up {
+            job.monitor.fail(&TaskError::crashed().to_string().into(), true);
+        } else {
+            job.monitor.report_crashes(&head);
+        }
         self.entries.get_mut(&name)?.job = Some(job.clone());
         if has_outcome {
             self.begin_finish(job);

@@ -51,6 +51,8 @@ type Receiver = (Box<str>, ChildId, Option<Kind>);
 
 /// A message or a task in the store.
 pub(crate) struct Waiting {
+    pub(crate) scope: ScopeId,
+    pub(crate) to: ChildId,
     pub(crate) id: MessageId,
     pub(crate) is_task: bool,
     /// The time of the store's clock for which it waits. It is 0 for a task that runs or waits for no time.
@@ -111,7 +113,8 @@ impl Database {
                 for row in store.scope(ScopeId::of(name)).messages.rows().values() {
                     let task = StoredHead::of(row).map(|stored| stored.head);
                     let until = task.as_ref().map_or(row.next_at, |head| if head.is_open { 0 } else { head.due() });
-                    all.push(Waiting { id: row.id, is_task: task.is_some(), until });
+                    let to = row.to.id().clone();
+                    all.push(Waiting { scope: ScopeId::of(name), to, id: row.id, is_task: task.is_some(), until });
                 }
             }
         }

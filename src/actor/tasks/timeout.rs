@@ -1,0 +1,83 @@
+//! The timeout of one attempt. A new checkpoint may restart it, and a checkpoint that waits for the store holds it up.
+
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::time::Sleep;
+
+use super::job::Job;
+
+/// This much of each commit counts towards the timeout. If none did, an attempt that only saves checkpoints would never time out.
+const COUNTED_MAX: Duration = Duration::from_secs(1);
+
+/// What the checkpoints of the running attempt mean for its timeout.
+#[derive(Default)]
+pub(super) struct Checkpoints {
+    /// How many are being committed, and since when any has been, by the store's clock.
+    open: usize,
+    open_since: u64,
+    /// What the timer has yet to learn: the time that does not count, and whether it restarts.
+    stalled: Duration,
+    restarts: bool,
+}
+
+impl Checkpoints {
+    /// Returns for how long the open commits have waited beyond the time that counts.
+    fn stall(&self, now: u64) -> Duration {
+        let waited = if self.open > 0 { now.saturating_sub(self.open_since) } else { 0 };
+        Duration::from_micros(waited).saturating_sub(COUNTED_MAX)
+    }
+}
+
+/// The commit of a checkpoint, until it is done or the attempt stops waiting for it.
+pub(super) struct Saving<'a> {
+    job: &'a Job,
+    restarts: bool,
+}
+
+impl<'a> Saving<'a> {
+    /// With `restarts`, the timeout restarts now and again at the end, so the commit takes nothing from either step of the work.
+    pub(super) fn begin(job: &'a Job, restarts: bool) -> Self {
+        let checkpoints = &mut job.progress().checkpoints;
+        if checkpoints.open == 0 {
+            checkpoints.open_since = job.owner.now();
+        }
+        checkpoints.open += 1;
+        checkpoints.restarts |= restarts;
+        Saving { job, restarts }
+    }
+}
+
+impl Drop for Saving<'_> {
+    fn drop(&mut self) {
+        let now = self.job.owner.now();
+        let checkpoints = &mut self.job.progress().checkpoints;
+        checkpoints.stalled += checkpoints.stall(now);
+        checkpoints.open_since = now;
+        checkpoints.open -= 1;
+        checkpoints.restarts |= self.restarts;
+    }
+}
+
+/// Polls the timer of an attempt, after the attempt itself. The end of a commit wakes that, so the timer need not.
+pub(super) fn poll_timeout(job: &Job, mut timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<()> {
+    let mut progress = job.progress();
+    let checkpoints = &mut progress.checkpoints;
+    let stalled = std::mem::take(&mut checkpoints.stalled);
+    let restarts = std::mem::take(&mut checkpoints.restarts);
+    let is_stalled = checkpoints.open > 0 && !checkpoints.stall(job.owner.now()).is_zero();
+    drop(progress);
+
+    if restarts {
+        timer.set(job.owner.child.sleep(job.task_type.options.timeout));
+    } else if !stalled.is_zero() {
+        let later = timer.deadline() + stalled;
+        timer.as_mut().reset(later);
+    }
+    if is_stalled {
+        return Poll::Pending;
+    }
+    // An attempt that is always ready uses up the budget of its tokio task.
+    pin!(tokio::task::unconstrained(timer)).poll(cx)
+}
