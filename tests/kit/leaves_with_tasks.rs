@@ -76,16 +76,20 @@ fn tasks_call_other_actors_while_all_nodes_leave() {
 
 #[test]
 fn a_node_without_running_tasks_leaves_at_once() {
-    seeds(1, async |cluster| {
-        let (client, _) = start_nodes(&cluster, 3).await?;
-        for key in 0..20 {
-            client.actor::<Plain>(key).call(Order::Touch).await?;
-            client.actor::<Late>(key).call(Order::Touch).await?;
-        }
-        let lasted = leave_all(&cluster, secs(0)).await?;
-        assert!(lasted < millis(300), "{lasted:?}");
-        Ok(())
-    });
+    for nodes in [1, 3] {
+        seeds(1, async move |cluster| {
+            let (client, _) = start_nodes(&cluster, nodes).await?;
+            for key in 0..20 {
+                client.actor::<Plain>(key).call(Order::Touch).await?;
+                client.actor::<Late>(key).call(Order::Touch).await?;
+            }
+            let began = cluster.elapsed();
+            cluster.nodes()[0].leave().await?;
+            let lasted = cluster.elapsed() - began;
+            assert!(lasted < millis(300), "{lasted:?}");
+            Ok(())
+        });
+    }
 }
 
 #[test]

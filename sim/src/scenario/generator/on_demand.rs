@@ -88,7 +88,13 @@ impl Draw {
     pub fn on_demand_scenario(&self) -> Scenario {
         let setup = self.on_demand_setup();
         let mut scenario = self.cluster_for_calls(&setup);
-        let users = Users { setup: &setup, nodes: scenario.nodes(), random: self.stream("on demand: calls") };
+        let mut users = Users { setup: &setup, nodes: scenario.nodes(), random: self.stream("on demand: calls") };
+        if setup.faults == Faults::Deploy && setup.has_jobs {
+            let leaves = Vec::from_iter(scenario.events.iter().map(|leave| leave.at));
+            for at in leaves {
+                scenario.events.extend(users.jobs_around(at, self.duration));
+            }
+        }
         scenario.events.extend(users.events(self.duration));
         scenario.events.sort_by_key(|timed| timed.at);
         scenario
@@ -220,6 +226,19 @@ impl Users<'_> {
             events.extend(self.burst(at));
             let pause = if self.random.chance(0.03) { Range::millis(0, 4_000) } else { Range::millis(0, 150) };
             at += round(self.random.duration(pause));
+        }
+        events.retain(|timed| timed.at <= duration);
+        events
+    }
+
+    /// Returns a call that begins a long job just before a leave, and calls through all nodes that ask for further jobs during it.
+    fn jobs_around(&mut self, leave: Duration, duration: Duration) -> Vec<Timed> {
+        let on = pick(&mut self.random, &self.nodes).name;
+        let mut events = vec![self.call("worker-3", JOBS[3], on, 1).at(leave - Duration::from_millis(100))];
+        for node in self.nodes.clone() {
+            let number = self.random.below(JOBS.len());
+            let at = leave + round(self.random.duration(Range::millis(0, 2_000)));
+            events.push(self.call(&format!("worker-{number}"), JOBS[number], node.name, 1).at(at));
         }
         events.retain(|timed| timed.at <= duration);
         events
