@@ -228,7 +228,7 @@ step_mutants() {
 
 # All batches run even if one fails. The scenarios of failing seeds are kept in target/failed-seeds.
 step_seeds() {
-  local commit profile unused first=1000000 status=0
+  local commit profile scenario unused first=1000000 status=0
   build_simulator
   if [[ ${FIRST_SEED-} ]]; then
     first=$FIRST_SEED
@@ -248,8 +248,14 @@ step_seeds() {
   # Random runs seldom have commands about one durable child that race this closely.
   timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-terminate-overtakes-an-update.toml \
     --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
+  # They also seldom have a job in an outage that outlasts the lease, or a backlog of several fetches.
+  local -a rare=(on-demand-job-outlasts-an-outage on-demand-job-is-cut-off-from-the-store alarm-is-behind-a-backlog)
+  for scenario in "${rare[@]}"; do
+    timeout 600 target/simulation/haulout-sim batch --scenario "sim/regressions/$scenario.toml" --from "$first" --seeds 20 \
+      --out "target/failed-seeds/$scenario" | tee "target/failed-seeds/$scenario.log" || status=$?
+  done
   unused=$(unused_invariants swarm)
-  for profile in gentle store on-demand messages plans; do
+  for profile in gentle store on-demand messages plans "${rare[@]}"; do
     unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
   done
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"

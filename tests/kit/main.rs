@@ -2,6 +2,7 @@
 
 mod actors;
 mod assistant_example;
+mod backlogs_with_alarms;
 mod bank;
 mod bank_example;
 mod errands;

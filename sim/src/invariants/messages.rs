@@ -173,6 +173,53 @@ pub(super) fn messages_keep_order(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// The fetches of one request.
+#[derive(Default)]
+struct Batch {
+    at: Time,
+    store_clock: u64,
+    has_alarms: bool,
+    has_others: bool,
+}
+
+pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked {
+    /// One fetch comes before a lookahead. A run that loads again begins with another.
+    const PASSES_MAX: usize = 3;
+    let (log, _, mut cases) = logs(evidence);
+    let calm_until = first_fault(evidence.view.cluster);
+    let mut stored_at = BTreeMap::new();
+    for transaction in &log.transactions {
+        for &index in &transaction.pending[1] {
+            stored_at.entry(index).or_insert(transaction.at);
+        }
+    }
+    let mut batches: BTreeMap<(u64, u64), Batch> = BTreeMap::new();
+    for sent in &log.sent {
+        for fetch in &sent.fate.fetches {
+            let batch = batches.entry(fetch.request).or_default();
+            batch.at = fetch.at;
+            batch.store_clock = fetch.store_clock;
+            batch.has_alarms |= sent.alarm.is_some();
+            batch.has_others |= sent.alarm.is_none();
+        }
+    }
+    for (index, sent) in log.sent.iter().enumerate() {
+        let (Some(fetch), Some(&stored)) = (sent.fate.fetches.first(), stored_at.get(&index)) else { continue };
+        let passes_it = |batch: &&Batch| {
+            let has_its_sort = if sent.alarm.is_some() { batch.has_alarms } else { batch.has_others };
+            !has_its_sort && batch.at > stored && sent.due.is_none_or(|due| due <= batch.store_clock)
+        };
+        let (token, _) = fetch.request;
+        let earlier = batches.range((token, 0)..fetch.request).rev().map(|(_, batch)| batch);
+        let passes = earlier.take_while(passes_it).count();
+        if passes > 0 && cases.judges(fetch.at >= calm_until) && passes > PASSES_MAX {
+            let what = format!("was due, and has waited for {passes} fetches without any of its sort");
+            return violation("alarms-take-turns", fetch.at, log, index, what);
+        }
+    }
+    Ok(cases)
+}
+
 pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
     let (log, store, mut cases) = logs(evidence);
     for (index, sent) in log.sent.iter().enumerate() {

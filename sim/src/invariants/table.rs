@@ -663,6 +663,13 @@ pub(super) const ROWS: &[Row] = &[
     row!(
         Safety,
         "messages",
+        "alarms-take-turns",
+        messages::alarms_and_messages_take_turns,
+        "before the first fault, a due alarm waits for at most three fetches of other messages in a row, and so does a message for alarms"
+    ),
+    row!(
+        Safety,
+        "messages",
         "poison-is-isolated",
         messages::poison_is_isolated,
         "a message that has ended a run is fetched alone from then on",

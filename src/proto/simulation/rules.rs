@@ -576,6 +576,8 @@ pub enum Rule {
     StopsGiveBack,
     /// Polls go back to the start from time to time, for the rows that have appeared behind their cursor.
     ClaimsSweep,
+    /// A run with a backlog of messages also fetches the alarms behind it, and the other way round.
+    FetchesLookAhead,
 
     // Tasks
 

@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::lookaheads::Lookaheads;
 use super::messages::{Changes, Exchange, Fetched, MessageId, MessageRow};
 use crate::error::SaveError;
 use crate::proto::base::ordered::OrdMap;
@@ -87,6 +88,7 @@ pub struct Mailbox {
     returns: Vec<MessageId>,
     /// Where the store may begin to look for its messages, and the number of requests that have passed that on.
     cursor: (u64, u32),
+    lookaheads: Option<Box<Lookaheads>>,
     stop: Option<Stop>,
     open: Open,
     sent: Option<Sent>,
@@ -125,6 +127,7 @@ impl Mailbox {
         self.generation.0 += u64::from(!self.rules.lacks(Rule::LoadsVoidDeliveries));
         (self.is_loaded, self.is_woken) = (false, self.is_woken || !self.held.is_empty());
         (self.queue, self.held, self.cursor) = Default::default();
+        self.lookaheads = None;
     }
 
     /// Notes that the child has received its saved state, and whether it could decode that.
@@ -271,6 +274,9 @@ impl Mailbox {
             exchange.fetch = Some(self.held.keys().copied().filter(|id| !done.contains(id)).collect());
             self.is_woken = false;
         }
+        if let Some(lookaheads) = &mut self.lookaheads {
+            lookaheads.prepare(&mut exchange);
+        }
         (exchange.failures, exchange.returns) = (std::mem::take(&mut self.failures), std::mem::take(&mut self.returns));
         self.cursor = if self.cursor.1 < CURSOR_USES_MAX { (self.cursor.0, self.cursor.1 + 1) } else { (0, 0) };
         (exchange.cursor, self.is_used) = (self.cursor.0, true);
@@ -292,9 +298,17 @@ impl Mailbox {
             // Only an empty queue permits a fetch, so cancelled alarms must not stay in it.
             self.queue.retain(|row| self.held.contains_key(&row.id) || self.rules.lacks(Rule::CancelsReachFetched));
         }
-        let Some(Fetched { messages, has_more, cursor }) = fetched else {
-            return (self.has_more, self.cursor.0) = (false, 0);
+        let Some(fetched) = fetched else {
+            self.has_more = false;
+            self.cursor.0 = 0;
+            self.lookaheads = None;
+            return;
         };
+        let has_had_backlog = self.lookaheads.is_some() || fetched.has_more == Some(true);
+        if exchange.fetch.is_some() && has_had_backlog && !self.rules.lacks(Rule::FetchesLookAhead) {
+            self.lookaheads.get_or_insert_default().note_fetched(exchange.lookahead, &fetched);
+        }
+        let Fetched { messages, has_more, cursor, .. } = fetched;
         self.cursor.0 = has_more.map_or(self.cursor.0, |_| cursor);
         done.iter().for_each(|id| _ = self.held.remove(id));
         self.has_more = has_more.unwrap_or(self.has_more);
@@ -321,7 +335,7 @@ mod tests {
         let (id, to) = (MessageId::new(1, 1, 0), ChildKey::new("a".try_into().unwrap()));
         let alarm = MessageRow { id, to, content, due: 0, next_at: 0, attempts: 1, error: None, fetched: None };
         mailbox.send_fetch().expect("it was woken");
-        mailbox.handle_result(Some(Fetched { messages: vec![alarm], has_more: Some(false), cursor: 0 }));
+        mailbox.handle_result(Some(Fetched { messages: vec![alarm], has_more: Some(false), ..Fetched::default() }));
 
         let changes = Changes { cancels: ["reminder".into()].into(), ..Changes::default() };
         mailbox.open_commit().unwrap();

@@ -30,6 +30,8 @@ pub const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 pub const FETCH_MAX: usize = 256;
 /// A fetch ends at this size of its messages, and a poll at this size of its specs.
 pub const FETCH_BYTES_TARGET: usize = 64 << 10;
+/// A [`Lookahead`] ends after this many rows. PostgreSQL passes them in some tens of milliseconds, and the next one continues there.
+pub const LOOKAHEAD_MAX: usize = 65_536;
 /// A poll ends after this many wake rows, also if it has passed over all of them.
 pub const SCANNED_MAX: usize = 20_000;
 /// Overdue messages are counted up to this number.
@@ -71,6 +73,9 @@ pub fn to_system_time(time: u64) -> SystemTime {
 pub struct MessageId(pub(crate) [u8; 20]);
 
 impl MessageId {
+    /// No id is lower.
+    pub const MIN: MessageId = MessageId([0; 20]);
+
     /// A4: the sender's token, the number of its commit, and the position in that. It is public for the simulator.
     #[doc(hidden)]
     pub fn new(token: u64, number: u64, position: u32) -> Self {
@@ -248,6 +253,18 @@ impl Changes {
     }
 }
 
+/// A place among the messages to one child: before the one with this `next_at` and id.
+pub type QueuePosition = (u64, MessageId);
+
+/// A18: asks a fetch for only alarms, or only other messages. If it finds none, it is an ordinary fetch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lookahead {
+    /// Whether it is for alarms.
+    pub for_alarms: bool,
+    /// The run holds all of those that are before this position.
+    pub from: QueuePosition,
+}
+
 /// What a request of a run does with messages.
 #[derive(Clone, Debug, Default)]
 pub struct Exchange {
@@ -263,6 +280,8 @@ pub struct Exchange {
     pub fetch: Option<BTreeSet<MessageId>>,
     /// A16: the [cursor](Fetched::cursor) of the run's last request, or 0.
     pub cursor: u64,
+    /// What its fetch looks for first, if anything.
+    pub lookahead: Option<Lookahead>,
 }
 
 impl Exchange {
@@ -335,6 +354,8 @@ pub struct Fetched {
     pub has_more: Option<bool>,
     /// If it touches them, a time before which none of them may be fetched, or 0.
     pub cursor: u64,
+    /// If the store has carried out a [`Lookahead`], where the next one of its sort may begin.
+    pub lookahead_from: Option<QueuePosition>,
 }
 
 /// The result of a commit.

@@ -56,6 +56,7 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
     concat!(
         include_str!("postgres/sql/actors/moves-by-kind.sql"),
         include_str!("postgres/sql/actors/key-deletes.sql"),
+        include_str!("postgres/sql/messages/commit-looking-ahead.sql"),
         include_str!("postgres/sql/actors/autovacuum.sql")
     ),
 ];

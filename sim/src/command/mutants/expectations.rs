@@ -202,6 +202,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::ReadsNoticeRestores, include_str!("../../../regressions/rows-are-deleted-and-restored.toml")),
     (Rule::KeysOutlastCopies, include_str!("../../../regressions/outside-copy-waits-through-a-rollback.toml")),
     (Rule::KindsAreMovedApart, include_str!("../../../regressions/outside-backlog-of-one-kind.toml")),
+    (Rule::FetchesLookAhead, include_str!("../../../regressions/alarm-is-behind-a-backlog.toml")),
     (Rule::GracesAreLimited, include_str!("../../../regressions/on-demand-jobs-meet-a-join-and-a-leave.toml")),
     (Rule::UnwantedGracesEnd, include_str!("../../../regressions/on-demand-job-stays-when-its-new-owner-leaves.toml")),
     (Rule::LeavesHoldWork, include_str!("../../../regressions/on-demand-jobs-meet-the-leave-of-all-nodes.toml")),

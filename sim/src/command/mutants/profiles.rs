@@ -271,6 +271,7 @@ const MESSAGES: &[Rule] = &[
     Rule::KindsKnockApart,
     Rule::CallersGoFirst,
     Rule::ClaimsSweep,
+    Rule::FetchesLookAhead,
     Rule::RowsAreFenced,
     Rule::DeletesDropTables,
     Rule::ReadsAreFenced,

@@ -111,6 +111,7 @@ const MESSAGES: &[Mutant] = &[
     ("nothing-is-early", Rule::OnlyDueAreFetched, "messages-and-alarms-of-one-account"),
     ("cancels-are-final", Rule::DeletesCancelAlarms, "alarms-are-cancelled"),
     ("messages-keep-order", Rule::RepeatedFetchesAreEqual, "message-fetch-is-repeated"),
+    ("alarms-take-turns", Rule::FetchesLookAhead, "alarm-is-behind-a-backlog"),
     ("poison-is-isolated", Rule::InterruptedAreFetchedAlone, "message-ends-its-run"),
     ("wakes-are-kept", Rule::ClaimsOnlyPostpone, "messages-and-alarms-of-one-account"),
     ("messages-prevent-idle", Rule::MessagesPreventIdle, "messages-and-alarms-of-one-account"),

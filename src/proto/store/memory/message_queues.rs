@@ -6,7 +6,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::Transaction;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::TOKEN_EPOCH;
-use crate::proto::store::messages::{MessageId, MessageRow, OVERDUE_MAX, Wake, WakePosition};
+use crate::proto::store::messages::{MessageId, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition};
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 
 /// The messages of one scope, with the same indexes as in a database.
@@ -77,6 +77,21 @@ impl MessageTables for Transaction<'_> {
         let all = &self.scope.messages;
         let mut from = all.queues.range((key.clone(), from, MessageId::new(0, 0, 0))..);
         from.all(|(to, _, id)| to == key && visit(all.rows[id].clone()));
+        Ok(())
+    }
+
+    fn positions(
+        &mut self,
+        key: &ChildKey,
+        from: QueuePosition,
+        visit: Visit<'_, (QueuePosition, bool)>,
+    ) -> Result<()> {
+        let all = &self.scope.messages;
+        for (to, next_at, id) in all.queues.range((key.clone(), from.0, from.1)..) {
+            if to != key || !visit(((*next_at, *id), all.rows[id].content.alarm.is_some())) {
+                break;
+            }
+        }
         Ok(())
     }
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Result, Slot, Tables, Transaction, first};
-use crate::proto::Rule;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageId, MessageQuery, MessageRow,
-    OVERDUE_AFTER, Outgoing, Polled, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
+    Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, Lookahead, MessageId, MessageQuery,
+    MessageRow, OVERDUE_AFTER, Outgoing, Polled, QueuePosition, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
 };
 use crate::proto::store::{Answer, Saved};
+use crate::proto::{Rule, Rules};
 use crate::spec::Spec;
 
 /// A6: the delay before a message is tried again.
@@ -41,6 +41,9 @@ pub trait MessageTables {
     fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>>;
     /// Visits the messages to a child whose `next_at` is at least `from`, by that time and their id.
     fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()>;
+    /// Visits only the positions of the messages to a child, from one on. Each comes with whether it is that of an alarm.
+    fn positions(&mut self, key: &ChildKey, from: QueuePosition, visit: Visit<'_, (QueuePosition, bool)>)
+    -> Result<()>;
     /// Visits the messages to a child or to all, by due time and id, after this position.
     fn by_due(
         &mut self,
@@ -56,6 +59,30 @@ pub trait MessageTables {
     fn set_wake(&mut self, key: &ChildKey, wake: Option<&Wake>) -> Result<()>;
     /// Visits the wake rows, by their time and the bytes of their child's id, from a position on.
     fn wakes(&mut self, from: &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()>;
+}
+
+/// The messages that one fetch takes.
+#[derive(Default)]
+struct Selection {
+    rows: Vec<MessageRow>,
+    bytes: usize,
+    /// Whether one has not fitted.
+    has_more: bool,
+}
+
+impl Selection {
+    /// A7: adds a message if it fits, and returns whether it has.
+    fn offer(&mut self, row: MessageRow, rules: Rules) -> bool {
+        // An attempt without a result may have ended its run, so that message must not take others down with it again.
+        let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
+        let is_full = self.rows.len() >= FETCH_MAX || self.bytes >= FETCH_BYTES_TARGET;
+        self.has_more = is_full || self.rows.first().is_some_and(|first| is_alone(first) || is_alone(&row));
+        if !self.has_more {
+            self.bytes += row.content.body.len();
+            self.rows.push(row);
+        }
+        !self.has_more
+    }
 }
 
 // Commits.
@@ -161,13 +188,27 @@ impl<T: Tables> Transaction<'_, T> {
     fn finish(&mut self, commit @ Commit { save, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
         let (key, mark, now) = (&save.key, (save.token, save.number), self.tables.now());
         // A16: whatever puts a message behind the cursor lowers the wake time, and only a poll raises that again.
-        let shown = self.tables.wake(key)?.map_or(now, |wake| if wake.polls > 0 { 0 } else { wake.at.min(now) });
+        let wake = self.tables.wake(key)?;
+        let shown = wake.as_ref().map_or(now, |wake| if wake.polls > 0 { 0 } else { wake.at.min(now) });
         let (cursor, mut committed) = (commit.cursor().min(shown), Committed::from(Saved::Done));
         let (mut messages, mut has_more) = (Vec::new(), None);
         match &exchange.fetch {
             Some(held) if is_new || self.rules.lacks(Rule::RepeatedFetchesAreEqual) => {
-                (messages, has_more) = self.fetch((key, cursor), mark, held).map(|(rows, more)| (rows, Some(more)))?;
+                let mut selection = Selection::default();
+                let mut lookahead_from = None;
+                if let Some(Lookahead { for_alarms, from }) = exchange.lookahead {
+                    // Unlike the cursor, it does not go back to the start after a poll, or a slow run would never pass its backlog.
+                    let lowered = wake.map_or(from, |wake| from.min((wake.at, MessageId::MIN)));
+                    let lookahead = Lookahead { for_alarms, from: lowered.max((cursor, MessageId::MIN)) };
+                    lookahead_from = Some(self.select_ahead(key, lookahead, held, &mut selection)?);
+                }
+                if selection.rows.is_empty() {
+                    self.select_next(key, cursor, held, &mut selection)?;
+                }
+                has_more = Some(selection.has_more);
+                messages = self.mark_fetched(selection.rows, mark)?;
                 committed = self.renew_wake(commit, cursor)?;
+                committed.fetched.lookahead_from = lookahead_from;
             }
             // The answer to the first fetch was lost. Fetching anew would count another attempt and reorder the messages.
             Some(_) => self.tables.queue(key, 0, &mut |row| {
@@ -182,38 +223,76 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Committed { fetched: Fetched { messages, has_more, ..committed.fetched }, ..committed })
     }
 
-    /// A6, A7: takes the next due messages. Returns them, and whether there are more.
-    fn fetch(
+    /// Selects the next due messages from a cursor on.
+    fn select_next(
         &mut self,
-        (key, cursor): (&ChildKey, u64),
-        mark: (u64, u64),
+        key: &ChildKey,
+        cursor: u64,
         held: &BTreeSet<MessageId>,
-    ) -> Result<(Vec<MessageRow>, bool)> {
-        let (now, rules) = (self.tables.now(), self.rules);
-        let (mut rows, mut bytes, mut has_more) = (Vec::<MessageRow>::new(), 0, false);
-        // An attempt without a result may have ended its run, so that message must not take others down with it again.
-        let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
+        selection: &mut Selection,
+    ) -> Result<()> {
+        let now = self.tables.now();
+        let rules = self.rules;
         self.tables.queue(key, cursor, &mut |row| {
             if row.next_at > now && !(row.attempts == 0 && rules.lacks(Rule::OnlyDueAreFetched)) {
                 return false;
             } else if held.contains(&row.id) && !rules.lacks(Rule::HeldAreNotFetched) {
                 return true;
             }
-            let is_full = rows.len() >= FETCH_MAX || bytes >= FETCH_BYTES_TARGET;
-            has_more = is_full || rows.first().is_some_and(|first| is_alone(first) || is_alone(&row));
-            bytes += row.content.body.len();
-            rows.extend((!has_more).then_some(row));
-            !has_more
+            selection.offer(row, rules)
+        })
+    }
+
+    /// A18: selects the next due alarms, or the next other messages. Returns where the next such search may begin.
+    fn select_ahead(
+        &mut self,
+        key: &ChildKey,
+        lookahead: Lookahead,
+        held: &BTreeSet<MessageId>,
+        selection: &mut Selection,
+    ) -> Result<QueuePosition> {
+        let now = self.tables.now();
+        let mut found = Vec::new();
+        let mut passed = 0;
+        let mut limit = None;
+        self.tables.positions(key, lookahead.from, &mut |(position @ (next_at, id), is_alarm)| {
+            if next_at > now {
+                return false;
+            }
+            if is_alarm == lookahead.for_alarms && !held.contains(&id) {
+                found.push(position);
+            }
+            passed += 1;
+            if passed >= LOOKAHEAD_MAX {
+                limit = Some(position);
+            }
+            limit.is_none() && found.len() < FETCH_MAX
         })?;
+        for (_, id) in &found {
+            let Some(row) = self.tables.message(*id)? else { continue };
+            if !selection.offer(row, self.rules) {
+                break;
+            }
+        }
+        // The backlog that it has passed is still due.
+        selection.has_more = !selection.rows.is_empty();
+        // A later message may get the same time and a lower id.
+        let latest = (now, MessageId::MIN);
+        Ok(found.first().copied().or(limit).map_or(latest, |position| position.min(latest)))
+    }
+
+    /// A6: counts an attempt for each of these messages.
+    fn mark_fetched(&mut self, mut rows: Vec<MessageRow>, mark: (u64, u64)) -> Result<Vec<MessageRow>> {
+        let now = self.tables.now();
         for row in &mut rows {
             (row.attempts, row.fetched) = (row.attempts.saturating_add(1), Some(mark));
             // The backoff begins now in case the message kills its process. A first attempt is exempt, or a move would reorder messages.
-            if row.attempts > 1 || rules.lacks(Rule::FirstAttemptsKeepTheirPlace) {
+            if row.attempts > 1 || self.rules.lacks(Rule::FirstAttemptsKeepTheirPlace) {
                 row.next_at = retry_at(now, row);
             }
             self.tables.set_message(row.id, Some(row))?;
         }
-        Ok((rows, has_more))
+        Ok(rows)
     }
 
     /// A8, A17: sets the wake time of a child that commits. The result says in `has_more` whether a message is due.
@@ -240,7 +319,7 @@ impl<T: Tables> Transaction<'_, T> {
         if new != old {
             self.tables.set_wake(key, new.as_ref())?;
         }
-        let fetched = Fetched { messages: Vec::new(), has_more: Some(has_due), cursor: first.unwrap_or(now).min(now) };
+        let fetched = Fetched { has_more: Some(has_due), cursor: first.unwrap_or(now).min(now), ..Fetched::default() };
         Ok(Committed { fetched, wake_at: at, wake_call_at, ..Saved::Done.into() })
     }
 

@@ -1,5 +1,5 @@
-//! Saves that change and fetch messages, or write rows. Their SQL is in `sql/messages/commit-from-cursor.sql` and `sql/actors/rows.sql`, and for
-//! older schemas in `sql/messages/commit.sql`.
+//! Saves that change and fetch messages, or write rows. Their SQL is in `sql/messages/commit-from-cursor.sql`,
+//! `sql/messages/commit-looking-ahead.sql` and `sql/actors/rows.sql`, and for older schemas in `sql/messages/commit.sql`.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,9 @@ use super::message_queries::{AFTER_MESSAGE, call_newest, contents, message, mess
 use super::rows;
 use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed, numbered};
 use crate::error::StoreError;
-use crate::proto::store::messages::{Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, MessageRow};
+use crate::proto::store::messages::{
+    Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, MessageRow, QueuePosition,
+};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Saved};
 use crate::runtime::store::columns::{self, ordered};
@@ -62,8 +64,49 @@ fn saved(verdict: i64) -> Result<Saved> {
     }
 }
 
-async fn read_results(caller: &Caller<'_>, commits: &[Commit], rows: Vec<Row>) -> Result<Answer> {
-    let (first, inline) = rows.split_first().ok_or_else(malformed)?;
+/// The answer to a statement with commits.
+struct Sent {
+    rows: Vec<Row>,
+    /// Whether it comes from `commit_looking_ahead`, which has more columns.
+    has_looked_ahead: bool,
+}
+
+/// What the lookaheads of a statement have led to.
+#[derive(Default)]
+struct Lookaheads {
+    /// The next position for each commit.
+    positions: Vec<Option<QueuePosition>>,
+    /// The commits that have found something, counted from 1.
+    with_found: Vec<i64>,
+}
+
+impl Lookaheads {
+    fn read(first: &Row) -> Result<Self> {
+        let times = get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + 8)?.unwrap_or_default();
+        let ids = get::<Option<Vec<Option<&[u8]>>>>(first, AFTER_MESSAGE + 9)?.unwrap_or_default();
+        let with_found = get::<Option<Vec<i64>>>(first, AFTER_MESSAGE + 10)?.unwrap_or_default();
+        let mut positions = Vec::new();
+        for (time, id) in times.into_iter().zip(ids) {
+            let id = id.map(columns::message_id).transpose()?;
+            positions.push(time.map(columns::time).zip(id));
+        }
+        Ok(Lookaheads { positions, with_found })
+    }
+
+    fn position(&self, at: usize) -> Option<QueuePosition> {
+        self.positions.get(at).copied().flatten()
+    }
+
+    /// Returns the time of the first message that the lookahead of a commit has fetched.
+    fn found_from(&self, at: usize) -> Option<u64> {
+        let (time, _) = self.position(at)?;
+        self.with_found.contains(&(at as i64 + 1)).then_some(time)
+    }
+}
+
+async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: Sent) -> Result<Answer> {
+    let (first, inline) = sent.rows.split_first().ok_or_else(malformed)?;
+    let lookaheads = if sent.has_looked_ahead { Lookaheads::read(first)? } else { Lookaheads::default() };
     let verdicts: Vec<i64> = array(first, AFTER_MESSAGE + 1, commits.len())?;
     let numbers =
         |column| get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + column).map(Option::unwrap_or_default);
@@ -75,7 +118,9 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], rows: Vec<Row>) -
     let has_due = get::<Option<Vec<bool>>>(first, AFTER_MESSAGE + 3)?.unwrap_or_default();
     let unread = commits.iter().enumerate().filter_map(|(at, commit)| match verdicts[at] {
         REPEATED => commit.exchange.fetch.as_ref().map(|_| (commit, FETCH_MAX as i64, 0)),
-        _ => Some((commit, unread.get(at)?.filter(|count| *count > 0)?, cursor(at))),
+        _ => {
+            Some((commit, unread.get(at)?.filter(|count| *count > 0)?, lookaheads.found_from(at).unwrap_or(cursor(at))))
+        }
     });
     let (unread, mut fetched) = (Vec::from_iter(unread), BTreeMap::<_, Vec<MessageRow>>::new());
     for row in read_fetched(caller, unread).await?.iter().chain(inline) {
@@ -91,7 +136,8 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], rows: Vec<Row>) -
         };
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
         messages.sort_by_key(|row| (row.due, row.id));
-        let fetched = Fetched { messages, has_more: commit.touches_own().then_some(has_more), cursor: cursor(at) };
+        let has_more = commit.touches_own().then_some(has_more);
+        let fetched = Fetched { messages, has_more, cursor: cursor(at), lookahead_from: lookaheads.position(at) };
         Ok(Committed { fetched, wake_at: time(&times, at), wake_call_at: time(&wake_calls, at), ..Saved::Done.into() })
     };
     let results = commits.iter().enumerate().map(result).collect::<Result<_>>()?;
@@ -128,7 +174,7 @@ impl<'a> SaveColumns<'a> {
     }
 }
 
-async fn send(caller: &Caller<'_>, commits: &[Commit], saves: &SaveColumns<'_>) -> Result<Vec<Row>> {
+async fn send(caller: &Caller<'_>, commits: &[Commit], saves: &SaveColumns<'_>) -> Result<Sent> {
     let (each, own, own_specs) = (|| commits.iter(), &saves.ids, specs(commits.iter().map(|it| &it.spec))?);
     let (touches, fetches): (Vec<_>, Vec<_>) =
         each().map(|it| (it.touches_own(), it.exchange.fetch.is_some())).collect();
@@ -158,10 +204,33 @@ async fn send(caller: &Caller<'_>, commits: &[Commit], saves: &SaveColumns<'_>) 
         &[&cursors, &returned_of, &returned],
     ];
     let all = arguments.concat();
-    if rows::has_any(commits) {
-        return rows::commit_with(caller, "commit_from", &all, commits).await;
+    // Both are boxed, because the stack of an unoptimised build has no room for their copies.
+    let ordinary = Box::pin(async {
+        let rows = if rows::has_any(commits) {
+            rows::commit_with(caller, "commit_from", &all, commits).await?
+        } else {
+            call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await?
+        };
+        Ok(Sent { rows, has_looked_ahead: false })
+    });
+    if commits.iter().all(|commit| commit.exchange.lookahead.is_none()) {
+        return ordinary.await;
     }
-    call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await
+    let looking_ahead = Box::pin(send_looking_ahead(caller, commits, &all));
+    caller.by_addition(Addition::Backlogs, looking_ahead, ordinary).await
+}
+
+/// Sends commits of which some look ahead. `arguments` are those of `commit_from`.
+async fn send_looking_ahead(caller: &Caller<'_>, commits: &[Commit], arguments: &[&dyn Parameter]) -> Result<Sent> {
+    let lookaheads = || commits.iter().map(|commit| commit.exchange.lookahead.as_ref());
+    let for_alarms = Vec::from_iter(lookaheads().map(|lookahead| Some(lookahead?.for_alarms)));
+    let times = Vec::from_iter(lookaheads().map(|lookahead| Some(ordered(lookahead?.from.0))));
+    let ids = Vec::from_iter(lookaheads().map(|lookahead| Some(&lookahead?.from.1.0[..])));
+    let passed_max = LOOKAHEAD_MAX as i64;
+    let more: [&dyn Parameter; 4] = [&for_alarms, &times, &ids, &passed_max];
+    let all = [arguments, &more].concat();
+    let rows = rows::commit_with(caller, "commit_looking_ahead", &all, commits).await?;
+    Ok(Sent { rows, has_looked_ahead: true })
 }
 
 /// Reads the messages of fetches that are repeated or large, up to a count and from a cursor for each.

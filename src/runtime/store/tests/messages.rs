@@ -8,12 +8,16 @@ mod random;
 use super::support::*;
 use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{
-    COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Commit, Committed, Content, Exchange, MessageRow, Outgoing,
-    SCANNED_MAX, Scan, Scanned, WakeGroup,
+    COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Commit, Committed, Content, Exchange, LOOKAHEAD_MAX, Lookahead,
+    MessageId, MessageRow, Outgoing, SCANNED_MAX, Scan, Scanned, WakeGroup,
 };
 use crate::proto::store::{Answer, Operation, Save, Saved};
 
-super::for_each_back_end!(the_largest_commit_is_stored_whole, a_poll_passes_over_a_backlog_in_bounded_steps);
+super::for_each_back_end!(
+    the_largest_commit_is_stored_whole,
+    a_poll_passes_over_a_backlog_in_bounded_steps,
+    a_lookahead_passes_a_backlog_once
+);
 
 pub(super) const POLL: Operation = Operation::Poll {
     count_max: 10,
@@ -91,4 +95,40 @@ async fn a_poll_passes_over_a_backlog_in_bounded_steps(place: Place) {
     let last = (SCANNED_MAX as u64 - 1, Some(key((SCANNED_MAX - 1).to_string()).id().clone()));
     assert_eq!(poll((0, None)).await, (vec![], Scanned::UpTo(last.clone())));
     assert_eq!(poll(last).await, (vec![key("other")], Scanned::All));
+}
+
+/// Method: all messages of the backlog have the same time, so only their ids can tell where a lookahead has ended.
+async fn a_lookahead_passes_a_backlog_once(place: Place) {
+    const BACKLOG: usize = 100_000;
+    let scope = place.connect().await;
+    let sender = scope.load("a", 1).await.0;
+    let send = Outgoing { due: Some(1_000), spec: None, ..message("b") };
+    for number in 1..=(BACKLOG / COMMIT_MESSAGES_MAX) as u64 {
+        let changes = Changes { sends: vec![send.clone(); COMMIT_MESSAGES_MAX], ..Changes::default() };
+        scope.commit("a", sender, number, changes).await;
+    }
+    let token = scope.load("b", 2).await.0;
+    let mut changes = setting_alarm("b");
+    changes.sends[0].due = Some(2_000);
+    scope.commit("b", token, 1, changes).await;
+
+    let look_ahead = async |number, from| {
+        let save = Save { key: key("b"), token, number, state: None, kind: None };
+        let lookahead = Some(Lookahead { for_alarms: true, from });
+        let exchange = Exchange { keeps_state: true, fetch: Some([].into()), lookahead, ..Exchange::default() }.into();
+        match scope.run(Operation::Commit(vec![Commit { exchange, ..save.into() }])).await {
+            Ok(Answer::Committed { mut results, .. }) => results.remove(0).fetched,
+            other => panic!("{other:?}"),
+        }
+    };
+    let first = look_ahead(2, (0, MessageId::MIN)).await;
+    let last_passed = LOOKAHEAD_MAX - 1;
+    let number = (last_passed / COMMIT_MESSAGES_MAX) as u64 + 1;
+    let position = (1_000, MessageId::new(sender, number, (last_passed % COMMIT_MESSAGES_MAX) as u32));
+    assert_eq!(first.lookahead_from, Some(position));
+    assert!(first.messages.iter().all(|row| row.content.alarm.is_none()), "it is an ordinary fetch");
+
+    let second = look_ahead(3, position).await;
+    let [alarm] = &second.messages[..] else { panic!("{second:?}") };
+    assert_eq!((second.lookahead_from, second.has_more), (Some((2_000, alarm.id)), Some(true)));
 }

@@ -5,7 +5,7 @@ use rusqlite::{Params, Row, params};
 use super::{ScopeTables, bytes, classify, get, unless_missing};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::LISTED_MAX;
-use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX, Wake, WakePosition};
+use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition};
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 
@@ -66,6 +66,22 @@ impl MessageTables for ScopeTables<'_> {
     fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()> {
         let sql = "SELECT * FROM haulout_durable_messages WHERE scope = ? AND target = ? AND next_at >= ? ORDER BY next_at, id";
         self.visit_messages(sql, (self.scope, key.id().as_bytes(), ordered(from)), visit)
+    }
+
+    fn positions(
+        &mut self,
+        key: &ChildKey,
+        from: QueuePosition,
+        visit: Visit<'_, (QueuePosition, bool)>,
+    ) -> Result<()> {
+        let sql = "SELECT next_at, id, alarm IS NOT NULL FROM haulout_durable_messages \
+                   WHERE scope = ? AND target = ? AND (next_at, id) >= (?, ?) ORDER BY next_at, id";
+        let (next_at, id) = from;
+        let each = |row: &Row<'_>| {
+            let position = (columns::time(get(row, 0)?), columns::message_id(bytes(row, 1)?)?);
+            Ok(visit((position, get(row, 2)?)).then_some(()))
+        };
+        self.all(sql, (self.scope, key.id().as_bytes(), ordered(next_at), id.0), each).map(drop)
     }
 
     fn by_due(

@@ -10,7 +10,8 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{
-    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, MessageId, MessageRow, Outgoing, Scan, Scanned, WakeGroup,
+    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, Lookahead, MessageId, MessageRow, Outgoing, Scan, Scanned,
+    WakeGroup,
 };
 use crate::proto::store::{Answer, Load, Operation, Saved, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};
@@ -53,7 +54,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
     }
     assert_eq!(
         Vec::from_iter(seen),
-        ["claimed", "cut", "edited", "full", "large", "repeated", "retried", "soon", "superseded"]
+        ["ahead", "claimed", "cut", "edited", "full", "large", "repeated", "retried", "soon", "superseded"]
     );
 }
 
@@ -80,6 +81,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
     };
     let cases = results.iter().map(|it| (it, &it.fetched.messages)).flat_map(|(result, rows)| {
         [
+            (result.fetched.lookahead_from.is_some_and(|(_, id)| rows.iter().any(|row| row.id == id)), "ahead"),
             (rows.len() == FETCH_MAX, "full"),
             (rows.iter().any(|row| row.content.body.len() >= 32_768), "large"),
             (!rows.is_empty() && result.wake_at.is_none(), "repeated"),
@@ -170,6 +172,14 @@ impl Generator {
         (MessageRow { id, to, content, due, next_at, attempts, error, fetched: None }, self.spec())
     }
 
+    fn lookahead(&mut self, scope: &MemoryScope, key: &ChildKey) -> Lookahead {
+        let own = scope.messages.rows().values().filter(|row| row.to == *key);
+        let mut positions = Vec::from_iter(own.map(|row| (row.next_at, row.id)));
+        positions.push((self.time(), MessageId::MIN));
+        let from = self.maybe(2, |generator| generator.pick(&positions)).unwrap_or((0, MessageId::MIN));
+        Lookahead { for_alarms: self.below(2) == 0, from }
+    }
+
     fn commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {
         let (mut save, mut exchange) = (self.save(scope, key.clone()), Exchange::default());
         exchange.fetch = (self.below(3) > 0).then(|| self.ids(scope, &key));
@@ -178,6 +188,9 @@ impl Generator {
         exchange.returns =
             self.maybe(3, |it| it.ids(scope, &key)).into_iter().flatten().filter(|id| !is_failed(id)).collect();
         exchange.cursor = self.maybe(2, Self::time).unwrap_or(0);
+        if exchange.fetch.is_some() {
+            exchange.lookahead = self.maybe(3, |generator| generator.lookahead(scope, &key));
+        }
         if self.below(3) == 0 {
             (save.state, exchange.keeps_state) = (None, true);
         }
