@@ -433,6 +433,85 @@ BEGIN
     FROM unnest(_rows) m;
   END IF;
 END $$;
+CREATE FUNCTION dumped_schema.commit_looking_ahead(_store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _confirmed bigint[], _keeps boolean[], _states bytea[], _kinds bytea[], _touches boolean[], _fetches boolean[], _own_specs bytea[], _held bytea[], _count_max bigint, _bytes_target bigint, _done_of bigint[], _done bytea[], _cancel_of bigint[], _cancel_targets bytea[], _cancel_names bytea[], _failed_of bigint[], _failed bytea[], _errors bytea[], _sent_of bigint[], _sent bytea[], _targets bytea[], _alarms bytea[], _names bytea[], _bodies bytea[], _dues bigint[], _specs bytea[], _cursors bigint[], _returned_of bigint[], _returned bytea[], _for_alarms boolean[], _from_times bigint[], _from_ids bytea[], _passed_max bigint) RETURNS TABLE(m_scope integer, m_id bytea, m_target bytea, m_alarm bytea, m_name bytea, m_body bytea, m_due bigint, m_next_at bigint, m_attempts bigint, m_error bytea, m_fetch_token bigint, m_fetch_number bigint, _now bigint, _verdicts bigint[], _times bigint[], _has_due boolean[], _with_more bigint[], _unread bigint[], _knocks bigint[], _next_cursors bigint[], _next_times bigint[], _next_ids bytea[], _with_found bigint[])
+    LANGUAGE plpgsql
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET lock_timeout TO '5s'
+    AS $$
+DECLARE
+  _scope integer := "dumped_schema".enter(_store, _version, _cluster, _name);
+  _own bytea[];
+  _fetching bytea[];
+  _tids tid[];
+  _rows "dumped_schema".durable_messages[];
+  _found "dumped_schema".durable_messages[];
+BEGIN
+  _verdicts := "dumped_schema".commit_states(_scope, _ids, _tokens, _numbers, _confirmed, _keeps, _states, _kinds, _done_of, _done);
+  _now := "dumped_schema".clock_micros();
+  IF true = ANY (_touches) THEN
+    SELECT array_agg(CASE WHEN u.verdict = 1 AND u.touches THEN u.id END), array_agg(CASE WHEN u.verdict = 1 AND u.fetches THEN u.id END)
+    INTO _own, _fetching FROM unnest(_ids, _verdicts, _touches, _fetches) u (id, verdict, touches, fetches);
+  END IF;
+  IF _own IS NOT NULL OR cardinality(_sent) > 0 THEN
+    PERFORM "dumped_schema".lock_wakes(
+      _scope, array_agg(u.target) || array_remove(_own, NULL), array_agg(coalesce(u.due, _now)), array_agg(u.spec))
+    FROM unnest(_sent_of, _targets, _dues, _specs) u (of, target, due, spec) WHERE _verdicts[u.of] = 1 AND u.target <> _ids[u.of];
+    -- A message whose sender held one of those locks is due now.
+    _now := greatest(_now, "dumped_schema".clock_micros());
+  END IF;
+  IF cardinality(_done) + cardinality(_cancel_of) + cardinality(_failed) > 0 THEN
+    PERFORM "dumped_schema".end_messages(
+      _scope, _now, _verdicts, _done_of, _done, _cancel_of, _cancel_targets, _cancel_names, _failed_of, _failed, _errors);
+  END IF;
+  IF cardinality(_returned) > 0 THEN
+    -- A message that an earlier attempt has left without a result is still fetched alone.
+    UPDATE "dumped_schema".durable_messages t SET next_at = t.due, attempts = greatest(t.attempts - 1, 0),
+      fetch_token = CASE WHEN t.attempts > 1 AND t.error IS NULL THEN t.fetch_token END,
+      fetch_number = CASE WHEN t.attempts > 1 AND t.error IS NULL THEN t.fetch_number END
+    FROM unnest(_returned_of, _returned) u (of, id) WHERE _verdicts[u.of] = 1
+      AND t.ctid = (SELECT ctid FROM "dumped_schema".durable_messages WHERE id = int4send(_scope) || u.id AND fetch_token = _tokens[u.of]);
+  END IF;
+  IF cardinality(_sent) > 0 THEN
+    INSERT INTO "dumped_schema".durable_messages (scope, id, target, alarm, name, body, due, next_at)
+    SELECT _scope, int4send(_scope) || u.id, u.target, u.alarm, u.name, u.body, coalesce(u.due, _now), coalesce(u.due, _now)
+    FROM unnest(_sent_of, _sent, _targets, _alarms, _names, _bodies, _dues) u (of, id, target, alarm, name, body, due)
+    WHERE _verdicts[u.of] = 1;
+  END IF;
+  IF _own IS NOT NULL THEN
+    -- Whatever puts a message behind a cursor lowers the wake time, and only a claim raises that again.
+    SELECT array_agg(w.ctid ORDER BY u.n), array_agg(w.at ORDER BY u.n),
+      array_agg(least(u.cursor, _now, CASE WHEN w.claims > 0 THEN 0 ELSE w.at END) ORDER BY u.n)
+    INTO _tids, _times, _cursors FROM unnest(_own, _cursors) WITH ORDINALITY u (target, cursor, n)
+    LEFT JOIN LATERAL (SELECT ctid, at, claims FROM "dumped_schema".wakes WHERE scope = _scope AND target = u.target LIMIT 1) w ON true;
+    IF true = ANY (_fetches) THEN
+      SELECT * INTO _found, _with_found, _next_times, _next_ids FROM "dumped_schema".fetch_ahead(
+        _scope, _now, _fetching, _for_alarms, _from_times, _from_ids, _times, _cursors, _tokens, _numbers, _held, _count_max, _bytes_target,
+        _passed_max);
+      _fetching := ARRAY(
+        SELECT CASE WHEN u.n <> ALL (_with_found) THEN u.target END FROM unnest(_fetching) WITH ORDINALITY u (target, n) ORDER BY u.n);
+      SELECT * INTO _rows, _with_more
+      FROM "dumped_schema".fetch_from(_scope, _now, _fetching, _cursors, _tokens, _numbers, _held, _count_max, _bytes_target);
+      _rows := _rows || _found;
+      _with_more := _with_more || _with_found;
+    END IF;
+    SELECT * INTO _next_cursors, _times, _has_due, _knocks
+    FROM "dumped_schema".renew_wakes(_scope, _now, _own, _tids, _times, _fetches, _own_specs, _cursors);
+  END IF;
+  IF pg_column_size(_rows) > 32768 THEN
+    _unread := ARRAY(
+      SELECT count(m.id) FROM unnest(_ids) WITH ORDINALITY u (id, n) LEFT JOIN unnest(_rows) m ON m.target = u.id
+      GROUP BY u.n ORDER BY u.n);
+  END IF;
+  RETURN NEXT;
+  IF cardinality(_rows) > 0 AND _unread IS NULL THEN
+    RETURN QUERY SELECT m.*, NULL::bigint, NULL::bigint[], NULL::bigint[], NULL::boolean[], NULL::bigint[], NULL::bigint[],
+      NULL::bigint[], NULL::bigint[], NULL::bigint[], NULL::bytea[], NULL::bigint[]
+    FROM unnest(_rows) m;
+  END IF;
+END $$;
 CREATE FUNCTION dumped_schema.commit_messages(_store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _confirmed bigint[], _keeps boolean[], _states bytea[], _kinds bytea[], _touches boolean[], _fetches boolean[], _own_specs bytea[], _held bytea[], _count_max bigint, _bytes_target bigint, _done_of bigint[], _done bytea[], _cancel_of bigint[], _cancel_targets bytea[], _cancel_names bytea[], _failed_of bigint[], _failed bytea[], _errors bytea[], _sent_of bigint[], _sent bytea[], _targets bytea[], _alarms bytea[], _names bytea[], _bodies bytea[], _dues bigint[], _specs bytea[]) RETURNS TABLE(m_scope integer, m_id bytea, m_target bytea, m_alarm bytea, m_name bytea, m_body bytea, m_due bigint, m_next_at bigint, m_attempts bigint, m_error bytea, m_fetch_token bigint, m_fetch_number bigint, _now bigint, _verdicts bigint[], _times bigint[], _has_due boolean[], _with_more bigint[], _unread bigint[])
     LANGUAGE plpgsql
     SET plan_cache_mode TO 'force_generic_plan'
@@ -834,6 +913,48 @@ CREATE TABLE dumped_schema.durable_messages (
 )
 WITH (fillfactor='70', autovacuum_vacuum_scale_factor='0.02');
 ALTER TABLE ONLY dumped_schema.durable_messages ALTER COLUMN body SET STORAGE EXTERNAL;
+CREATE FUNCTION dumped_schema.fetch_ahead(_scope integer, _now bigint, _targets bytea[], _for_alarms boolean[], _from_times bigint[], _from_ids bytea[], _wake_times bigint[], _cursors bigint[], _tokens bigint[], _numbers bigint[], _held bytea[], _count_max bigint, _bytes_target bigint, _passed_max bigint, OUT _rows dumped_schema.durable_messages[], OUT _with_found bigint[], OUT _next_times bigint[], OUT _next_ids bytea[]) RETURNS record
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+  _lowest bytea := int4send(_scope) || decode(repeat('00', 20), 'hex');
+BEGIN
+  WITH starts AS MATERIALIZED (
+    SELECT u.n, u.target, u.for_alarms, u.target IS NOT NULL AND u.for_alarms IS NOT NULL AS looks,
+      greatest(least(u.at, u.wake), u.cursor) AS at,
+      CASE WHEN u.wake <= u.at OR u.cursor > u.at THEN _lowest ELSE int4send(_scope) || u.id END AS id
+    FROM unnest(_targets, _for_alarms, _from_times, _from_ids, _wake_times, _cursors)
+      WITH ORDINALITY u (target, for_alarms, at, id, wake, cursor, n)
+  ), found AS MATERIALIZED (
+    SELECT s.n, m.* FROM starts s, LATERAL (
+      SELECT tid, next_at, id, row_number() OVER w = 1 AS is_first, is_wanted AND (
+        row_number() OVER w = 1 OR sum(size) OVER w - size < _bytes_target AND NOT bool_or(is_alone) OVER w) AS fits
+      FROM (
+        -- The row at the limit is kept for its position.
+        SELECT * FROM (
+          SELECT tid, next_at, id, size, is_alone, row_number() OVER () AS passed,
+            is_alarm = s.for_alarms AND id NOT IN (SELECT int4send(_scope) || h FROM unnest(_held) h) AS is_wanted
+          FROM (
+            SELECT ctid AS tid, next_at, id, octet_length(body) AS size, fetch_token IS NOT NULL AS is_alone, alarm IS NOT NULL AS is_alarm
+            FROM "dumped_schema".durable_messages
+            WHERE scope = _scope AND target = s.target AND next_at >= 0 AND (next_at, id) >= (s.at, s.id) AND next_at <= _now
+            ORDER BY next_at, id LIMIT CASE WHEN s.looks THEN _passed_max ELSE 0 END
+          ) due
+        ) numbered WHERE is_wanted OR passed = _passed_max LIMIT _count_max
+      ) wanted WINDOW w AS (ROWS UNBOUNDED PRECEDING)
+    ) m
+  ), fetched AS (
+    UPDATE "dumped_schema".durable_messages t SET attempts = t.attempts + 1, fetch_token = _tokens[f.n], fetch_number = _numbers[f.n],
+      next_at = CASE WHEN t.attempts = 0 THEN t.next_at ELSE _now + "dumped_schema".backoff_micros(t.attempts, 3600) END
+    FROM found f WHERE f.fits AND t.ctid = f.tid RETURNING t
+  )
+  -- A later message may get the present time and a lower id, so no position is beyond the start of that time.
+  SELECT ARRAY(SELECT t FROM fetched), ARRAY(SELECT DISTINCT n FROM found WHERE fits),
+    array_agg(CASE WHEN s.looks THEN coalesce(f.next_at, _now) END ORDER BY s.n),
+    array_agg(CASE WHEN s.looks THEN substr(coalesce(f.id, _lowest), 5) END ORDER BY s.n)
+  INTO _rows, _with_found, _next_times, _next_ids
+  FROM starts s LEFT JOIN found f ON f.n = s.n AND f.is_first AND f.next_at < _now;
+END $$;
 CREATE FUNCTION dumped_schema.fetch_from(_scope integer, _now bigint, _targets bytea[], _cursors bigint[], _tokens bigint[], _numbers bigint[], _held bytea[], _count_max bigint, _bytes_target bigint, OUT _rows dumped_schema.durable_messages[], OUT _with_more bigint[]) RETURNS record
     LANGUAGE plpgsql
     AS $$
@@ -2384,29 +2505,29 @@ INSERT INTO dumped_schema.accepted_requests VALUES ('\x6f7264657273', '\x6f72646
 INSERT INTO dumped_schema.actor_tables OVERRIDING SYSTEM VALUE VALUES (1, 2, '\x6f726465722f31', 'lines', 'shop', 'orders', 'order', '1');
 INSERT INTO dumped_schema.children VALUES (1, '\x6163636f756e74', 1, 1, 1, NULL, NULL, 2, NULL, -5039092092926805925, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.children VALUES (1, '\x6a6f62', -1, 1, 1, 1, 2, 2, 1, -468108793541542096, '\x076163636f756e740200ff0100070003050001047a6f6e650161');
-INSERT INTO dumped_schema.counter VALUES (true, 220709556021811);
-INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8bbf2af3a44000000000000000100000000', '\x73656e646572', '\x696e746572657374', '\x637265646974', '\x0007', 4000000000000000, 4000000000000000, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8bbf2af3a44000000000000000100000001', '\x6163636f756e74', NULL, '\x637265646974', '\x0007', 1, 1, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (2, '\x000000020000c8bbf2af6a330000000000000001fffffffe', '\x6f726465722f31', '\xfe', '\x6861756c6f75743a7461626c6573', '\x', -2, -2, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (2, '\x00000002000663c4b4a9cb420000000000000001872635e5', '\x6f726465722f31', NULL, '\x70616964', '\xc1006a5b325d', 1798546356030274, 1798546356030274, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.outside_messages OVERRIDING SYSTEM VALUE VALUES (2, 2, '\x6f726465722f31', '\x056f72646572000100070003050001047a6f6e650161', '\x70616964', '\xc1006a5b325d', NULL, '\x6b', -5229683656969331686, NULL, 1798546356037079);
-INSERT INTO dumped_schema.request_keys VALUES (2, '\x6f726465722f31', '\x6d6b', -5229683656969331686, '\x70616964', 1799151156028131);
+INSERT INTO dumped_schema.counter VALUES (true, 220731843390445);
+INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8c1231cb26f000000000000000100000000', '\x73656e646572', '\x696e746572657374', '\x637265646974', '\x0007', 4000000000000000, 4000000000000000, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c8c1231cb26f000000000000000100000001', '\x6163636f756e74', NULL, '\x637265646974', '\x0007', 1, 1, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (2, '\x000000020000c8c1231dabed0000000000000001fffffffe', '\x6f726465722f31', '\xfe', '\x6861756c6f75743a7461626c6573', '\x', -2, -2, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (2, '\x00000002000663c9e51914bd0000000000000001b7577a24', '\x6f726465722f31', NULL, '\x70616964', '\xc1006a5b325d', 1798568643466429, 1798568643466429, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.outside_messages OVERRIDING SYSTEM VALUE VALUES (2, 2, '\x6f726465722f31', '\x056f72646572000100070003050001047a6f6e650161', '\x70616964', '\xc1006a5b325d', NULL, '\x6b', -5229683656969331686, NULL, 1798568643489709);
+INSERT INTO dumped_schema.request_keys VALUES (2, '\x6f726465722f31', '\x6d6b', -5229683656969331686, '\x70616964', 1799173443431714);
 INSERT INTO dumped_schema.schema_additions VALUES (true, 6);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (1, '\x73686f70', '\x62616e6b', 5, -5507200886468348021);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (2, '\x73686f70', '\x6f7264657273', 0, 0);
 INSERT INTO dumped_schema.seen VALUES (1, 1, 1, 2);
 INSERT INTO dumped_schema.seen VALUES (1, -1, 1, 1);
-INSERT INTO dumped_schema.sessions VALUES (1, 220709555997060, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
-INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 220709555999792, 3, NULL, 1, 4, '\x07');
-INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 220709556006862, 0, 220709555997060, NULL, NULL, NULL);
-INSERT INTO dumped_schema.slots VALUES (1, '\x73656e646572', 220709556009540, 1, NULL, 1, 1, '\x7374617465');
-INSERT INTO dumped_schema.slots VALUES (2, '\x6f726465722f31', 220709556021811, 1, NULL, 1, 1, '\x7374617465');
-INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 220709555999792, '\x6163636f756e74');
-INSERT INTO dumped_schema.store VALUES (true, -6256959484343626627, 1);
+INSERT INTO dumped_schema.sessions VALUES (1, 220731843249922, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
+INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 220731843269962, 3, NULL, 1, 4, '\x07');
+INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 220731843308328, 0, 220731843249922, NULL, NULL, NULL);
+INSERT INTO dumped_schema.slots VALUES (1, '\x73656e646572', 220731843326575, 1, NULL, 1, 1, '\x7374617465');
+INSERT INTO dumped_schema.slots VALUES (2, '\x6f726465722f31', 220731843390445, 1, NULL, 1, 1, '\x7374617465');
+INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 220731843269962, '\x6163636f756e74');
+INSERT INTO dumped_schema.store VALUES (true, -6282234737068216679, 1);
 INSERT INTO dumped_schema.table_rows VALUES (1, '\x2101', 'lines', '1', '[1]');
 INSERT INTO dumped_schema.wakes VALUES (1, '\x6163636f756e74', 1, 0, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.wakes VALUES (1, '\x73656e646572', 4000000000000000, 0, NULL);
-INSERT INTO dumped_schema.wakes VALUES (2, '\x6f726465722f31', 1798546356030274, 0, '\x056f72646572000100070003050001047a6f6e650161');
+INSERT INTO dumped_schema.wakes VALUES (2, '\x6f726465722f31', 1798568643466429, 0, '\x056f72646572000100070003050001047a6f6e650161');
 SELECT pg_catalog.setval('dumped_schema.actor_tables_id_seq', 1, true);
 SELECT pg_catalog.setval('dumped_schema.outside_messages_number_seq', 2, true);
 SELECT pg_catalog.setval('dumped_schema.scopes_id_seq', 2, true);
