@@ -162,7 +162,9 @@ pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidenc
 }
 
 pub(in crate::invariants) fn work_outlasts_outages(evidence: &Evidence<'_>) -> Checked {
-    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    let view = evidence.view;
+    let log = view.cluster.store_log();
+    let mut cases = Cases::default();
     for save in view.cluster.jobs.values().flat_map(|jobs| &jobs.saves).map(|index| &log.accesses[*index]) {
         let run = &view.cluster.journal().runs()[save.run];
         let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
@@ -195,7 +197,9 @@ fn is_shared_by_all(view: &View<'_>, fault: &StoreFault, until: Time) -> bool {
 }
 
 pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Checked {
-    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    let view = evidence.view;
+    let log = view.cluster.store_log();
+    let mut cases = Cases::default();
     for save in log.accesses.iter().filter(|access| access.kind != AccessKind::Load) {
         let run = &view.cluster.journal().runs()[save.run];
         let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
