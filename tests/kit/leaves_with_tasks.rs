@@ -147,7 +147,10 @@ fn a_task_that_another_one_waits_for_begins_during_the_leave() {
                 leave_all(&cluster, secs(apart)).await?;
             } else {
                 cluster.node_of("s", "plain/own-0").leave().await?;
-                cluster.advance(secs(2)).await;
+                // A turn on a node that stays has waited for the actors of the later stage to move.
+                for key in 0..3 {
+                    client.actor::<Plain>(format!("own-{key}")).wait_for_task("turn", secs(10)).await?;
+                }
             }
             assert!(cluster.elapsed() - began < secs(35));
             assert_eq!((attempts.of("turn"), attempts.of("tool")), (3, 15));

@@ -412,7 +412,7 @@ pub struct MessageQuery {
     pub to: Vec<ChildKey>,
     /// The due time and the id after which each page begins.
     pub after: Option<(u64, MessageId)>,
-    /// The most messages in a page, from 1 to [`LISTED_MAX`].
+    /// The most messages in a page. It is at least 1.
     pub count_max: usize,
 }
 

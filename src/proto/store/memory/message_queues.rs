@@ -6,7 +6,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::Transaction;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::TOKEN_EPOCH;
-use crate::proto::store::messages::{MessageId, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition};
+use crate::proto::store::messages::{
+    MessageId, MessageQuery, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition,
+};
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 
 /// The messages of one scope, with the same indexes as in a database.
@@ -95,16 +97,11 @@ impl MessageTables for Transaction<'_> {
         Ok(())
     }
 
-    fn by_due(
-        &mut self,
-        to: Option<&ChildKey>,
-        after: Option<(u64, MessageId)>,
-        visit: Visit<'_, MessageRow>,
-    ) -> Result<()> {
+    fn by_due(&mut self, to: Option<&ChildKey>, query: &MessageQuery, visit: Visit<'_, MessageRow>) -> Result<()> {
         let all = &self.scope.messages;
         let of_receiver = to.map(|to| all.positions_of(to));
         let positions = of_receiver.as_ref().unwrap_or(&all.by_due);
-        for (_, id) in positions.range((after.map_or(Unbounded, Excluded), Unbounded)) {
+        for (_, id) in positions.range((query.after.map_or(Unbounded, Excluded), Unbounded)) {
             if !visit(all.rows[id].clone()) {
                 break;
             }

@@ -44,13 +44,8 @@ pub trait MessageTables {
     /// Visits only the positions of the messages to a child, from one on. Each comes with whether it is that of an alarm.
     fn positions(&mut self, key: &ChildKey, from: QueuePosition, visit: Visit<'_, (QueuePosition, bool)>)
     -> Result<()>;
-    /// Visits the messages to a child or to all, by due time and id, after this position.
-    fn by_due(
-        &mut self,
-        to: Option<&ChildKey>,
-        after: Option<(u64, MessageId)>,
-        visit: Visit<'_, MessageRow>,
-    ) -> Result<()>;
+    /// Visits the messages to a child or to all, by due time and id, after the query's position. It may end after its count.
+    fn by_due(&mut self, to: Option<&ChildKey>, query: &MessageQuery, visit: Visit<'_, MessageRow>) -> Result<()>;
     /// Returns how many messages were due by this time, up to `OVERDUE_MAX`, and the earliest of their due times.
     fn count_due(&mut self, by: u64) -> Result<(u64, Option<u64>)>;
     /// Returns the wake row of a child.
@@ -399,7 +394,7 @@ impl<T: Tables> Transaction<'_, T> {
     fn page_of_messages(&mut self, to: Option<&ChildKey>, query: &MessageQuery) -> Result<Vec<MessageRow>> {
         let mut rows = Vec::new();
         let mut bytes = 0;
-        self.tables.by_due(to, query.after, &mut |row| {
+        self.tables.by_due(to, query, &mut |row| {
             bytes += row.content.body.len();
             rows.push(row);
             rows.len() < query.count_max && bytes <= query.bytes_target()

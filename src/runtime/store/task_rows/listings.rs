@@ -16,6 +16,8 @@ use crate::spec::ChildId;
 /// The most actors whose tasks one statement reads, and the most rows that it reads of each.
 pub(crate) const ACTORS_PER_LISTING_MAX: usize = 128;
 const ROWS_PER_ACTOR_MAX: usize = 32;
+/// A page of one actor's rows. The database passes all of them for each page, so small pages would cost the square of their number.
+const ACTOR_PAGE_MAX: usize = 16_000;
 /// The first page of a scan. A scan can't tell the store where to end, so this is what it reads in vain if no task is near its time.
 const FIRST_PAGE_MAX: usize = 16;
 
@@ -152,10 +154,11 @@ impl PendingMessages {
         Ok(tasks)
     }
 
-    /// Returns the tasks of an actor, with a statement for each 1,000 rows.
+    /// Returns the tasks of an actor, with a statement for each 16,000 rows or 8 MiB.
     pub(crate) async fn tasks_of(&self, actor: &ChildId) -> Result<StoredTasks, StoreError> {
         let mut tasks = StoredTasks::new();
-        let mut query = MessageQuery::page(Some(ChildKey::new(actor.clone())), Some(before(Part::Input)));
+        let to = vec![ChildKey::new(actor.clone())];
+        let mut query = MessageQuery { to, after: Some(before(Part::Input)), count_max: ACTOR_PAGE_MAX };
         while query.after.is_some() {
             let page = self.list(query.clone()).await?;
             query.after = next_position(&query, &page);

@@ -4,8 +4,9 @@ use rusqlite::{Params, Row, params};
 
 use super::{ScopeTables, bytes, classify, get, unless_missing};
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::LISTED_MAX;
-use crate::proto::store::messages::{Content, MessageId, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition};
+use crate::proto::store::messages::{
+    Content, MessageId, MessageQuery, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition,
+};
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 
@@ -84,20 +85,15 @@ impl MessageTables for ScopeTables<'_> {
         self.all(sql, (self.scope, key.id().as_bytes(), ordered(next_at), id.0), each).map(drop)
     }
 
-    fn by_due(
-        &mut self,
-        to: Option<&ChildKey>,
-        after: Option<(u64, MessageId)>,
-        visit: Visit<'_, MessageRow>,
-    ) -> Result<()> {
-        let (due, id) = after.map_or((-1, [0; 20]), |(due, id)| (ordered(due), id.0));
+    fn by_due(&mut self, to: Option<&ChildKey>, query: &MessageQuery, visit: Visit<'_, MessageRow>) -> Result<()> {
+        let (due, id) = query.after.map_or((-1, [0; 20]), |(due, id)| (ordered(due), id.0));
         let all = "SELECT * FROM haulout_durable_messages WHERE scope = ? AND (due, id) > (?, ?) ORDER BY due, id";
         let of_one = "SELECT * FROM haulout_durable_messages INDEXED BY haulout_durable_messages_queue \
                       WHERE scope = ? AND (due, id) > (?, ?) AND target = ? ORDER BY due, id LIMIT ?";
         match to {
             None => self.visit_messages(all, (self.scope, due, id), visit),
             Some(to) => {
-                self.visit_messages(of_one, (self.scope, due, id, to.id().as_bytes(), LISTED_MAX as i64), visit)
+                self.visit_messages(of_one, (self.scope, due, id, to.id().as_bytes(), query.count_max as i64), visit)
             }
         }
     }
