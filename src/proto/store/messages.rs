@@ -98,6 +98,7 @@ impl MessageId {
     }
 
     /// Returns the second since 1970 until which the row with this id is deferred, or `None` for any other id.
+    #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn deferred_second(self) -> Option<u64> {
         let [first, b, c, d, e, ..] = self.0;
         let is_deferred = first & 0x80 != 0;
