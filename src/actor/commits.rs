@@ -43,7 +43,8 @@ pub(super) struct Commits {
     rewind: Option<Snapshot>,
     subscribers: Subscribers,
     tables: Arc<Tables>,
-    /// `None` unless the actor has types of task, or was asked about tasks. It is here because its rows are committed while a handler awaits (K9).
+    /// `None` unless the actor has types of task, or was asked about tasks. It is here because its rows are committed while a handler
+    /// awaits (K9).
     pub(super) tasks: Option<Box<TaskTable>>,
     /// Whether the last handler was that of a task's outcome, so that a request goes next.
     is_requests_turn: bool,

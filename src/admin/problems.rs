@@ -57,7 +57,8 @@ pub enum ProblemKind {
     /// A handler has run for 30 s or longer.
     // serde wants `Unknown` last, and its number is released.
     Handler = 8,
-    /// A task of an actor has failed or keeps being cut off by crashes, and is not done yet, or no node knows its type. A task that is only slow is no problem.
+    /// A task of an actor has failed or keeps being cut off by crashes, and is not done yet, or no node knows its type. A task that is only
+    /// slow is no problem.
     Task = 9,
     /// The database has lost commits within the last hour, in a failover or a restore.
     LostCommits = 10,

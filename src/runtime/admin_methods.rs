@@ -212,8 +212,8 @@ macro_rules! admin_methods {
                 self.admin().restart(id).await
             }
 
-            /// Ends the wait of an actor's [task](crate::actor::Task) with this name, for a retry or for its start time. With `None` it ends
-            /// the waits of all that are to be retried, and leaves start times alone. Returns how many were waiting.
+            /// Ends the wait of an actor's [task](crate::actor::Task) with this name, for a retry or for its start time. With `None` it
+            /// ends the waits of all that are to be retried, and leaves start times alone. Returns how many were waiting.
             ///
             /// It starts the actor, and returns when the change is committed. Limits still apply, and the count of failures stays.
             ///

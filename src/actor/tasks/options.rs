@@ -61,7 +61,8 @@ impl TaskOptions {
     /// Sets the wait after the first failed attempt, which doubles after each further one, and the longest wait. Default: 1 s and 1 minute.
     /// Jitter lengthens each wait by up to half, but not beyond the longest.
     ///
-    /// Both may be up to a year, because the actor can become idle meanwhile. An attempt can choose another wait with [`Retry`](super::Retry).
+    /// Both may be up to a year, because the actor can become idle meanwhile. An attempt can choose another wait with
+    /// [`Retry`](super::Retry).
     pub fn backoff(self, first: Duration, longest: Duration) -> Self {
         TaskOptions { backoff: (first.min(TIME_MAX), longest.max(first).min(TIME_MAX)), ..self }
     }
@@ -101,8 +102,8 @@ impl TaskOptions {
     /// Sets how many attempts of this type each actor begins in any `period`, of up to a year. Default: no limit. 0 counts as 1.
     ///
     /// Retries count too. All may begin at once, so for an even pace write 1 in 100 ms instead of 10 in a second. The period is kept on the
-    /// actor's node, in 8 bytes for each attempt, and also while the actor is idle. After a move or a crash it begins anew, so a period that
-    /// spans one can have twice as many. Like [`running_max_per_actor`](Self::running_max_per_actor), it holds for each run.
+    /// actor's node, in 8 bytes for each attempt, and also while the actor is idle. After a move or a crash it begins anew, so a period
+    /// that spans one can have twice as many. Like [`running_max_per_actor`](Self::running_max_per_actor), it holds for each run.
     #[doc(alias = "rate_limit", alias = "throttle")]
     pub fn rate_max_per_actor(self, attempts: usize, period: Duration) -> Self {
         TaskOptions { rate_max_per_actor: Some((attempts.max(1), period.min(TIME_MAX))), ..self }
@@ -112,8 +113,8 @@ impl TaskOptions {
     /// Default: never. 0 counts as 1.
     ///
     /// Tasks that two crashes in a row have cut off are retried in ever smaller groups. Only a crash counts in which no other such task had
-    /// begun within its turn, so a task that ends its process does so at least two times more than this. A crash for any other reason counts
-    /// too, so choose 3 or more. It does not end a task whose `finish` crashes, because that has to run: fix it, or cancel the task.
+    /// begun within its turn, so a task that ends its process does so at least two times more than this. A crash for any other reason
+    /// counts too, so choose 3 or more. It does not end a task whose `finish` crashes, because that has to run: fix it, or cancel the task.
     #[doc(alias = "poison")]
     pub fn crashes_max(self, crashes: u32) -> Self {
         TaskOptions { crashes_max: Some(crashes.max(1)), ..self }

@@ -9,8 +9,8 @@ use crate::BoxError;
 
 /// An error that says when a [`Task`](super::Task) runs again, in place of its [backoff](super::TaskOptions::backoff).
 ///
-/// Return it from [`Task::run`](super::Task::run), also inside `anyhow::Error` or as the source of another error. A delay counts from the end of the attempt, has no
-/// jitter, and is cut to a year. The task costs no memory meanwhile, because its actor may become idle.
+/// Return it from [`Task::run`](super::Task::run), also inside `anyhow::Error` or as the source of another error. A delay counts from the
+/// end of the attempt, has no jitter, and is cut to a year. The task costs no memory meanwhile, because its actor may become idle.
 ///
 /// # Example
 /// ```
@@ -62,7 +62,8 @@ impl Retry {
         Retry(Chosen { choice: Choice::Postpone(delay.min(TIME_MAX)), cause: "the task has postponed itself".into() })
     }
 
-    /// The attempt has failed with this error, and is the last. [`Finish`](super::Finish) gets [`TaskError::Failed`](super::TaskError::Failed).
+    /// The attempt has failed with this error, and is the last. [`Finish`](super::Finish) gets
+    /// [`TaskError::Failed`](super::TaskError::Failed).
     pub fn never(error: impl Into<BoxError>) -> Self {
         Retry(Chosen { choice: Choice::Never, cause: error.into() })
     }

@@ -38,7 +38,8 @@ const STORE_AFTER: Duration = SECOND;
 const ERROR_CHARS_MAX: usize = 256;
 
 /// Returns the delay after this many earlier ones.
-fn delay((first, longest): (Duration, Duration), earlier: u32) -> Duration {
+fn delay(backoff: (Duration, Duration), earlier: u32) -> Duration {
+    let (first, longest) = backoff;
     first.saturating_mul(1 << earlier.min(31)).min(longest)
 }
 

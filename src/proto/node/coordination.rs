@@ -23,8 +23,7 @@ use crate::status::{Event, RefusalReason};
 /// membership has to allow for.
 const CLOCK_JUMP_MIN: Duration = Duration::from_millis(100);
 
-// Around every input.use crate::proto::scope::Scope;
-
+// Around every input.
 impl Node {
     /// Advances the clock. Returns whether the process was paused.
     pub(super) fn before_input(&mut self, now: Time) -> bool {

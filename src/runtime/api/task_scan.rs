@@ -61,7 +61,8 @@ pub(super) fn begin(node: &Node, scope: ScopeId, kinds: Vec<TaskKind>, members: 
 }
 
 fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: Duration) {
-    let (grace_secs, leave_secs) = (grace.as_secs(), leave_timeout.as_secs());
+    let grace_secs = grace.as_secs();
+    let leave_secs = leave_timeout.as_secs();
     let is_default = leave_timeout == LEAVE_TIMEOUT_DEFAULT;
     if !is_default && leave_timeout <= grace {
         warn!(
@@ -77,7 +78,8 @@ fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: Duration) 
 }
 
 async fn run(access: Access, me: InstanceId, members: watch::Receiver<Vec<MemberInfo>>) {
-    let (dispatcher, scope) = (&access.dispatcher, access.scope);
+    let dispatcher = &access.dispatcher;
+    let scope = access.scope;
     let store = dispatcher.in_loop(move |access| access.shared_store(scope).zip(access.messages(scope)));
     let Ok(Some((shared, messages))) = store.await else { return };
     let kinds = dispatcher.actor_tasks.kinds(scope);
@@ -219,15 +221,15 @@ impl Scanner {
     /// Starts the actors that have a task to run and no record. Those that have one start by themselves, also after a crash or a full
     /// stop.
     async fn scan(&self, now: u64) -> Result<(), BoxError> {
-        let (dispatcher, scope) = (&self.access.dispatcher, self.access.scope);
+        let dispatcher = &self.access.dispatcher;
+        let scope = self.access.scope;
         dispatcher.tasks.forget_stored(scope, |task| task.wait == Some(TaskWait::UnknownType));
         let mut heads = HeadScan::all_until(second_of(now));
         while let Some(page) = heads.next(&self.messages).await? {
             let actors = Vec::from_iter(page.iter().map(|task| task.actor.clone()));
-            let read =
-                move |node: &crate::proto::Node| Vec::from_iter(actors.iter().map(|id| node.spec(scope, id).is_some()));
-            let have_records = dispatcher.read(read).await?;
-            for (task, has_record) in page.into_iter().zip(have_records) {
+            let have_records =
+                dispatcher.read(move |node| Vec::from_iter(actors.iter().map(|id| node.spec(scope, id).is_some())));
+            for (task, has_record) in page.into_iter().zip(have_records.await?) {
                 match self.kind_of(&task) {
                     Some(_) if has_record => {}
                     // The actor also starts for a head that is not deferred although it waits, as 0.1.4 writes it, and then defers it.

@@ -242,7 +242,8 @@ impl TaskLog {
     pub(crate) fn keep_reporting(&self, key: &TaskKey) {
         let inner = lock(&self.0);
         let Some(entry) = inner.tasks.get(key).filter(|entry| entry.is_failing()) else { return };
-        let (task, since) = (entry.task.clone(), entry.since);
+        let task = entry.task.clone();
+        let since = entry.since;
         drop(inner);
         self.report_stored(since, key.0, task);
     }

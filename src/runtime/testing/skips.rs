@@ -58,8 +58,8 @@ impl Cluster {
     /// waits for, until that work is done. So a week of chained alarms and retries all happen, in order and each within 2 s of its time.
     ///
     /// Each stop costs up to 2 s of virtual time, plus what its attempts take. That counts towards `duration`, and towards the test's
-    /// [`time_limit`](super::Test::time_limit), so raise that for more than about 400 stops. Work that is not done after a minute goes on, but
-    /// is not waited for again. Returns whether nothing is due or running at the end.
+    /// [`time_limit`](super::Test::time_limit), so raise that for more than about 400 stops. Work that is not done after a minute goes on,
+    /// but is not waited for again. Returns whether nothing is due or running at the end.
     ///
     /// # Panics
     /// As for `skip`.

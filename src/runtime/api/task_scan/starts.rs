@@ -79,7 +79,8 @@ impl Starter {
     async fn start(self, actor: ChildId, start: Start) {
         let Ok(spec) = (self.kind.spec)(actor.as_bytes()) else { return };
         if start.is_for_owner {
-            let (scope, spec) = (self.access.scope, spec.clone());
+            let scope = self.access.scope;
+            let spec = spec.clone();
             let is_own = self.access.dispatcher.read(move |node| node.would_start(scope, &spec)).await;
             if is_own != Ok(true) {
                 return;
