@@ -63,6 +63,8 @@ struct Selection {
     bytes: usize,
     /// Whether one has not fitted.
     has_more: bool,
+    /// See [`Fetched::lookahead_from`].
+    lookahead_from: Option<QueuePosition>,
 }
 
 impl Selection {
@@ -189,21 +191,16 @@ impl<T: Tables> Transaction<'_, T> {
         let (mut messages, mut has_more) = (Vec::new(), None);
         match &exchange.fetch {
             Some(held) if is_new || self.rules.lacks(Rule::RepeatedFetchesAreEqual) => {
-                let mut selection = Selection::default();
-                let mut lookahead_from = None;
-                if let Some(Lookahead { for_alarms, from }) = exchange.lookahead {
+                let lookahead = exchange.lookahead.map(|Lookahead { for_alarms, from }| {
                     // Unlike the cursor, it does not go back to the start after a poll, or a slow run would never pass its backlog.
                     let lowered = wake.map_or(from, |wake| from.min((wake.at, MessageId::MIN)));
-                    let lookahead = Lookahead { for_alarms, from: lowered.max((cursor, MessageId::MIN)) };
-                    lookahead_from = Some(self.select_ahead(key, lookahead, held, &mut selection)?);
-                }
-                if selection.rows.is_empty() {
-                    self.select_next(key, cursor, held, &mut selection)?;
-                }
+                    Lookahead { for_alarms, from: lowered.max((cursor, MessageId::MIN)) }
+                });
+                let selection = self.fetch(key, cursor, lookahead, held)?;
                 has_more = Some(selection.has_more);
                 messages = self.mark_fetched(selection.rows, mark)?;
                 committed = self.renew_wake(commit, cursor)?;
-                committed.fetched.lookahead_from = lookahead_from;
+                committed.fetched.lookahead_from = selection.lookahead_from;
             }
             // The answer to the first fetch was lost. Fetching anew would count another attempt and reorder the messages.
             Some(_) => self.tables.queue(key, 0, &mut |row| {
@@ -216,6 +213,25 @@ impl<T: Tables> Transaction<'_, T> {
         messages.sort_by_key(|row| (row.due, row.id));
         let has_more = has_more.or(committed.fetched.has_more).or(Some(true));
         Ok(Committed { fetched: Fetched { messages, has_more, ..committed.fetched }, ..committed })
+    }
+
+    /// Selects the messages of a fetch: those that its lookahead finds, or else the next due ones.
+    fn fetch(
+        &mut self,
+        key: &ChildKey,
+        cursor: u64,
+        lookahead: Option<Lookahead>,
+        held: &BTreeSet<MessageId>,
+    ) -> Result<Selection> {
+        let mut selection = Selection::default();
+        if let Some(lookahead) = lookahead {
+            let next = self.select_ahead(key, lookahead, held, &mut selection)?;
+            selection.lookahead_from = Some(next);
+        }
+        if selection.rows.is_empty() {
+            self.select_next(key, cursor, held, &mut selection)?;
+        }
+        Ok(selection)
     }
 
     /// Selects the next due messages from a cursor on.
