@@ -385,6 +385,7 @@ impl SingleNode {
             Output::ReadArguments { run, .. } => self.node.handle_child(self.now, run, ChildEvent::Readable),
             Output::RevokeChild { .. }
             | Output::SetShutdownTimeout { .. }
+            | Output::HoldWork { .. }
             | Output::BeginGrace { .. }
             | Output::CancelGrace { .. }
             | Output::Lease { .. }
