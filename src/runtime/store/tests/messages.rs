@@ -6,10 +6,9 @@ pub(super) mod plans;
 mod random;
 
 use super::support::*;
-use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{
     COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Commit, Committed, Content, Exchange, LOOKAHEAD_MAX, Lookahead,
-    MessageId, MessageRow, Outgoing, SCANNED_MAX, Scan, Scanned, WakeGroup,
+    MessageId, MessageQuery, MessageRow, Outgoing, SCANNED_MAX, Scan, Scanned, WakeGroup,
 };
 use crate::proto::store::{Answer, Operation, Save, Saved};
 

@@ -8,10 +8,9 @@ use rand_core::SeedableRng;
 
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
-use crate::proto::store::messages::MessageQuery;
 use crate::proto::store::messages::{
-    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, Lookahead, MessageId, MessageRow, Outgoing, Scan, Scanned,
-    WakeGroup,
+    Commit, Content, Edit, Exchange, FETCH_MAX, Listed, Lookahead, MessageId, MessageQuery, MessageRow, Outgoing, Scan,
+    Scanned, WakeGroup,
 };
 use crate::proto::store::{Answer, Load, Operation, Saved, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};

@@ -10,8 +10,7 @@ use rand_core::SeedableRng;
 use super::number_key;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
-use crate::proto::store::messages::MessageQuery;
-use crate::proto::store::messages::{Changes, Commit, Exchange, Scan};
+use crate::proto::store::messages::{Changes, Commit, Exchange, MessageQuery, Scan};
 use crate::proto::store::outside::{AcceptedKind, Admission, OutsideRow, Sent};
 use crate::proto::store::request_keys::{Digest, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::rows::{Found, Query, Range, RowChanges, RowPosition, RowRead, TableChanges};
@@ -46,6 +45,8 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
         let (name, rng) = (seed.to_string(), ChaCha8Rng::seed_from_u64(seed));
         let (id, mut generator) =
             (ScopeId::of(&name), Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() });
+        // PostgreSQL reports messages as waiting if the cursor is far behind the numbers that earlier scopes have used.
+        execute(&name, generator.now, &Operation::Move { retention: 0 }).await;
         for step in 0..400 {
             let operation = generator.row_operation(memory.scope(id), step);
             let expected = memory.execute(id, (generator.now - TOKEN_EPOCH, Rules::default()), &operation);
