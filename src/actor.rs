@@ -190,7 +190,8 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
 /// The handler of one request, for calls, durable messages and alarms alike. The [module](self) has an example.
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{R}`",
-    note = "write `impl Handle<{R}> for {Self}`, or list it as `ReadOnly<{R}>` or `Streamed<{R}>` if it has a `HandleRead` or a `HandleStream`"
+    note = "write `impl Handle<{R}> for {Self}`, or list it as `ReadOnly<{R}>` or `Streamed<{R}>` if it has a `HandleRead` or a `HandleStream`",
+    note = "if `{R}` is a task, list it as `Background<{R}>`"
 )]
 pub trait Handle<R: Request>: Actor {
     /// Handles the request. The actor takes no other until this returns. The reply to a message or an alarm is dropped.

@@ -61,10 +61,7 @@ mod private {
     pub enum Nothing {}
 
     /// An element of the tuple.
-    #[diagnostic::on_unimplemented(
-        message = "`{Self}` is not a request that the actor `{A}` has a handler for",
-        note = "if `{Self}` is a task, list it as `Background<{Self}>`"
-    )]
+    #[diagnostic::on_unimplemented(message = "`{Self}` is not a request that the actor `{A}` has a handler for")]
     pub trait Listed<A> {
         const ROUTE: Route;
     }
