@@ -5,8 +5,8 @@ use std::time::Duration;
 use haulout::BoxError;
 use haulout::testing::{Cluster, seeds};
 
-use crate::errands::Step::{Sleep, Touch, UseLateTool, UseTool};
-use crate::errands::{Late, Order, Plain, saved, start, start_nodes};
+use crate::scripted_tasks::Step::{Sleep, Touch, UseLateTool, UseTool};
+use crate::scripted_tasks::{Late, Order, Plain, saved, start, start_nodes};
 use crate::{millis, secs};
 
 /// Lets all nodes leave, each this long after the one before. Returns how long that has taken.

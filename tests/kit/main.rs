@@ -5,7 +5,6 @@ mod assistant_example;
 mod backlogs_with_alarms;
 mod bank;
 mod bank_example;
-mod errands;
 mod faults;
 mod history;
 mod leaves_with_tasks;
@@ -13,6 +12,7 @@ mod messages;
 mod outages_with_tasks;
 mod reports;
 mod runtime;
+mod scripted_tasks;
 mod status;
 mod store_faults;
 #[path = "../sockets/support/mod.rs"]

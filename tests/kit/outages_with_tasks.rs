@@ -3,8 +3,8 @@
 use haulout::CallError;
 use haulout::testing::seeds;
 
-use crate::errands::Step::Sleep;
-use crate::errands::{Exclusive, Order, Plain, saved, start, start_nodes};
+use crate::scripted_tasks::Step::Sleep;
+use crate::scripted_tasks::{Exclusive, Order, Plain, saved, start, start_nodes};
 use crate::secs;
 
 #[test]

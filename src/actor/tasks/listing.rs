@@ -45,7 +45,7 @@ impl Listings {
         let messages = child.pending_messages().await?;
         let (reader, mut result) = oneshot::channel();
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push_back((child.id().clone(), reader));
-        // Whoever gets a turn reads for those that have waited longest. If it fails or is dropped, so are their readers.
+        // The run that gets a turn reads for those that have waited longest. If its read fails or is dropped, so do theirs.
         let shared = loop {
             let turn = tokio::select! {
                 biased;

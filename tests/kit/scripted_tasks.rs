@@ -27,13 +27,13 @@ pub(crate) type Exclusive = Agent<2>;
 impl<const SORT: u8> Actor for Agent<SORT> {
     const KIND: &'static str = ["plain", "late", "exclusive"][SORT as usize];
     const EXCLUSIVE: bool = SORT == 2;
-    type Requests = (Order, Background<Errand>);
+    type Requests = (Order, Background<Script>);
 }
 
 /// Each is answered with the number of results.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Order {
-    Start(String, Errand),
+    Start(String, Script),
     /// Changes the state.
     Touch,
     /// Sets an alarm that touches the actor after this many seconds.
@@ -45,7 +45,7 @@ pub(crate) enum Order {
 haulout::impl_request!(Order as "order" => usize);
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Errand(pub(crate) Vec<Step>);
+pub(crate) struct Script(pub(crate) Vec<Step>);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Step {
@@ -60,13 +60,13 @@ pub(crate) enum Step {
 
 /// Returns the order to start a task.
 pub(crate) fn start(name: &str, steps: impl IntoIterator<Item = Step>) -> Order {
-    Order::Start(name.into(), Errand(steps.into_iter().collect()))
+    Order::Start(name.into(), Script(steps.into_iter().collect()))
 }
 
 impl<const SORT: u8> Handle<Order> for Agent<SORT> {
     async fn handle(&mut self, order: Order, ctx: &mut ActorContext<Self>) -> Result<usize, BoxError> {
         match order {
-            Order::Start(name, errand) => ctx.start_task(&name, errand),
+            Order::Start(name, script) => ctx.start_task(&name, script),
             Order::Touch => self.touches += 1,
             Order::TouchIn(seconds) => ctx.alarm("touch", ctx.now() + secs(seconds), Order::Touch),
             Order::ReadRow => _ = ctx.table(NUMBERS).get(&0).await?,
@@ -76,8 +76,8 @@ impl<const SORT: u8> Handle<Order> for Agent<SORT> {
     }
 }
 
-impl<const SORT: u8> Task<Agent<SORT>> for Errand {
-    const NAME: &'static str = "errand";
+impl<const SORT: u8> Task<Agent<SORT>> for Script {
+    const NAME: &'static str = "script";
     type Output = ();
 
     async fn run(self, task: &TaskContext<Agent<SORT>>) -> Result<(), BoxError> {
@@ -102,14 +102,14 @@ async fn use_tool<const SORT: u8>(actor: ActorRef<Agent<SORT>>) -> Result<(), Bo
     Ok(())
 }
 
-impl<const SORT: u8> Finish<Errand> for Agent<SORT> {
+impl<const SORT: u8> Finish<Script> for Agent<SORT> {
     async fn finish(&mut self, result: Result<(), TaskError>, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
         let name = ctx.task_name().unwrap_or_default().to_owned();
         if name == "reading" {
             ctx.table(NUMBERS).get(&0).await?;
         }
         if name == "again" {
-            ctx.start_task("again", Errand(vec![Step::Sleep(60)]));
+            ctx.start_task("again", Script(vec![Step::Sleep(60)]));
         }
         self.results.push(if result.is_ok() { name } else { format!("{name} failed") });
         Ok(())
