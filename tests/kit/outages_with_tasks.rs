@@ -147,6 +147,22 @@ fn a_restart_during_an_outage_ends_the_run() {
 }
 
 #[test]
+fn a_terminate_during_an_outage_neither_loses_a_task_nor_applies_its_result_twice() {
+    seeds(2, async |cluster| {
+        let (client, attempts) = start_nodes(&cluster, 2).await?;
+        client.actor::<Plain>("a").call(start("short", [Sleep(5)])).await?;
+        cluster.store().down();
+        cluster.advance(secs(20)).await;
+        assert!(client.terminate_child("plain/a").await.is_err());
+        cluster.advance(secs(20)).await;
+        cluster.store().up();
+        cluster.advance(secs(90)).await;
+        assert_eq!((attempts.of("short"), saved(&cluster, "plain/a").results.len()), (1, 1));
+        Ok(())
+    });
+}
+
+#[test]
 fn the_actors_of_a_node_that_alone_is_cut_off_go_elsewhere() {
     for (cut_off_for, attempts_made) in [(14, 1), (60, 2)] {
         seeds(2, async move |cluster| {

@@ -10,3 +10,5 @@ mod sql;
 mod sql_bodies;
 mod stops;
 mod support;
+#[cfg(feature = "postgres")]
+mod task_faults;

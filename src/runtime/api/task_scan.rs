@@ -266,3 +266,19 @@ impl Scanner {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_looks_at_each_second_once_unless_the_stores_clock_goes_back() {
+        let at = |second| micros(Duration::from_secs(second));
+        let mut plan = Plan::new(InstanceId::LOWEST);
+        assert_eq!(plan.lookahead(at(10_000)), Some((9_940, 10_060)));
+        plan.looked_until = Some(10_060);
+        assert_eq!(plan.lookahead(at(10_029)), None);
+        assert_eq!(plan.lookahead(at(10_030)), Some((10_061, 10_090)));
+        assert_eq!(plan.lookahead(at(6_400)), Some((6_400, 6_460)));
+    }
+}

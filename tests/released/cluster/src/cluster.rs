@@ -183,6 +183,17 @@ impl Cluster {
         self.take(name).leave()
     }
 
+    /// Makes all nodes leave at once.
+    pub(crate) fn leave_all(&mut self) -> Result<(), String> {
+        for node in &mut self.nodes {
+            node.dismiss();
+        }
+        for node in std::mem::take(&mut self.nodes) {
+            node.leave()?;
+        }
+        Ok(())
+    }
+
     /// The nodes that run.
     pub(crate) fn nodes(&self) -> &[Process] {
         &self.nodes

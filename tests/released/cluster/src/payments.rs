@@ -40,6 +40,11 @@ pub(crate) fn play(cluster: &mut Cluster, database: &Database) -> Result<(), Str
     // Each revision takes over the tasks of the other, and the calls that it has left in doubt.
     story.crash("b", Todays)?;
     story.crash("a", Todays)?;
+    // Today's nodes wait for their tasks, beside one that does not know such a leave.
+    story.cluster.leave_all()?;
+    story.cluster.start("c", Released)?;
+    story.cluster.ask_for("c", "load", "")?;
+    story.start(&["a", "b"], Todays)?;
     story.replace("c", Todays)?;
     story.repeat_all()?;
     for name in NAMES {

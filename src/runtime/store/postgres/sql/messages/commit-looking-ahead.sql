@@ -48,7 +48,8 @@ BEGIN
   FROM starts s LEFT JOIN found f ON f.n = s.n AND f.is_first AND f.next_at < _now;
 END $$;
 
--- As commit_from, but a fetch that says what it looks for tries fetch_ahead first.
+-- As commit_from, but a fetch that says what it looks for tries fetch_ahead first. The rest is repeated, because released SQL never
+-- changes.
 CREATE FUNCTION {schema}.commit_looking_ahead(
   _store bigint, _version integer, _cluster bytea, _name bytea,
   _ids bytea[], _tokens bigint[], _numbers bigint[], _confirmed bigint[], _keeps boolean[], _states bytea[], _kinds bytea[],
