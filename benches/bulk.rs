@@ -84,6 +84,7 @@ impl Trio {
                 children: Vec::new(),
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
+                actors: Vec::new(),
                 members_min: 1,
             };
             node.command(trio.now, RequestId(u64::MAX), Command::JoinScope(setup));

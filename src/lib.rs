@@ -69,6 +69,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! | *epoch* | The number of a run. It is higher than that of every known earlier run of the child. |
 //! | *settled* | A node has settled in a scope once it has synchronised the scope's state and may own children. |
 //!
+//! [dormant]: ChildState::Dormant
 //! [idle]: Inbox::idle_timeout
 //! [with-store]: Store
 //! [durable-messages]: messages

@@ -67,6 +67,9 @@ pub enum ChildState {
     /// The child's node, named here, is down or leaving, and the child is waiting for it to return
     /// ([`ChildSpec::wait_for_node`](crate::ChildSpec::wait_for_node)).
     WaitingForNode(Arc<str>),
+    /// The child is an actor that was not started again after a crash, a deploy or a full stop, because nothing has asked for it. It takes
+    /// no memory but its record. A call, a message or a task starts it, and otherwise it is removed after its idle timeout.
+    Dormant,
 }
 
 impl fmt::Display for ChildState {
@@ -77,6 +80,7 @@ impl fmt::Display for ChildState {
             ChildState::Running => f.write_str("running"),
             ChildState::Stopping => f.write_str("stopping"),
             ChildState::Backoff => f.write_str("backoff"),
+            ChildState::Dormant => f.write_str("dormant"),
             ChildState::Unplaced(reason) => write!(f, "unplaced: {reason}"),
             ChildState::WaitingForNode(node) => write!(f, "waiting for {node}"),
         }
@@ -180,6 +184,11 @@ pub enum NotRunning {
         /// The name of the node.
         node: Arc<str>,
     },
+    /// The child is a [dormant](ChildState::Dormant) actor. Errors and watches report it as [`Pending`](Self::Pending).
+    Dormant {
+        /// The name of the node that would start it.
+        node: Arc<str>,
+    },
 }
 
 impl fmt::Display for NotRunning {
@@ -193,6 +202,7 @@ impl fmt::Display for NotRunning {
             NotRunning::WaitingForRoom { node } => {
                 return write!(f, "it is waiting for room on {node}, which has reached on_demand_max for its kind");
             }
+            NotRunning::Dormant { node } => return write!(f, "a call, a message or a task will start it on {node}"),
             NotRunning::NoLease => return f.write_str("no member that could run it has a lease: check the store"),
             NotRunning::StoreBlocks(why) => return write!(f, "the store blocks it: {why}"),
             NotRunning::Pending { node } => return write!(f, "it is waiting to be started on {node}"),

@@ -60,6 +60,7 @@ impl Pair {
                 children: Vec::new(),
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
+                actors: Vec::new(),
                 members_min: 1,
             };
             node.command(now, RequestId(1), Command::JoinScope(setup));

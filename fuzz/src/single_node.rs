@@ -157,6 +157,7 @@ impl SingleNode {
             children,
             types: Vec::new(),
             on_demand_max: Vec::new(),
+            actors: Vec::new(),
             members_min: 1,
         };
         harness.call(Command::JoinScope(setup));
@@ -397,6 +398,7 @@ impl SingleNode {
             | Output::WakeCall { .. }
             | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }
+            | Output::CloseIfUnused { .. }
             | Output::Evict { .. }
             | Output::ResolveSeeds
             | Output::Reply { .. }

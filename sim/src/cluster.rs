@@ -45,7 +45,7 @@ use workload::commands::LOOK;
 pub use workload::commands::Request;
 pub(crate) use workload::init_calls::InitCall;
 pub(crate) use workload::operator::{Change, Inspection, Planned};
-pub(crate) use workload::rpc::{ACCOUNT, Demand, ON_DEMAND_MAX_LABEL, OutsideSend};
+pub(crate) use workload::rpc::{ACCOUNT, ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OutsideSend};
 pub use workload::rpc::{Ask, StreamPlan, Subscription};
 pub use workload::watches::Watch;
 

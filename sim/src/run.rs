@@ -237,6 +237,8 @@ impl<'a> Runner<'a> {
     fn let_demand_end(&mut self) {
         /// A failing child is removed after five backoffs, which may begin again on a second node.
         const ENDED_WITHIN: Duration = Duration::from_secs(45);
+        /// A dormant actor is kept for at least 5 s, and its removal may be 2 s late.
+        const EXPIRY_MARGIN: Duration = Duration::from_secs(7);
         let cluster = &mut self.cluster;
         let streams = cluster.subscriptions().values().map(|it| it.plan.lifetime).max();
         let specs =
@@ -244,7 +246,9 @@ impl<'a> Runner<'a> {
         let idle = specs.filter_map(|spec| cluster.idle_timeout_of(spec)).max();
         let calls = cluster.asks().iter().map(|ask| ask.until.since(cluster.now())).max();
         let failing = cluster.demands().values().any(|it| it.fails).then_some(ENDED_WITHIN);
-        cluster.run_for([streams, idle, calls, failing].into_iter().flatten().sum());
+        let dormant = cluster.nodes().filter_map(|node| cluster.actor_timeout(node)).max();
+        let dormant = dormant.map(|timeout| timeout + EXPIRY_MARGIN);
+        cluster.run_for([streams, idle, calls, failing, dormant].into_iter().flatten().sum());
     }
 
     /// Lets the converged cluster idle. A replayed datagram from a former process may still arrive. That is a fault, so the cluster

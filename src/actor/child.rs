@@ -48,11 +48,14 @@ impl ScopeBuilder {
         if let Some(specs) = &specs {
             scope = scope.actor_spec(specs.with_options.clone());
         }
+        let idle_timeout = options.idle_timeout;
         let options = Arc::new(options);
         let scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, options.clone(), kind.clone(), specs.clone()));
         let scope = scope.check_states(actor.kind, actor.check_saved);
         let scope = match spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
-            Ok(spec) => scope.actor_kind(AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() }),
+            Ok(spec) => {
+                scope.actor_kind(AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() }, idle_timeout)
+            }
             Err(_) => scope,
         };
         // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.

@@ -31,13 +31,15 @@ pub enum Condition {
     Stopping,
     /// It runs, and stays where it is.
     Running,
+    /// It is an actor that [starts when it is needed](crate::ChildState::Dormant).
+    Dormant,
 }
 
 impl Condition {
     /// All conditions, the most urgent first.
     pub const ALL: &'static [Condition] = {
         use Condition::*;
-        &[Doubled, Unplaced, Failing, Waiting, Moving, Starting, Stopping, Running]
+        &[Doubled, Unplaced, Failing, Waiting, Moving, Starting, Stopping, Running, Dormant]
     };
 
     /// Returns its name in lower case.
@@ -51,6 +53,7 @@ impl Condition {
             Condition::Starting => "starting",
             Condition::Stopping => "stopping",
             Condition::Running => "running",
+            Condition::Dormant => "dormant",
         }
     }
 }

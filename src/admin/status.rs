@@ -28,7 +28,7 @@ pub struct ScopeStatus {
     pub members: Vec<MemberStatus>,
     /// All children.
     pub children: Counts,
-    /// Up to 100 children of each condition other than `Running`, the most urgent condition first.
+    /// Up to 100 children of each condition other than `Running` and `Dormant`, the most urgent condition first.
     pub examples: Vec<ChildSummary>,
     /// The children of up to 1,000 kinds. Empty if `node` is older than 0.1.3.
     #[serde(default)]

@@ -308,6 +308,8 @@ pub struct ScopeSetup {
     pub members_min: usize,
     /// The most on-demand children of these kinds on this node.
     pub on_demand_max: Vec<(Kind, usize)>,
+    /// The kinds that are actors, which may be dormant, each with its idle timeout.
+    pub actors: Vec<(Kind, Duration)>,
 }
 
 /// The reply to a [`Command`].
@@ -445,6 +447,17 @@ pub enum Output {
         /// The epoch of its run.
         epoch: Epoch,
         /// The run's idle timeout.
+        timeout: Duration,
+    },
+    /// The same for an actor that belongs elsewhere. If its inbox stays open, call [`Node::move_in_use`](super::Node::move_in_use).
+    CloseIfUnused {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+        /// The epoch of its run.
+        epoch: Epoch,
+        /// For how long it must have been idle.
         timeout: Duration,
     },
     /// Call [`Calls::evict`](super::rpc::Calls::evict) with the current [`Node::excess`](super::Node::excess).

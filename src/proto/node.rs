@@ -449,6 +449,23 @@ impl Node {
         self.after_input();
     }
 
+    /// Moves an actor whose inbox was not closed for [`Output::CloseIfUnused`].
+    pub fn move_in_use(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
+        self.before_input(now);
+        self.in_scope(scope, |scope, cx| scope.runner().move_in_use(cx, &ChildKey::new(id.clone()), epoch));
+        self.after_input();
+    }
+
+    /// Whether only a call would start a child: it has no record, or is dormant.
+    pub fn needs_call(&self, scope: ScopeId, id: &ChildId) -> bool {
+        self.scopes.get(&scope).is_some_and(|scope| scope.needs_call(&ChildKey::new(id.clone())))
+    }
+
+    /// Whether this node owns a child and leaves it dormant.
+    pub fn leaves_dormant(&self, scope: ScopeId, id: &ChildId) -> bool {
+        self.scopes.get(&scope).is_some_and(|scope| scope.table().is_left_dormant(&ChildKey::new(id.clone())))
+    }
+
     /// Returns the run of a child that this node claims.
     pub fn own_run(&self, scope: ScopeId, id: &ChildId) -> Option<RunMark> {
         self.scopes.get(&scope)?.listing().own_run(&ChildKey::new(id.clone()))
@@ -623,8 +640,8 @@ impl Node {
         Some(self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?.value.spec.clone())
     }
 
-    /// Whether it is up to this node to start a child that every node knows of: it has no record, and this is the first member in its
-    /// order whose store works.
+    /// Whether it is up to this node to start a child that every node knows of: it [needs a call](Self::needs_call), and this is the
+    /// first member in its order whose store works.
     pub fn would_start(&self, scope: ScopeId, child: &ChildSpec) -> bool {
         let key = ChildKey::new(child.id().clone());
         self.settled_scope(scope).is_some_and(|scope| scope.would_start(&key, child.spec()))
@@ -697,6 +714,7 @@ impl Node {
         !self.cx.membership().is_muted(self.cx.now())
             && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
             && self.scopes.values().all(|scope| !scope.runner_state().is_unfit_for_store())
+            && self.scopes.values().all(|scope| !scope.runner_state().is_passing_actors_on())
     }
 
     /// Returns the fill level of every table and queue.

@@ -136,10 +136,15 @@ impl Scope {
         Listing(self.placement.owners(&self.table, &self.roster))
     }
 
-    /// Whether a child has no record, and no other member with a working store comes before this one in its order.
+    /// Whether only a call would start a child: it has no record, or is dormant.
+    pub(crate) fn needs_call(&self, key: &ChildKey) -> bool {
+        self.table.live(key).is_none() || self.placement.owners(&self.table, &self.roster).is_unstarted(key)
+    }
+
+    /// Whether a child needs a call, and no other member with a working store comes before this one in its order.
     pub(crate) fn would_start(&self, key: &ChildKey, spec: &Spec) -> bool {
         let first = || self.placement.owners(&self.table, &self.roster).first_with_store(key, spec);
-        self.table.live(key).is_none() && first().is_none_or(|first| first == self.table.me())
+        self.needs_call(key) && first().is_none_or(|first| first == self.table.me())
     }
 
     /// Returns the members that may own children and whose store works, as far as they have said.
@@ -220,6 +225,7 @@ impl Scope {
             );
         }
         record.set_types(&setup.types);
+        record.set_actor_kinds(|kind| setup.actors.iter().any(|(actor, _)| actor == kind));
         record.set_drained(cx.is_drained());
         let mut scope = Scope {
             table: Table::new(id, setup.name.into(), me, cx.rules()),
@@ -231,7 +237,7 @@ impl Scope {
             delivery: DeliveryState::default(),
             declarations,
             downgrade: Downgrade::default(),
-            runner: RunnerState::new(setup.on_demand_max),
+            runner: RunnerState::new(setup.on_demand_max, setup.actors),
             api: ApiState::default(),
             store: store.map(|store| Box::new(StoreState::new(store))),
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
@@ -316,6 +322,9 @@ impl Scope {
         writer.compare_lists(cx);
         downgrade.members_changed(cx, &mut writer);
         self.placement.mark_held_for_node(&mut self.table);
+        let actor_change = self.roster.refresh_actors();
+        let actors = self.placement.owners(&self.table, &self.roster).affected_by(actor_change);
+        self.table.mark_all(actors);
         if !changed.is_empty() {
             self.placement.place_all(&mut self.table, &self.roster, changed, self.runner.has_deferred(&self.roster));
             self.runner().kinds().mark_declined_without_owner();
@@ -471,6 +480,7 @@ impl Scope {
             children_running: count(Activity::Running) + count(Activity::Challenging),
             children_stopping: count(Activity::Stopping),
             children_backing_off: count(Activity::BackingOff),
+            children_dormant: self.table.dormant_len() as u64,
             children_waiting_for_node: self.placement.held_for_node_len() as u64,
             store_failing: u64::from(matches!(self.store_status(), Some(StoreStatus::Failing(_)))),
             messages_overdue,
@@ -548,12 +558,14 @@ impl Scope {
     }
 
     /// Whether this node need not wait for a child whose run `epoch` was here: it is terminated, has no owner, waits for this node to
-    /// return, or has a later run elsewhere. With `must_be_up`, that run must have finished starting.
+    /// return, is dormant, or has a later run elsewhere. With `must_be_up`, that run must have finished starting.
     pub(crate) fn has_moved(&self, now: Time, key: &ChildKey, epoch: Epoch, must_be_up: bool) -> bool {
         let counts = |state| !must_be_up || state != ClaimState::Starting;
+        let owners = self.placement.owners(&self.table, &self.roster);
         self.table.record(key).and(self.table.owner(key)).is_none()
             || self.table.foreign_claims(key).any(|(_, claim)| claim.epoch > epoch && counts(claim.state))
-            || self.placement.owners(&self.table, &self.roster).is_left_waiting(now, key)
+            || owners.is_left_waiting(now, key)
+            || owners.is_dormant(key) && !self.runner.is_offering(key)
     }
 
     /// The number of children that are lost when this node exits: no other member has their records, and neither its store nor its

@@ -233,7 +233,7 @@ metrics_table! {
     starts_on_demand,
     /// New on-demand children that were removed after they had waited 5 s for room on this node (`on_demand_max`).
     starts_without_room,
-    /// Runs that were stopped as idle, after their idle timeout or to make room.
+    /// Runs that were stopped as idle, after their idle timeout, to make room, or in place of a move.
     stops_idle,
     /// Runs that were stopped as idle, for a move or for a leave, and ended before their last save was committed.
     stops_unsaved,
@@ -557,6 +557,8 @@ metrics_table! {
     task_attempt_max,
     /// Children that this node would start, but that run nowhere because they are waiting for their node to return.
     children_waiting_for_node,
+    /// Actors that this node owns and has left dormant, because nothing has asked for them since a crash, a deploy or a full stop.
+    children_dormant,
     /// Kinds of children that fail to start on this node although other members run them. This node leaves them to those members.
     kinds_declined,
     /// 1 while the requests of this node to the scope's store are failing, and otherwise 0.

@@ -363,6 +363,8 @@ pub enum ScopeMessage {
         /// The highest logical clock that the sender knows.
         birth: u64,
     },
+    /// Start this actor although no call may wait for it: it is in use, or may have work. Sent only to members that have it as an actor.
+    Offer(ChildKey),
 }
 
 /// What a member knows about a watched child.

@@ -5,6 +5,7 @@ mod assistant_example;
 mod backlogs_with_alarms;
 mod bank;
 mod bank_example;
+mod dormant_actors;
 mod faults;
 mod history;
 mod leaves_with_tasks;

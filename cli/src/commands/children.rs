@@ -107,7 +107,7 @@ pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
         let candidates = (1..).zip(&explanation.candidates).map(|(number, it)| row![number, it.node, it.verdict]);
         out.table(2, &candidates.collect::<Vec<_>>())?;
     }
-    Ok(Exit::attention_if(explanation.child.condition != Condition::Running))
+    Ok(Exit::attention_if(!matches!(explanation.child.condition, Condition::Running | Condition::Dormant)))
 }
 
 pub(super) async fn describe(context: &Context, id: ChildId) -> Result {

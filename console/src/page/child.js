@@ -67,7 +67,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
   const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
-  const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "moving", "starting", "stopping"].includes(child.condition));
+  const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "moving", "starting", "stopping"].includes(child.condition));
   const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
   const details = facts([
     ["Kind", child?.kind],

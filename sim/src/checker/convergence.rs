@@ -303,7 +303,7 @@ impl Cluster {
                     && self.state(run.node) == NodeState::Up
                     && child.node.as_deref() == Some(self.name(run.node))
             }
-            (ChildState::Unplaced(_), []) => true,
+            (ChildState::Unplaced(_) | ChildState::Dormant, []) => true,
             _ => false,
         }
     }

@@ -3,7 +3,7 @@
 use haulout::proto::{ScopeId, ScopeSetup};
 use haulout::{Kind, MemberInfo};
 
-use super::{Cluster, ON_DEMAND_MAX_LABEL};
+use super::{ACTORS_LABEL, Cluster, ON_DEMAND_MAX_LABEL};
 use crate::NodeIdx;
 
 impl Cluster {
@@ -47,6 +47,9 @@ impl Cluster {
         let mut options = self.slots[node.0].options.clone();
         let max = options.labels.remove(ON_DEMAND_MAX_LABEL).and_then(|max| max.parse().ok());
         let kinds: Vec<Kind> = options.kinds.iter().map(|kind| Kind::new(kind).expect("a kind")).collect();
+        options.labels.remove(ACTORS_LABEL);
+        let actors =
+            self.actor_timeout(node).map(|timeout| Vec::from_iter(kinds.iter().map(|kind| (kind.clone(), timeout))));
         let first = (self.options.scope.clone(), options.weight);
         for (name, weight) in [first].into_iter().chain(options.scopes) {
             let setup = ScopeSetup {
@@ -58,6 +61,7 @@ impl Cluster {
                 children: options.children.clone(),
                 types: self.types(&kinds),
                 on_demand_max: self.on_demand_max(&kinds, max),
+                actors: actors.clone().unwrap_or_default(),
                 members_min: 1,
             };
             let join = self.join_command(node, setup);

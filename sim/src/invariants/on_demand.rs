@@ -2,6 +2,7 @@
 //! them.
 
 pub(super) mod calls;
+pub(super) mod dormancy;
 pub(super) mod jobs;
 pub(super) mod runs;
 pub(super) mod streams;

@@ -6,7 +6,7 @@ use super::children::{
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
-use super::on_demand::{calls, jobs, runs, streams};
+use super::on_demand::{calls, dormancy, jobs, runs, streams};
 use super::store::{backfill, durability, exclusive, half_working, liveness, lost_commits, saved_state};
 use super::{Checked, Evidence, Invariant, messages, operators};
 use crate::checker::verdict::Class::{Liveness, Safety};
@@ -600,7 +600,7 @@ pub(super) const ROWS: &[Row] = &[
     row!(Safety, "on demand", "order-outlasts-runs", calls::order_outlasts_runs, "before the first fault or change of members, the calls of a node to a child are taken in order, across its runs"),
     row!(Safety, "on demand", "first-calls-agree", runs::first_calls_agree, "before the first fault, no on-demand run is stopped except as idle, for a move or by a command"),
     row!(Safety, "on demand", "idle-is-not-terminated", runs::idle_is_not_terminated, "no on-demand run is told that it was terminated, unless a user has deleted its child"),
-    row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, and has no stream"),
+    row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, or for 5 s in place of a move, and has no stream"),
     row!(Safety, "on demand", "stops-await-work", jobs::stops_await_work, "a run that has work is not idle, and is stopped for a move or a leave only when its grace period or the leave has run out of time"),
     row!(Safety, "on demand", "graces-end", jobs::graces_end, "before the first fault, work holds a stop up only for its grace period, and in the end every run may begin work"),
     row!(Safety, "on demand", "leaves-hold-work", jobs::leaves_hold_work, "a node that leaves begins only work that running work has asked for"),
@@ -608,6 +608,9 @@ pub(super) const ROWS: &[Row] = &[
     row!(Safety, "on demand", "lingering-ends", jobs::lingering_ends, "before the first fault, a node that leaves starts children only while it waits for work"),
     row!(Safety, "on demand", "work-outlasts-outages", half_working::work_outlasts_outages, "the save of a run that has work does not fail while the store is away for all nodes"),
     row!(Liveness, "on demand", "cut-off-work-ends", half_working::cut_off_work_ends, "such a save fails within 25 s and a lease if only its node can't save"),
+    row!(Safety, "on demand", "idle-actors-stay-dormant", dormancy::idle_actors_stay_dormant, "before the first fault, an actor that was not in use starts again only for a call or a message"),
+    row!(Safety, "on demand", "actors-are-passed-on", dormancy::actors_are_passed_on, "before the first fault or crash, a node that leaves stops its actors without jobs at once, if another node stays"),
+    row!(Safety, "on demand", "actors-with-work-start-again", dormancy::actors_with_work_start_again, "before the first fault or crash, an actor that is stopped with work starts again within 10 s, unless all nodes leave"),
     row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down"),
     row!(Safety, "on demand", "nodes-keep-their-limit", runs::nodes_keep_their_limit, "a new child starts only if its node has room, of which a child that another one calls has an eighth more"),
     row!(Safety, "on demand", "streams-are-whole", streams::streams_are_whole, "items arrive in order and within the window, and only a complete stream ends without an error"),

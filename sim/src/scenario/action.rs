@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{AccountStep, Act, MessagePlan, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
-use crate::cluster::ON_DEMAND_MAX_LABEL;
+use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL};
 
 /// The entry of a node selector that holds an action.
 const CARRIER: &str = "@action";
@@ -194,6 +194,10 @@ impl Scenario {
         let mut limits = nodes.iter().filter_map(|node| node.labels.get(ON_DEMAND_MAX_LABEL));
         if let Some(wrong) = limits.find(|max| !max.parse().is_ok_and(|max: usize| max > 0)) {
             return Err(ScenarioError(format!("{ON_DEMAND_MAX_LABEL} must be a positive number, not {wrong}")));
+        }
+        let mut timeouts = nodes.iter().filter_map(|node| node.labels.get(ACTORS_LABEL));
+        if let Some(wrong) = timeouts.find(|timeout| super::span::parse(timeout).is_err()) {
+            return Err(ScenarioError(format!("{ACTORS_LABEL} must be a duration such as 10s, not {wrong}")));
         }
         let (on_demand, others): (Vec<_>, Vec<_>) = self.events.iter().partition(|timed| timed.act.is_on_demand());
         let ids: BTreeSet<&str> = on_demand.iter().filter_map(|timed| timed.act.child()).collect();

@@ -69,6 +69,7 @@ impl SingleNode {
             children: vec![spec(CHILD)],
             types: Vec::new(),
             on_demand_max: Vec::new(),
+            actors: Vec::new(),
             members_min: 1,
         };
         single.node.command(single.now, RequestId(1), Command::JoinScope(setup));

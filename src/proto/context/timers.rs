@@ -93,6 +93,10 @@ pub(crate) enum ScopeTimer {
     Store,
     /// Checks the runs that finish their work before a stop.
     Grace,
+    /// Repeats the offers of actors to their owners.
+    Offers,
+    /// Removes the dormant actors whose idle timeout has passed.
+    Expiry,
 }
 
 impl Timer {

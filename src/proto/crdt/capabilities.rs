@@ -19,6 +19,8 @@ const DRAINED: &str = "drained,";
 const STORE: &str = "store=";
 /// The part with one hexadecimal digit for every four of the member's kinds, whose bits say which of them use the store.
 const LOADS: &str = "loads=";
+/// The same for the kinds that it registers as actors. It is missing if there are none.
+const ACTORS: &str = "actors=";
 /// The part that says that the member's kinds are different types, except for pairs of positions like `3:1;4:1`.
 const TYPES: &str = "types=";
 /// The part that is 1 while a leaving member waits for the work of its runs.
@@ -181,16 +183,36 @@ impl MemberRecord {
 
     /// Publishes which of the member's kinds use the store, if there is room for that.
     pub(crate) fn set_loading_kinds(&mut self, loads: impl Fn(&Kind) -> bool) {
-        let digit = |kinds: &[Kind]| kinds.iter().rev().fold(0, |bits, kind| bits << 1 | u32::from(loads(kind)));
-        let digits: String = self.kinds.chunks(4).filter_map(|kinds| char::from_digit(digit(kinds), 16)).collect();
-        self.set_part_if_room(LOADS, &digits);
+        self.set_kinds_part(LOADS, loads);
     }
 
     /// Returns the kinds that the member has seen to use the store.
     pub(crate) fn loading_kinds(&self) -> impl Iterator<Item = &Kind> {
-        let digits = self.part(LOADS).unwrap_or_default().chars().map(|digit| digit.to_digit(16).unwrap_or(0));
+        self.kinds_in(LOADS)
+    }
+
+    /// Publishes which of the member's kinds are actors, if it has any and there is room for that.
+    pub(crate) fn set_actor_kinds(&mut self, is_actor: impl Fn(&Kind) -> bool) {
+        if self.kinds.iter().any(&is_actor) {
+            self.set_kinds_part(ACTORS, is_actor);
+        }
+    }
+
+    /// Returns the kinds that the member registers as actors.
+    pub(crate) fn actor_kinds(&self) -> impl Iterator<Item = &Kind> {
+        self.kinds_in(ACTORS)
+    }
+
+    fn set_kinds_part(&mut self, name: &str, is_listed: impl Fn(&Kind) -> bool) {
+        let digit = |kinds: &[Kind]| kinds.iter().rev().fold(0, |bits, kind| bits << 1 | u32::from(is_listed(kind)));
+        let digits: String = self.kinds.chunks(4).filter_map(|kinds| char::from_digit(digit(kinds), 16)).collect();
+        self.set_part_if_room(name, &digits);
+    }
+
+    fn kinds_in(&self, name: &str) -> impl Iterator<Item = &Kind> {
+        let digits = self.part(name).unwrap_or_default().chars().map(|digit| digit.to_digit(16).unwrap_or(0));
         let bits = digits.flat_map(|digit| (0..4).map(move |bit| digit >> bit & 1 == 1));
-        self.kinds.iter().zip(bits).filter_map(|(kind, loads)| loads.then_some(kind))
+        self.kinds.iter().zip(bits).filter_map(|(kind, is_listed)| is_listed.then_some(kind))
     }
 
     /// Publishes which of the member's kinds are names of one type, if it has several types and there is room for that.

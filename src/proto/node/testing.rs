@@ -78,7 +78,18 @@ pub(crate) fn spec(id: &str) -> ChildSpec {
 /// Returns the setup of a scope without kinds or children.
 pub(crate) fn setup(name: &str) -> ScopeSetup {
     let (kinds, types, labels, version, children, on_demand_max) = Default::default();
-    ScopeSetup { name: name.into(), weight: 1, members_min: 1, kinds, types, labels, version, children, on_demand_max }
+    ScopeSetup {
+        name: name.into(),
+        weight: 1,
+        members_min: 1,
+        kinds,
+        types,
+        labels,
+        version,
+        children,
+        on_demand_max,
+        actors: Vec::new(),
+    }
 }
 
 pub(crate) fn at(millis: u64) -> Time {
@@ -334,6 +345,7 @@ impl Nodes {
             Output::Calls { .. } | Output::CallFrame { .. } | Output::NoCalls { .. } => {}
             Output::MemberDown { .. }
             | Output::CloseIfIdle { .. }
+            | Output::CloseIfUnused { .. }
             | Output::SetShutdownTimeout { .. }
             | Output::HoldWork { .. }
             | Output::BeginGrace { .. }

@@ -11,6 +11,7 @@ use crate::proto::{Dot, InstanceId, Rules};
 use crate::spec::{Restart, Spec};
 use crate::status::Unplaced;
 
+mod dormancy;
 mod groups;
 mod node_wait;
 mod staying;

@@ -45,6 +45,16 @@ impl Candidates {
     }
 }
 
+/// What a change of the members means for actors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ActorChange {
+    None,
+    /// A member has arrived, which may have written the records of some before it was declared down.
+    Writers,
+    /// Other kinds are actors than before.
+    Kinds,
+}
+
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Roster {
@@ -66,6 +76,8 @@ pub(crate) struct Roster {
     kinds: Kinds,
     /// Whether any member has changed since the last [`refresh`](Self::refresh).
     has_changed: bool,
+    /// Whether one has been added since the last [`refresh_actors`](Self::refresh_actors).
+    has_arrival: bool,
     /// Members that may own other children than before.
     dirty_members: OrdSet<InstanceId>,
     /// Names whose holders have changed.
@@ -87,6 +99,7 @@ impl Roster {
             departures: VecDeque::new(),
             kinds: Kinds::default(),
             has_changed: false,
+            has_arrival: false,
             dirty_members: OrdSet::new(),
             dirty_names: OrdSet::new(),
         }
@@ -282,6 +295,7 @@ impl Roster {
         self.kinds.add_loading(new.loading_kinds());
         let runs_other_children = self.get(instance).is_some_and(|old| !old.runs_the_same_as(&member));
         let old = self.members.insert(instance, member).map(|old| old.record);
+        self.has_arrival |= old.is_none();
         self.succession.update(instance, old.as_deref(), Some(new));
         if let Some(old) = old.filter(|old| old.name != new.name) {
             self.remove_name(instance, &old.name);
@@ -348,6 +362,18 @@ impl Roster {
         self.kinds.compare_types(self.members.values());
         self.has_changed = false;
         Some(std::mem::take(&mut self.dirty_members))
+    }
+
+    /// Updates which kinds are actors, after a [`refresh`](Self::refresh).
+    pub(super) fn refresh_actors(&mut self) -> ActorChange {
+        let has_arrival = std::mem::take(&mut self.has_arrival);
+        if self.kinds.find_actors(self.members.values()) {
+            ActorChange::Kinds
+        } else if has_arrival && self.kinds.has_actors() {
+            ActorChange::Writers
+        } else {
+            ActorChange::None
+        }
     }
 
     /// Of two live members with one name, the one that joined later owns nothing.

@@ -98,6 +98,7 @@ impl Scope {
                 self.waiters.demand_mut().add_wanted(cx.now(), &mut self.table, &key, level);
                 self.runner().claims().tell_caller(cx, from, &key);
             }
+            ScopeMessage::Offer(key) => self.runner().handle_offer(cx, &key),
         }
     }
 

@@ -6,6 +6,8 @@
 //!
 //! Nothing here spawns a task: starts and stops are outputs, and their results come back as `ChildEvent`s.
 
+use std::time::Duration;
+
 use super::delivery::{Delivery, DeliveryState};
 use super::desired::{Declarations, Writer};
 use super::placement::{Owners, Placement};
@@ -20,7 +22,9 @@ use crate::proto::{RunId, RunTable, Time};
 use crate::spec::Kind;
 
 mod claims;
+mod expiry;
 mod fitness;
+mod offers;
 mod operator;
 mod permission;
 mod reconcile;
@@ -33,7 +37,9 @@ mod supervision;
 mod tests;
 
 use claims::DelayedClaims;
+use expiry::Expiry;
 use fitness::Fitness;
+use offers::Offers;
 use operator::UnplacedSince;
 use permission::ask_queue::AskQueue;
 use permission::prepare::Preparations;
@@ -41,6 +47,7 @@ use permission::progress::Progress;
 use permission::start_slots::SlotQueues;
 use stops::grace::Graces;
 use stops::limits::Limits;
+use stops::misplaced::Misplaced;
 use stops::paced_stops::PacedStops;
 
 /// See the module.
@@ -60,14 +67,17 @@ pub(crate) struct RunnerState {
     graces: Graces,
     paced_stops: PacedStops,
     limits: Limits,
+    misplaced: Misplaced,
+    offers: Offers,
+    expiry: Expiry,
     unplaced_since: UnplacedSince,
     /// The position in the table at which the audit continues.
     audited: usize,
 }
 
 impl RunnerState {
-    pub(super) fn new(on_demand_max: Vec<(Kind, usize)>) -> Self {
-        RunnerState { limits: Limits::new(on_demand_max), ..RunnerState::default() }
+    pub(super) fn new(on_demand_max: Vec<(Kind, usize)>, actors: Vec<(Kind, Duration)>) -> Self {
+        RunnerState { limits: Limits::new(on_demand_max), expiry: Expiry::new(actors), ..RunnerState::default() }
     }
 
     /// Returns the child of a run, if the run belongs to this scope.

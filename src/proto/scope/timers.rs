@@ -54,6 +54,8 @@ impl Scope {
             ScopeTimer::Limit(kind) => self.runner().check_limit(cx, &kind),
             ScopeTimer::Stops => self.runner().check_stops(cx),
             ScopeTimer::Grace => self.runner().check_graces(cx),
+            ScopeTimer::Offers => self.runner().repeat_offers(cx),
+            ScopeTimer::Expiry => self.runner().expire_dormant(cx),
             ScopeTimer::Store => self.durability().into_iter().for_each(|mut it| it.handle_timer(cx)),
         }
     }
@@ -64,7 +66,8 @@ impl Scope {
         self.table.mark_all(unstable);
         let (downgrade, mut writer) = self.downgrade();
         downgrade.rewrite_some(cx, &mut writer);
-        self.waiters.demand_mut().expire(cx.now());
+        self.waiters.demand_mut().expire(cx.now(), &mut self.table);
+        self.runner().expire_offers(cx.now());
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
         self.runner().kinds().continue_trials();

@@ -604,6 +604,21 @@ pub enum Rule {
     /// They fail after all if only this node can't reach the store, and another one can take the child.
     CutOffWorkEnds,
 
+    // Dormant actors
+
+    /// The owner of an actor that has run before starts it only for a call or an offer.
+    IdleActorsStayDormant,
+    /// It does start it for a call or a wake call.
+    CallsWakeDormantActors,
+    /// A node offers the actors that belong elsewhere to their owners, or stops them.
+    RunnersPassActorsOn,
+    /// It stops those that are not in use, and does not offer them.
+    UnusedActorsDoNotMove,
+    /// A node that gives up a run which may have had work offers its actor, until there is another run.
+    EndedActorsAreOffered,
+    /// The owner of a dormant actor removes it after its idle timeout.
+    DormantActorsExpire,
+
     // Rows
 
     /// The rows of an actor change only in a commit that passes the fence of its state.

@@ -67,6 +67,7 @@ impl ScopeMessage {
             | ScopeMessage::StateReceipt(..)
             | ScopeMessage::Succeed
             | ScopeMessage::Wanted(..)
+            | ScopeMessage::Offer(..)
             | ScopeMessage::Absent { .. } => Topic::Handover,
             ScopeMessage::Put(..)
             | ScopeMessage::PutDirect(..)

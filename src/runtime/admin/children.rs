@@ -77,11 +77,11 @@ impl Answers<'_> {
         }
     }
 
-    pub(super) async fn survey(&self, Survey { scope }: Survey) -> Answer<ScopeStatus> {
+    pub(super) async fn survey(&self, Survey { scope, reads_dormant }: Survey) -> Answer<ScopeStatus> {
         let (mut children, mut by_node, mut examples) = (Counts::new(), OrdMap::<_, Counts>::new(), Vec::new());
         let mut kinds = BTreeMap::<_, Counts>::new();
         let count = |page: Vec<ChildSummary>| {
-            for child in page {
+            for child in page.into_iter().filter(|child| is_readable(child, reads_dormant)) {
                 let count = children.entry(child.condition).or_default();
                 *count += 1;
                 if kinds.len() < KINDS_MAX || kinds.contains_key(&child.info.kind) {
@@ -91,7 +91,7 @@ impl Answers<'_> {
                 for node in child.info.node.iter().chain(doubled_on) {
                     *by_node.entry(node.clone()).or_default().entry(child.condition).or_default() += 1;
                 }
-                if child.condition != Condition::Running && *count <= EXAMPLES_MAX {
+                if child.condition < Condition::Running && *count <= EXAMPLES_MAX {
                     examples.push(child);
                 }
             }
@@ -111,10 +111,10 @@ impl Answers<'_> {
     }
 
     /// The asker has added the offset to the limit.
-    pub(super) async fn find(&self, Find { scope, filter, end }: Find) -> Answer<Part<ChildSummary>> {
+    pub(super) async fn find(&self, Find { scope, filter, end, reads_dormant }: Find) -> Answer<Part<ChildSummary>> {
         let (limit, mut found, mut left_out) = (filter.limit.filter(|limit| *limit <= PART_MAX), Vec::new(), 0);
         let take = |page: Vec<ChildSummary>| {
-            found.extend(page.into_iter().filter(|child| filter.matches(child)));
+            found.extend(page.into_iter().filter(|child| filter.matches(child) && is_readable(child, reads_dormant)));
             let Some(limit) = limit else { return found.len() < PART_MAX };
             if found.len() > limit {
                 // The items that were kept are sorted already, which makes this a merge.
@@ -127,8 +127,11 @@ impl Answers<'_> {
         self.part(found, left_out, next).await
     }
 
-    pub(super) async fn explain(&self, Explain { scope, id }: Explain) -> Answer<Option<Explanation>> {
-        let Some(mut explanation) = self.read(move |node| node.explanation(scope, &id)).await? else { return Ok(None) };
+    pub(super) async fn explain(&self, Explain { scope, id, reads_dormant }: Explain) -> Answer<Option<Explanation>> {
+        let explanation = self.read(move |node| node.explanation(scope, &id)).await?;
+        let Some(mut explanation) = explanation.filter(|found| is_readable(&found.child, reads_dormant)) else {
+            return Ok(None);
+        };
         let Explanation { child, summary, not_running, since, .. } = &mut explanation;
         if self.may_be_failing(std::slice::from_ref(child)).await? {
             let request = GetFailures { scope, id: Some(child.info.id.clone()) };
@@ -147,6 +150,11 @@ impl Answers<'_> {
         }
         Ok(Some(explanation))
     }
+}
+
+/// Whether the asker can decode a child.
+fn is_readable(child: &ChildSummary, reads_dormant: Option<bool>) -> bool {
+    child.condition != Condition::Dormant || reads_dormant == Some(true)
 }
 
 fn add_failures(child: &mut ChildSummary, reported: &Reported) {

@@ -162,7 +162,7 @@ impl Admin {
 
     async fn survey(&self) -> Result<ScopeStatus, AdminError> {
         let scope = self.access.scope;
-        let mut status = self.ask_home(Survey { scope }).await?;
+        let mut status = self.ask_home(Survey { scope, reads_dormant: Some(true) }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);
         let request = GetReport { scope, reads_overdue: Some(true) };
         let mut reports = self.ask_each(asked.map(|it| (it.info.instance, request.clone())).collect()).await;
@@ -201,11 +201,11 @@ impl Admin {
     pub(in crate::runtime) async fn find(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
         let scope = self.access.scope;
         let asked = ChildFilter { limit: filter.limit.map(|it| it.saturating_add(filter.offset)), ..filter.clone() };
-        let mut found = self.list(|end| Find { scope, filter: asked.clone(), end }).await?;
+        let mut found = self.list(|end| Find { scope, filter: asked.clone(), end, reads_dormant: Some(true) }).await?;
         let has_other_order = found.left_out > 0 && (filter.order != ChildOrder::Id || filter.is_reversed);
         if !found.knows_order && (has_other_order || filter.ignores_case && filter.text.is_some()) {
             let all = ChildFilter { text: None, limit: None, ..asked };
-            found = self.list(|end| Find { scope, filter: all.clone(), end }).await?;
+            found = self.list(|end| Find { scope, filter: all.clone(), end, reads_dormant: Some(true) }).await?;
             found.items.retain(|child| filter.matches(child));
         }
         let mut children = found.items;
@@ -219,7 +219,7 @@ impl Admin {
     }
 
     pub(in crate::runtime) async fn explain(&self, id: ChildId) -> Result<Explanation, AdminError> {
-        let request = Explain { scope: self.access.scope, id };
+        let request = Explain { scope: self.access.scope, id, reads_dormant: Some(true) };
         let explanation = self.ask_home(request.clone()).await?.ok_or(AdminError::NotFound)?;
         // Only the owner knows what a start waits for.
         let Some(NotRunning::Pending { node }) = &explanation.not_running else { return Ok(explanation) };

@@ -52,14 +52,15 @@ macro_rules! requests {
 requests! {
     "scopes" ListScopes {} -> Scopes, by scopes;
     "members" ListMembers { scope: ScopeId } -> Vec<Member>, by members;
-    /// Members that can answer are `Silent` in the reply, and their reports are asked for next.
-    "survey" Survey { scope: ScopeId } -> ScopeStatus, by survey;
+    /// Members that can answer are `Silent` in the reply, and their reports are asked for next. `reads_dormant` is missing if the caller
+    /// does not know dormant actors, which are then left out like those that have ended as idle.
+    "survey" Survey { scope: ScopeId, reads_dormant: Option<bool> } -> ScopeStatus, by survey;
     /// `reads_overdue` is missing if the caller does not know `NodeReport::overdue_messages`.
     "report" GetReport { scope: ScopeId, reads_overdue: Option<bool> } -> NodeReport, by report;
     "metrics" GetMetrics {} -> String, by metrics;
-    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
+    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: Option<bool> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
-    "explain" Explain { scope: ScopeId, id: ChildId } -> Option<Explanation>, by explain;
+    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: Option<bool> } -> Option<Explanation>, by explain;
     /// The recent failures of one child on that node, or of all.
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
     "busiest" GetBusiest { scope: ScopeId, limit: usize } -> BusyChildren, by busiest;

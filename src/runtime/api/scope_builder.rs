@@ -57,6 +57,7 @@ impl ScopeBuilder {
             children: Vec::new(),
             members_min: 1,
             on_demand_max: Vec::new(),
+            actors: Vec::new(),
         };
         ScopeBuilder {
             node,
@@ -167,7 +168,8 @@ impl ScopeBuilder {
         self
     }
 
-    pub(crate) fn actor_kind(mut self, kind: AcceptedKind) -> Self {
+    pub(crate) fn actor_kind(mut self, kind: AcceptedKind, idle_timeout: Duration) -> Self {
+        self.setup.actors.push((kind.spec.kind.clone(), idle_timeout));
         self.actor_kinds.push(kind);
         self
     }

@@ -1,7 +1,7 @@
 //! Reads the tasks of a scope from the store, so that their actors are started on time without a caller (K7, K10).
 //!
-//! Every node reads the tasks that become due within the next minute. Less often it reads all that should be running, in case a start
-//! was missed. `starts` acts on what both find.
+//! Every node reads the tasks that become due within the next minute. When a member has gone, and about once a minute in case a start
+//! was missed, some read all that should be running. `starts` acts on what both find.
 
 mod starts;
 
@@ -28,7 +28,7 @@ use crate::runtime::sync::erased;
 use crate::status::MemberInfo;
 use starts::Starter;
 
-/// The interval at which the members and the store's clock are checked, and the wait after a read that has failed.
+/// The interval at which the members' stores and the store's clock are checked, and the wait after a read that has failed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The time between two scans of a whole cluster in which nothing happens.
@@ -77,7 +77,7 @@ fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: Duration) 
     }
 }
 
-async fn run(access: Access, me: InstanceId, members: watch::Receiver<Vec<MemberInfo>>) {
+async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<MemberInfo>>) {
     let dispatcher = &access.dispatcher;
     let scope = access.scope;
     let store = dispatcher.in_loop(move |access| access.shared_store(scope).zip(access.messages(scope)));
@@ -96,13 +96,17 @@ async fn run(access: Access, me: InstanceId, members: watch::Receiver<Vec<Member
         if !is_ready {
             is_ready = matches!(dispatcher.command(Command::AwaitReady { scope }, None).await, Ok(Reply::Ready));
         }
+        let with_kinds = scanner.with_own_kinds(&members.borrow_and_update());
         let Ok(able) = dispatcher.read(move |node| node.able_members(scope)).await else { return };
-        let with_kinds = scanner.with_own_kinds(&members.borrow());
         scanner.plan.note_members(with_kinds, able);
         let has_failed = is_ready && scanner.read_what_is_due().await.is_err();
         let pause = if has_failed { RETRY_PAUSE } else { CHECK_INTERVAL };
-        dispatcher.timers.sleep(pause).await;
-        scanner.plan.since_reported += pause;
+        // After a crash, the tasks of that node wait for the next scan.
+        tokio::select! {
+            biased;
+            _ = members.changed(), if !has_failed => {}
+            () = dispatcher.timers.sleep(pause) => scanner.plan.since_reported += pause,
+        }
     }
 }
 
@@ -138,13 +142,15 @@ impl Plan {
 
     fn note_members(&mut self, members: Vec<InstanceId>, able: Vec<InstanceId>) {
         let has_any_gone = self.members.iter().any(|known| !members.contains(known));
+        // It may be the only one that can run some dormant actors.
+        let is_any_back = able.iter().any(|member| self.members.contains(member) && !self.able.contains(member));
         // Starts that were left to another member, or that only it knew of, are read again.
         if members != self.members || able != self.able {
             self.looked_until = None;
         }
         self.members = members;
         self.able = able;
-        if has_any_gone && self.rank() < SCANNERS_MAX {
+        if (has_any_gone || is_any_back) && self.rank() < SCANNERS_MAX {
             self.scanned = None;
         }
     }
@@ -218,8 +224,7 @@ impl Scanner {
         Ok(())
     }
 
-    /// Starts the actors that have a task to run and no record. Those that have one start by themselves, also after a crash or a full
-    /// stop.
+    /// Starts the actors that have a task to run, and that nothing else would start: they are dormant, or have no record.
     async fn scan(&self, now: u64) -> Result<(), BoxError> {
         let dispatcher = &self.access.dispatcher;
         let scope = self.access.scope;
@@ -227,11 +232,11 @@ impl Scanner {
         let mut heads = HeadScan::all_until(second_of(now));
         while let Some(page) = heads.next(&self.messages).await? {
             let actors = Vec::from_iter(page.iter().map(|task| task.actor.clone()));
-            let have_records =
-                dispatcher.read(move |node| Vec::from_iter(actors.iter().map(|id| node.spec(scope, id).is_some())));
-            for (task, has_record) in page.into_iter().zip(have_records.await?) {
+            let need_calls =
+                dispatcher.read(move |node| Vec::from_iter(actors.iter().map(|id| node.needs_call(scope, id))));
+            for (task, needs_call) in page.into_iter().zip(need_calls.await?) {
                 match self.kind_of(&task) {
-                    Some(_) if has_record => {}
+                    Some(_) if !needs_call => {}
                     // The actor also starts for a head that is not deferred although it waits, as 0.1.4 writes it, and then defers it.
                     Some(kind) => {
                         kind.timetable.add_start(task.actor, Start { at: now, is_for_owner: false, misses: 1 })

@@ -116,6 +116,9 @@ impl Driver {
             Output::PrepareChild(start) => self.prepare_child(now, start),
             Output::PermitChild(start) => self.begin_run(now, start, |driver, start| driver.tasks.permit(start)),
             Output::CloseIfIdle { scope, id, epoch, timeout } => self.close_if_idle(now, (scope, id), epoch, timeout),
+            Output::CloseIfUnused { scope, id, epoch, timeout } => {
+                self.close_if_unused(now, &Target::new(scope, id), epoch, timeout)
+            }
             Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
@@ -215,6 +218,14 @@ impl Driver {
         let to = Target::new(scope, id);
         if self.dispatcher.with(|calls, now| calls.close_if_idle(now, &to, epoch, timeout)) {
             self.node.write().stop_idle(now, scope, to.id(), epoch);
+        }
+    }
+
+    fn close_if_unused(&mut self, now: Time, to: &Target, epoch: Epoch, timeout: Duration) {
+        if self.dispatcher.with(|calls, now| calls.close_if_idle(now, to, epoch, timeout)) {
+            self.node.write().stop_idle(now, to.scope(), to.id(), epoch);
+        } else {
+            self.node.write().move_in_use(now, to.scope(), to.id(), epoch);
         }
     }
 

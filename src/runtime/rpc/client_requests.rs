@@ -100,6 +100,9 @@ impl Request for DeleteWithKeys {
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct List {
     pub(in crate::runtime) end: Option<usize>,
+    /// `false` from a client that can't decode dormant actors. They are then left out.
+    #[serde(default)]
+    pub(in crate::runtime) reads_dormant: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -20,7 +20,7 @@ use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::codec::values::{read_own, write_compact};
 use crate::runtime::sync::Watched;
 use crate::spec::{ChildId, ChildSpec, Spec};
-use crate::status::Which;
+use crate::status::{ChildState, Which};
 
 /// The most requests that one client may have in progress. Most are watches, which take about a kilobyte each.
 const REQUESTS_MAX: usize = 16_384;
@@ -217,9 +217,10 @@ async fn carry_out(dispatcher: &Dispatcher, command: Command, by: Arc<str>) -> R
     }
 }
 
-async fn list(dispatcher: &Dispatcher, scope: ScopeId, List { end }: List) -> Result<Listed, Failure> {
+async fn list(dispatcher: &Dispatcher, scope: ScopeId, List { end, reads_dormant }: List) -> Result<Listed, Failure> {
     let page = move |node: &Node| {
-        let Page { children, next } = node.page(scope, Which::Global, end, PEEKED_MAX)?;
+        let Page { mut children, next } = node.page(scope, Which::Global, end, PEEKED_MAX)?;
+        children.retain(|child| reads_dormant || child.state != ChildState::Dormant);
         Some(Listed { by: node.identity().instance, children, next })
     };
     dispatcher.read(page).await?.ok_or(Failure::Unavailable)

@@ -109,23 +109,34 @@ impl Cluster {
     }
 
     /// Returns the node on which a child is starting or running. If there are several, as in a partition, it is the one with the latest
-    /// run. For an idle actor with a task that waits, it is the node that will start the actor.
+    /// run. For a dormant actor, and an idle one with a task that waits, it is the node that will start the actor.
     ///
     /// # Panics
     /// If there is none. Call the child or wait for it first.
     #[track_caller]
     pub fn node_of(&self, scope: &str, id: impl AsRef<[u8]>) -> TestNode {
         let id = child_id(id.as_ref());
+        let scope_id = ScopeId::of(scope);
         let runs = self.nodes().into_iter().filter(TestNode::is_running).filter_map(|node| {
-            let run =
-                node.try_supervisor()?.node().dispatcher().view.peek(|it| it.own_run(ScopeId::of(scope), &id))??;
+            let run = node.try_supervisor()?.node().dispatcher().view.peek(|it| it.own_run(scope_id, &id))??;
             Some((run.epoch, node))
         });
         let running = runs.max_by_key(|(epoch, _)| *epoch).map(|(_, node)| node);
-        let Some(node) = running.or_else(|| self.node_for_tasks(ScopeId::of(scope), &id)) else {
+        let Some(node) =
+            running.or_else(|| self.node_if_dormant(scope_id, &id)).or_else(|| self.node_for_tasks(scope_id, &id))
+        else {
             panic!("no node runs {id} in the scope {scope}: call the child or wait for it first")
         };
         node
+    }
+
+    /// Returns the owner of a dormant actor.
+    fn node_if_dormant(&self, scope: ScopeId, id: &ChildId) -> Option<TestNode> {
+        let is_owner = |node: &TestNode| {
+            let supervisor = node.try_supervisor()?;
+            supervisor.node().dispatcher().view.peek(|node| node.leaves_dormant(scope, id))
+        };
+        self.nodes().into_iter().find(|node| node.is_running() && is_owner(node) == Some(true))
     }
 
     /// Returns the node that would start an idle actor, if that has a task.

@@ -192,6 +192,7 @@ impl Cluster {
                 children,
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
+                actors: Vec::new(),
                 members_min: 1,
             }),
         )

@@ -23,7 +23,7 @@ use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavai
 pub(in crate::cluster) use accounts::Accounts;
 pub(crate) use accounts::{ACCOUNT, OutsideSend};
 pub(crate) use jobs::JobLog;
-pub(crate) use on_demand::{Demand, ON_DEMAND_MAX_LABEL, OnDemand};
+pub(crate) use on_demand::{ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OnDemand};
 pub use subscriptions::{StreamPlan, Subscription};
 
 use crate::NodeIdx;

@@ -212,6 +212,12 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::LeavesShareDeadline, include_str!("../../../regressions/on-demand-jobs-outlast-two-stages.toml")),
     (Rule::WorkOutlastsOutages, include_str!("../../../regressions/on-demand-job-outlasts-an-outage.toml")),
     (Rule::CutOffWorkEnds, include_str!("../../../regressions/on-demand-job-is-cut-off-from-the-store.toml")),
+    (Rule::IdleActorsStayDormant, include_str!("../../../regressions/actors-meet-a-crash.toml")),
+    (Rule::DormantActorsExpire, include_str!("../../../regressions/actors-meet-a-crash.toml")),
+    (Rule::CallsWakeDormantActors, include_str!("../../../regressions/actors-meet-a-leave.toml")),
+    (Rule::RunnersPassActorsOn, include_str!("../../../regressions/actors-meet-a-leave.toml")),
+    (Rule::UnusedActorsDoNotMove, include_str!("../../../regressions/actors-meet-a-leave.toml")),
+    (Rule::EndedActorsAreOffered, include_str!("../../../regressions/actor-with-work-loses-its-new-owner.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.

@@ -239,6 +239,12 @@ const ON_DEMAND: &[Rule] = &[
     Rule::LeavesShareDeadline,
     Rule::WorkOutlastsOutages,
     Rule::CutOffWorkEnds,
+    Rule::IdleActorsStayDormant,
+    Rule::DormantActorsExpire,
+    Rule::CallsWakeDormantActors,
+    Rule::RunnersPassActorsOn,
+    Rule::UnusedActorsDoNotMove,
+    Rule::EndedActorsAreOffered,
     Rule::WorkPreventsIdle,
 ];
 

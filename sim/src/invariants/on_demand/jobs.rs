@@ -35,7 +35,7 @@ fn grace_start(all: &Demands<'_>, run: &Run, told: Option<Time>) -> Option<Time>
 }
 
 /// Returns the time for the asks that a node waits for, its checks, and the turn of a stop.
-fn slack(evidence: &Evidence<'_>) -> Duration {
+pub(super) fn slack(evidence: &Evidence<'_>) -> Duration {
     evidence.bounds.permission * 3 + Duration::from_secs(1)
 }
 

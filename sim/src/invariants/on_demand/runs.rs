@@ -7,6 +7,7 @@ use std::time::Duration;
 use haulout::proto::Time;
 use haulout::{StopReason, StreamError};
 
+use super::dormancy::UNUSED_AFTER;
 use super::{Demands, check, of_call, of_run};
 use crate::checker::history::FaultKind;
 use crate::checker::journal::Run;
@@ -100,6 +101,7 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
             };
             // A run that makes room is stopped before its timeout, which it measures by the clock of its node.
             let timeout = cluster.idle_timeout_of(&run.spec).filter(|_| all.limit(run).is_none()).unwrap_or_default();
+            let timeout = if cluster.was_stopped_in_place_of_move(entry) { UNUSED_AFTER } else { timeout };
             let unused = stopped.since(taken).mul_f64(1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6)
                 + Duration::from_micros(1);
             let has_jumped =

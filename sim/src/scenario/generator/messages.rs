@@ -64,6 +64,7 @@ impl Draw {
             ("accounts", setup.ids.to_string()),
             ("idle_timeout", span::format(setup.idle_timeout)),
             ("on_demand_max", setup.max.map_or("none".into(), |max| max.to_string())),
+            ("actors", setup.has_actors.to_string()),
             ("failing", setup.has_failing.to_string()),
             ("deletes", setup.has_deletes.to_string()),
             ("key_retention", self.retention().map_or("none".into(), span::format)),

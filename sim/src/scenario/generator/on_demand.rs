@@ -9,7 +9,7 @@ use haulout::Config;
 use super::store::{exclusive_option, pick};
 use super::{Draw, Profile, round};
 use crate::base::random::{Random, Range};
-use crate::cluster::{ON_DEMAND_MAX_LABEL, SAVES, STORE};
+use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL, SAVES, STORE};
 use crate::network::Link;
 use crate::scenario::{Act, Action, KindPlan, NodePlan, RunPlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
@@ -17,6 +17,9 @@ use crate::scenario::{Act, Action, KindPlan, NodePlan, RunPlan, STORE_HOST, Scen
 pub(super) const KINDS: [&str; 2] = ["room", "cart"];
 /// The time that a cluster without faults gets to form before the first call.
 pub(super) const FORMED: Duration = Duration::from_secs(3);
+
+/// The idle timeout of actors. It leaves them time to become dormant in a move.
+const ACTOR_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Jobs that end within their grace period, one that does not, and two that count as awaited by other work.
 const JOBS: [&str; 6] = [
@@ -75,6 +78,8 @@ pub struct Setup {
     pub has_deletes: bool,
     /// Whether some children have work of their own, and a grace period.
     pub has_jobs: bool,
+    /// Whether the children are actors, which may be dormant.
+    pub has_actors: bool,
 }
 
 impl Draw {
@@ -118,6 +123,7 @@ impl Draw {
             ("two_kinds", setup.has_two_kinds.to_string()),
             ("deletes", setup.has_deletes.to_string()),
             ("jobs", setup.has_jobs.to_string()),
+            ("actors", setup.has_actors.to_string()),
         ];
         let options = Draw::options_of(&self.on_demand_scenario(), "on-demand", &faults);
         options.into_iter().chain(own.map(|(name, value)| (name.into(), value))).collect()
@@ -128,7 +134,7 @@ impl Draw {
         let faults = pick(random, &[Faults::None, Faults::Deploy, Faults::All, Faults::All]);
         let is_of_store = |name: &String| crate::scenario::faults::OF_STORE.iter().any(|fault| fault.name == name);
         let has_store = random.chance(0.5) || self.faults.keys().any(is_of_store);
-        Setup {
+        let mut setup = Setup {
             nodes: self.nodes.unwrap_or(random.between(2, 6)).max(1),
             ids: self.children.unwrap_or(pick(random, &[3, 12, 60])).max(1),
             faults: if self.faults.is_empty() { faults } else { Faults::All },
@@ -145,7 +151,12 @@ impl Draw {
             has_two_kinds: random.chance(0.25),
             has_deletes: random.chance(0.4) && has_store,
             has_jobs: random.chance(0.3),
+            has_actors: random.chance(0.3),
+        };
+        if setup.has_actors && random.chance(0.7) {
+            setup.idle_timeout = ACTOR_TIMEOUT;
         }
+        setup
     }
 
     /// Returns the cluster with its faults and kinds.
@@ -159,6 +170,9 @@ impl Draw {
         scenario.kinds.extend(KINDS.map(|kind| (kind.into(), KindPlan { for_ever: true, runs: vec![run.clone()] })));
         for node in scenario.cluster.nodes.iter_mut().filter(|node| node.name != STORE_HOST) {
             node.labels.extend(setup.max.map(|max| (ON_DEMAND_MAX_LABEL.into(), max.to_string())));
+            if setup.has_actors {
+                node.labels.insert(ACTORS_LABEL.into(), span::format(setup.idle_timeout));
+            }
             if !node.kinds.is_empty() {
                 node.kinds.extend(KINDS.map(String::from));
             }

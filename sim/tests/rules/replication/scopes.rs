@@ -51,6 +51,7 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
         children: vec![spec("seal", "")],
         types: Vec::new(),
         on_demand_max: Vec::new(),
+        actors: Vec::new(),
         members_min: 3,
     };
     let _ = cluster.send(node, Command::JoinScope(setup));

@@ -241,6 +241,7 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::StateReceipt", receipt(Receipt::Partial(200))),
         ("Receipt::Complete", receipt(Receipt::Complete)),
         ("ScopeMessage::DelIdle", ScopeMessage::DelIdle { key: key(), dot: plain().dot, birth: 3 }),
+        ("ScopeMessage::Offer", ScopeMessage::Offer(key())),
     ]
 }
 

@@ -83,6 +83,9 @@ impl Api<'_> {
         self.waiters.add_lookup(request, &key, lookup);
         self.answer_lookups(cx, &key);
         self.waiters.begin_reminders(cx, self.table, &key);
+        if self.owners().is_dormant(&key) {
+            self.waiters.remind_at_once(cx, self.table, self.roster, &key);
+        }
     }
 
     pub(super) fn answer_lookups(&mut self, cx: &mut Context, key: &ChildKey) {

@@ -38,6 +38,7 @@ impl Listing<'_> {
             (None, Some(record)) => match info.state {
                 ChildState::Unplaced(_) => (Condition::Unplaced, None),
                 ChildState::WaitingForNode(_) => (Condition::Waiting, None),
+                ChildState::Dormant => (Condition::Dormant, None),
                 _ if has_run(record) => (Condition::Moving, owner),
                 _ => (Condition::Starting, None),
             },
@@ -64,7 +65,11 @@ impl Listing<'_> {
         wait: Option<(Option<String>, Option<u64>)>,
     ) -> Option<Explanation> {
         let child = self.summary(cx, key, self.0.table.entry(key)?)?;
-        let (record, not_running) = (self.0.table.live(key), self.explain(cx.now(), key));
+        let record = self.0.table.live(key);
+        let not_running = match self.explain(cx.now(), key) {
+            Some(NotRunning::Pending { node }) if self.0.is_dormant(key) => Some(NotRunning::Dormant { node }),
+            other => other,
+        };
         let candidates = record.map(|record| self.0.verdicts(key, record)).unwrap_or_default();
         let (detail, since_ms) = wait.unwrap_or_default();
         let summary = match (&not_running, record, detail) {
@@ -120,6 +125,8 @@ impl Listing<'_> {
             };
             // A child that is on its way there anyway is not moved by the plan.
             let is_same = to == from || from.is_none() && to == entry.child()?.owner();
+            // Nor is a dormant one, as long as a member can run it.
+            let is_same = is_same || to.is_some() && self.0.is_dormant(key);
             (!is_same).then(|| PlannedMove {
                 id: key.id().clone(),
                 kind: spec.kind.clone(),

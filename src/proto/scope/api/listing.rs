@@ -74,6 +74,7 @@ impl Listing<'_> {
         let spec = record.map(|record| &record.value.spec).or_else(|| entry.run().map(Run::spec))?;
         let state = match (claim, child.owner()) {
             (Some((_, claim)), _) => state_of(claim),
+            (None, _) if self.0.is_dormant(key) => ChildState::Dormant,
             (None, Some(_)) if record.is_some() => {
                 self.0.awaited(now, key).map_or(ChildState::Pending, |(node, _)| ChildState::WaitingForNode(node))
             }

@@ -1,9 +1,10 @@
-//! What the members say about their kinds: which of them use the store, and which are different types.
+//! What the members say about their kinds: which of them use the store, which are actors, and which are different types.
 
 use std::sync::Arc;
 
 use super::Member;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::crdt::Capability;
 use crate::proto::rpc::OtherKinds;
 use crate::spec::Kind;
 
@@ -12,6 +13,7 @@ use crate::spec::Kind;
 pub(crate) struct Kinds {
     /// It never shrinks, because the member that knew may be gone.
     loading: OrdSet<Kind>,
+    actors: OrdSet<Kind>,
     others: Arc<OtherKinds>,
     /// The different lists of kinds and types from which `others` was computed. There is one for each version of the service.
     sources: OrdSet<(Vec<Kind>, Vec<usize>)>,
@@ -28,6 +30,30 @@ impl Kinds {
 
     pub(crate) fn using_store(&self) -> impl Iterator<Item = &Kind> {
         self.loading.iter()
+    }
+
+    /// Whether all members that have this kind register it as an actor, and all members' calls would wake a dormant one.
+    pub(crate) fn is_actor(&self, kind: &Kind) -> bool {
+        self.actors.contains(kind)
+    }
+
+    pub(super) fn has_actors(&self) -> bool {
+        !self.actors.is_empty()
+    }
+
+    /// Updates which kinds are actors, after members have changed. Returns whether those are other kinds than before.
+    pub(super) fn find_actors<'a>(&mut self, members: impl Iterator<Item = &'a Member> + Clone) -> bool {
+        let agrees = |member: &Member, kind: &Kind| {
+            let is_plain = member.record.kinds.binary_search(kind).is_ok() && !member.actors.contains(kind);
+            // Only such a member tells the owner that its call waits.
+            !is_plain && member.capabilities.has(Capability::StartReserve)
+        };
+        let named = OrdSet::from_iter(members.clone().flat_map(|member| &member.actors));
+        let agreed = named.into_iter().filter(|kind| members.clone().all(|member| agrees(member, kind)));
+        let actors = OrdSet::from_iter(agreed.cloned());
+        let has_changed = !actors.iter().eq(self.actors.iter());
+        self.actors = actors;
+        has_changed
     }
 
     pub(crate) fn others(&self) -> &Arc<OtherKinds> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::proto::InstanceId;
 use crate::proto::crdt::{Capabilities, Capability, MemberRecord, StoreLabel};
 use crate::proto::placement::Candidate;
-use crate::spec::{Encoding, Spec};
+use crate::spec::{Encoding, Kind, Spec};
 use crate::status::MemberInfo;
 
 /// An active member. Only the [`Roster`](super::Roster) hands out mutable references.
@@ -18,6 +18,8 @@ pub(crate) struct Member {
     pub(crate) store: Option<StoreLabel>,
     /// See [`MemberRecord::types`].
     pub(super) types: Option<Vec<usize>>,
+    /// The kinds that it registers as actors.
+    pub(super) actors: Vec<Kind>,
     /// The hash of its start-up list; 0 if the list is empty.
     pub(crate) startup_hash: u64,
     /// The last stage that it is draining, while later stages have to wait.
@@ -73,6 +75,7 @@ impl Member {
             capabilities: record.capabilities(),
             store: record.store(),
             types: record.types(),
+            actors: record.actor_kinds().cloned().collect(),
             startup_hash: record.list(),
             leave_stage: record.leave_stage(),
             candidate,

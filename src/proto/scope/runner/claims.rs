@@ -56,6 +56,7 @@ impl Runner<'_> {
                 || self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers)
                 || self.delivery.is_sending(child)
                 || !self.table.is_idle(child)
+                || self.table.is_left_dormant(child)
                 || self.state.has_deferred(self.roster) && self.table.is_owner(child)
                 || self.placement.follows(child)
                 || self.states.contains(child))

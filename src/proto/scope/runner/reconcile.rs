@@ -48,6 +48,8 @@ enum Yield {
     Unplaced,
     WaitsForNode,
     StaysElsewhere,
+    /// It is an actor that nothing has asked for.
+    NotWanted,
 }
 
 impl Runner<'_> {
@@ -95,8 +97,17 @@ impl Runner<'_> {
             _ if self.owners().stays_elsewhere(key, spec, record.dot) => Action::Yield(Yield::StaysElsewhere),
             (_, Local::Waiting(round)) if round.version != record.dot => Action::RestartRound,
             (_, Local::Waiting(_)) => Action::Wait,
+            _ if self.lacks_demand(cx, key, record) => Action::Yield(Yield::NotWanted),
             _ => Action::TakeOver,
         }
+    }
+
+    /// Whether a child is an actor that has run before, and that no call waits for and no member has offered.
+    fn lacks_demand(&self, cx: &Context, key: &ChildKey, record: &Record<Desired>) -> bool {
+        self.owners().awaits_demand(record)
+            && (self.waiters.demand().wanted_level(cx.now(), key).is_none() || cx.lacks(Rule::CallsWakeDormantActors))
+            && !self.state.is_offered(cx.now(), key)
+            && !cx.lacks(Rule::IdleActorsStayDormant)
     }
 
     /// Brings the local state of a child in line with its record and its owner.
@@ -104,15 +115,23 @@ impl Runner<'_> {
         self.transfers().drop_outdated_state(cx, key);
         self.permissions().update_parking(cx, key);
         self.placement.update_hold(cx, self.table, self.roster, key);
+        self.update_offer(cx, key);
         let Some((child, record)) = self.table.entry(key).and_then(|it| Some((it.child()?, it.record()))) else {
             return;
         };
         let (action, is_idle) = (self.decide(cx, key, child, record), matches!(child.local(), Local::Idle(_)));
+        let was_dormant = child.dormant_since().is_some();
         if let Some(version) = record.map(|record| record.dot).filter(|_| is_idle && self.sync.is_settled()) {
             self.kinds().withdraw_stale_decline(cx, key, Some(version));
             self.permissions().drop_prepared_unless_for(cx, key, version);
         }
         self.state.unplaced_since.set(cx.now(), key, matches!(action, Action::Yield(Yield::Unplaced)));
+        let is_dormant = matches!(action, Action::Yield(Yield::NotWanted)) && !self.table.is_claimed_elsewhere(key);
+        match (was_dormant, is_dormant) {
+            (false, true) => self.begin_dormancy(cx, key),
+            (true, false) => self.table.set_dormant(key, None),
+            (false, false) | (true, true) => {}
+        }
         match action {
             Action::Wait => {}
             Action::Forget if is_idle => {
@@ -155,6 +174,7 @@ impl Runner<'_> {
             Action::Run => {
                 self.resolve_duplicate(cx, key);
                 self.hurry_if_awaited(cx, key);
+                self.pass_on_if_misplaced(cx, key);
             }
         }
     }

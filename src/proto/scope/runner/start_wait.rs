@@ -44,6 +44,7 @@ impl Runner<'_> {
         self.claims().release_claim(cx, key);
         self.release_in_store(cx, key);
         self.release_room(cx, key, run);
+        self.offer_after(cx, key, run);
     }
 
     /// Continues a start that has waited.

@@ -5,4 +5,5 @@ pub(super) mod grace;
 mod idle;
 mod leaving;
 pub(super) mod limits;
+pub(super) mod misplaced;
 pub(super) mod paced_stops;

@@ -140,8 +140,15 @@ impl Runner<'_> {
             Phase::Waiting(_) => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
                 let shutdown = shutdown.unwrap_or(run.spec().shutdown);
-                cx.output(Output::StopChild { run: id, shutdown, reason });
                 let had_work = self.state.graces.has_work(id);
+                let is_replaced = run.phase() == Phase::Running && matches!(reason, StopReason::Superseded { .. });
+                if is_replaced
+                    && !had_work
+                    && let Some(run) = self.table.run_mut(key)
+                {
+                    run.note_replaced_without_work();
+                }
+                cx.output(Output::StopChild { run: id, shutdown, reason });
                 self.state.graces.remove(id);
                 if had_work {
                     self.update_patience(cx, id);
@@ -172,6 +179,7 @@ impl Runner<'_> {
         }
         self.end_downtime(cx, key, run.downtime_mut());
         self.release_room(cx, key, &run);
+        self.offer_after(cx, key, &run);
         self.reconcile(cx, key);
         if let Some(asker) = run.take_asker().filter(|_| self.table.is_idle(key)) {
             self.answer(cx, key, &asker, Verdict::Free);

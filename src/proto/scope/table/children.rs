@@ -1,5 +1,8 @@
 //! The owner and the local state of each child. Every change of local state goes through here, which keeps the counts right.
 
+use std::num::NonZeroU32;
+use std::time::Duration;
+
 use super::downtime::Downtime;
 use super::{Entry, Local, Phase, PreviousRun, Round, Run, RunEnd, Table};
 use crate::proto::base::start_budget::StartBudget;
@@ -19,6 +22,8 @@ pub(crate) struct Child {
     /// Whether it is in [`Counts::listed`].
     is_listed: bool,
     is_replicated: bool,
+    /// In seconds of the node's clock, rounded up. A `Time` would make every entry larger.
+    dormant_since: Option<NonZeroU32>,
 }
 
 impl Child {
@@ -35,6 +40,11 @@ impl Child {
     /// Whether every settled member is known to have the current record.
     pub(crate) fn is_replicated(&self) -> bool {
         self.is_replicated
+    }
+
+    /// Since when this node has owned the child and left it dormant.
+    pub(crate) fn dormant_since(&self) -> Option<Time> {
+        self.dormant_since.map(|seconds| Time::ZERO + Duration::from_secs(seconds.get().into()))
     }
 
     fn downtime(&self) -> Option<&Downtime> {
@@ -88,6 +98,8 @@ pub(super) struct Counts {
     by_activity: [usize; Activity::COUNT],
     /// Children that have an owner.
     placed: usize,
+    /// Children that this node leaves dormant.
+    dormant: usize,
     pub(super) placeholders: usize,
     /// All unstable children, and some that have become stable since. Those are removed lazily.
     pub(super) listed: Vec<ChildKey>,
@@ -112,6 +124,7 @@ impl Table {
                 counted: Activity::Idle,
                 is_listed: false,
                 is_replicated: false,
+                dormant_since: None,
             }
         });
     }
@@ -121,6 +134,7 @@ impl Table {
         self.set_owner(key, None);
         if let Some(child) = self.storage.entries.get_mut(key).and_then(|entry| entry.child.take()) {
             self.counts.by_activity[child.counted as usize] -= 1;
+            self.counts.dormant -= usize::from(child.dormant_since.is_some());
             self.storage.drop_if_empty(key);
         }
     }
@@ -151,6 +165,25 @@ impl Table {
         if let Some(child) = self.child_mut(key) {
             child.is_replicated = is_replicated;
         }
+    }
+
+    /// Records since when this node has left a child dormant, or that it no longer does.
+    pub(crate) fn set_dormant(&mut self, key: &ChildKey, since: Option<Time>) {
+        let Some(child) = self.child_mut(key) else { return };
+        let seconds = since.map(|since| u32::try_from(since.since(Time::ZERO).as_secs()).unwrap_or(u32::MAX));
+        let was_dormant = child.dormant_since.is_some();
+        child.dormant_since = seconds.map(|seconds| NonZeroU32::MIN.saturating_add(seconds));
+        self.counts.dormant = self.counts.dormant + usize::from(since.is_some()) - usize::from(was_dormant);
+    }
+
+    /// Whether this node owns a child and leaves it dormant.
+    pub(crate) fn is_left_dormant(&self, key: &ChildKey) -> bool {
+        self.counts.dormant > 0 && self.child(key).is_some_and(|child| child.dormant_since.is_some())
+    }
+
+    /// The number of such children.
+    pub(crate) fn dormant_len(&self) -> usize {
+        self.counts.dormant
     }
 
     /// Returns what this node does with a child.
@@ -352,6 +385,8 @@ impl Table {
         children().for_each(|(_, child)| counts[child.activity() as usize] += 1);
         let unplaced = children().filter(|(entry, child)| entry.live().is_some() && child.owner.is_none()).count();
         let downtimes = children().filter_map(|(_, child)| child.downtime()?.since());
+        let dormant = children().filter(|(_, child)| child.dormant_since.is_some()).count();
         (counts, unplaced, downtimes.min()) == (self.counts.by_activity, self.unplaced_len(), longest_downtime)
+            && dormant == self.counts.dormant
     }
 }

@@ -129,6 +129,8 @@ pub(crate) struct Run {
     /// Whether the child can end as idle: it is on demand, or has an idle timeout.
     may_idle: bool,
     is_stopped_as_idle: bool,
+    /// Whether it had no work when it was told that another run may have replaced it.
+    is_replaced_without_work: bool,
     /// Whether the child was removed in a way that does not tell a terminate from the idle end of another run.
     may_have_ended_elsewhere: bool,
 }
@@ -212,6 +214,7 @@ impl Run {
             may_lack_state: false,
             room: None,
             is_stopped_as_idle: false,
+            is_replaced_without_work: false,
             may_have_ended_elsewhere: false,
         }
     }
@@ -335,6 +338,7 @@ impl Run {
     /// Begins the next run of a record. Its epoch follows the last one, unless `may_rise` is false and this is a restart.
     pub(crate) fn launch(&mut self, id: RunId, version: Dot, last: Epoch, now: Time, may_rise: bool) {
         (self.id, self.version, self.started) = (id, version, now);
+        self.is_replaced_without_work = false;
         self.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let run = if self.epoch.birth == last.birth { last.run.max(self.epoch.run) } else { last.run };
@@ -421,6 +425,15 @@ impl Run {
 
     pub(crate) fn note_idle_stop(&mut self) {
         self.is_stopped_as_idle = true;
+    }
+
+    pub(crate) fn note_replaced_without_work(&mut self) {
+        self.is_replaced_without_work = true;
+    }
+
+    /// Whether its child may have work for which no call will ask.
+    pub(crate) fn may_leave_work(&self) -> bool {
+        !self.is_stopped_as_idle && !self.is_replaced_without_work
     }
 
     pub(crate) fn may_have_ended_elsewhere(&self) -> bool {

@@ -5,6 +5,8 @@
 //! caller's if the call comes from a child. Higher levels may use more of the reserve, so a chain of calls always makes progress.
 //! An on-demand child for which only durable messages wait has level 0, and each kind gets a few slots of the reserve for those.
 //!
+//! The same reminders wake a dormant actor.
+//!
 //! A slot of the reserve neither permits a start nor shortens a backoff. The child is asked for like any other.
 
 use std::cmp::Reverse;
@@ -75,8 +77,13 @@ impl Demand {
         self.wanted.contains_key(key) || self.is_admitted(key)
     }
 
-    /// Drops what has expired.
-    pub(crate) fn expire(&mut self, now: Time) {
+    /// Drops what has expired. An actor that has not started meanwhile is dormant again.
+    pub(crate) fn expire(&mut self, now: Time, table: &mut Table) {
+        for (key, (wanted, _)) in self.wanted.iter() {
+            if wanted.until <= now && table.is_owner(key) && table.is_idle(key) {
+                table.mark(key);
+            }
+        }
         self.dependencies.retain(|_, (dependency, _)| dependency.until > now);
         self.wanted.retain(|_, (wanted, _)| wanted.until > now);
         self.blocked.retain(|(_, _, key)| self.wanted.contains_key(key));
@@ -167,14 +174,18 @@ impl Waiters {
     }
 
     /// Returns the level at which this node wants a child; `None` if no call waits for it. `wait_until_running` counts only in an
-    /// `init`, because elsewhere it is the usual end of a batch start.
-    fn level_of(&self, cx: &Context, key: &ChildKey) -> Option<u8> {
+    /// `init`, because elsewhere it is the usual end of a batch start, and for an on-demand child, which may be dormant.
+    fn level_of(&self, cx: &Context, table: &Table, key: &ChildKey) -> Option<u8> {
         let waiters = self.for_run.get(key)?;
         let lookups = waiters.iter().filter_map(|request| self.lookups.get(request));
         match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now()) {
             // A dependency is wanted at a higher level than its callers, so that they can't use up the reserve that it needs.
             Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
-            _ => lookups.map(|it| u8::from(!it.is_wake_call || cx.lacks(Rule::CallersGoFirst))).max(),
+            _ => {
+                let levels = lookups.map(|lookup| u8::from(!lookup.is_wake_call || cx.lacks(Rule::CallersGoFirst)));
+                let is_on_demand = || table.live(key).is_some_and(|record| record.value.spec.is_on_demand());
+                levels.max().or_else(|| is_on_demand().then_some(0))
+            }
         }
     }
 
@@ -182,8 +193,16 @@ impl Waiters {
     pub(crate) fn begin_reminders(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
         let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now() + REMINDER_PAUSE_MIN);
         // Children whose `init` calls this one may hold all start slots, so it must be able to start from the reserve.
-        if !is_soon && self.level_of(cx, key).is_some() && !cx.lacks(Rule::CalledChildrenStart) {
+        if !is_soon && self.level_of(cx, table, key).is_some() && !cx.lacks(Rule::CalledChildrenStart) {
             self.remind_after(cx, table, key, REMINDER_PAUSE_MIN);
+        }
+    }
+
+    /// Sends the first reminder now, because nothing else starts this child.
+    pub(crate) fn remind_at_once(&mut self, cx: &mut Context, table: &mut Table, roster: &Roster, key: &ChildKey) {
+        if let Some(first) = self.demand.reminders.get_mut(key).filter(|next| next.pause == REMINDER_PAUSE_MIN) {
+            first.due = cx.now();
+            self.remind(cx, table, roster, key);
         }
     }
 
@@ -196,7 +215,7 @@ impl Waiters {
     pub(crate) fn remind(&mut self, cx: &mut Context, table: &mut Table, roster: &Roster, key: &ChildKey) {
         let Some(reminder) = self.demand.reminders.get(key).copied().filter(|it| it.due <= cx.now()) else { return };
         self.demand.reminders.remove(key);
-        let Some(level) = self.level_of(cx, key) else {
+        let Some(level) = self.level_of(cx, table, key) else {
             if self.demand.dependencies.get(key).is_some_and(|(_, in_init)| !in_init) {
                 self.demand.dependencies.remove(key);
             }

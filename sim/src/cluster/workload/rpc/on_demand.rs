@@ -17,6 +17,9 @@ use crate::scenario::span;
 /// The label that limits the on-demand children of each kind on a node. It is not passed to the node.
 pub(crate) const ON_DEMAND_MAX_LABEL: &str = "@on-demand-max";
 
+/// The label that makes all kinds of a node actors, with the time after which it removes a dormant one. It is not passed to the node.
+pub(crate) const ACTORS_LABEL: &str = "@actors";
+
 /// The timeout of the call that a run makes for a request. It is shorter than that of the request.
 const INNER_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -47,6 +50,8 @@ pub(crate) struct OnDemand {
     awaited: BTreeSet<usize>,
     /// The first stop reason of each run, by its index in the journal.
     pub(crate) stops: BTreeMap<usize, StopReason>,
+    /// The runs that were stopped as idle in place of a move.
+    unused: BTreeSet<usize>,
 }
 
 impl Cluster {
@@ -183,6 +188,11 @@ impl Cluster {
         self.on_demand.stops.get(&run)
     }
 
+    /// Whether a run was stopped as idle because it belonged elsewhere, by its index in the journal.
+    pub(crate) fn was_stopped_in_place_of_move(&self, run: usize) -> bool {
+        self.on_demand.unused.contains(&run)
+    }
+
     /// Returns the numbers of calls, inboxes, open replies and subscriptions that a node keeps.
     pub fn call_state_len(&self, node: NodeIdx) -> [usize; 4] {
         let calls = self.slots[node.0].process.as_ref().and_then(|process| process.rpc_state.as_ref());
@@ -193,6 +203,11 @@ impl Cluster {
 
     pub(in crate::cluster) fn on_demand_max(&self, kinds: &[Kind], own: Option<usize>) -> Vec<(Kind, usize)> {
         kinds.iter().filter_map(|kind| Some((kind.clone(), own.or(self.on_demand.max)?))).collect()
+    }
+
+    /// Returns the idle timeout of a node's dormant actors, if its kinds are actors.
+    pub(crate) fn actor_timeout(&self, node: NodeIdx) -> Option<Duration> {
+        span::parse(self.slots[node.0].options.labels.get(ACTORS_LABEL)?).ok()
     }
 
     pub(in crate::cluster) fn types(&self, kinds: &[Kind]) -> Vec<Vec<Kind>> {
@@ -240,6 +255,20 @@ impl Cluster {
                 let to = Target::new(scope, id);
                 closed.extend(state.calls.close_if_idle(local, &to, epoch, timeout).then_some((to, epoch)));
             }),
+            Output::CloseIfUnused { scope, id, epoch, timeout } => {
+                let to = Target::new(scope, id);
+                let mut entry = None;
+                self.with_calls(at, |state, local, _| {
+                    if state.calls.close_if_idle(local, &to, epoch, timeout) {
+                        entry = state.runs.get(&to).map(|reader| reader.entry);
+                        closed.push((to.clone(), epoch));
+                    }
+                });
+                self.on_demand.unused.extend(entry);
+                if closed.is_empty() {
+                    self.with_node(at, |node, local| node.move_in_use(local, scope, to.id(), epoch));
+                }
+            }
             Output::Evict { scope, kind } => {
                 let count = self.excess(at, scope, &kind);
                 self.with_calls(at, |state, local, _| closed = state.calls.evict(local, scope, &kind, count));

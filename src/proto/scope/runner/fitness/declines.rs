@@ -82,6 +82,7 @@ impl Runner<'_> {
             let _ = self.state.downtimes.end(run.downtime_mut(), cx.now());
             self.release_in_store(cx, key);
             self.release_room(cx, key, &run);
+            self.offer_after(cx, key, &run);
         }
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
         self.kinds().pass_to_next_owner(cx, key);

@@ -34,6 +34,10 @@ impl Runner<'_> {
             }
             Local::Active(_) => self.yield_run(cx, key, &asker),
         };
+        if self.table.is_left_dormant(key) {
+            // The asker takes itself for the owner, and its run must not meet the removal of the record.
+            self.begin_dormancy(cx, key);
+        }
         self.answer(cx, key, &asker, verdict);
     }
 

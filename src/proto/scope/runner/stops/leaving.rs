@@ -29,6 +29,7 @@ impl Runner<'_> {
     /// Stops the children of the stage that has begun, as far as they have been asked for.
     pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
         self.stops().begin_graces(cx);
+        self.mark_misplaced();
         let is_asked = |run: &Run| run.asker().is_some() && run.phase() != Phase::Stopping;
         for key in self.runs_where(|run| is_asked(run) && run.spec().leave_stage() <= cx.leave_stage()) {
             let Some(asker) = self.table.run_mut(&key).and_then(Run::take_asker) else { continue };

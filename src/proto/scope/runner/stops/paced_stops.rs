@@ -97,6 +97,11 @@ impl PacedStops {
         self.is_forced
     }
 
+    /// Takes a run out of the window that is not stopped after all.
+    pub(super) fn cancel_reservation(&mut self, run: RunId) {
+        self.window.remove(run);
+    }
+
     /// Returns how many runs of a kind may be stopped now to make room. Callers wait for those, so they get a window of their own.
     pub(in super::super) fn evictions_max(&self, kind: &Kind) -> usize {
         let Window { runs, bytes } = &self.window;
@@ -122,6 +127,7 @@ impl Runner<'_> {
             let Some((purpose, key)) = queued.zip(self.state.runs.get(run).cloned()) else { continue };
             self.continue_stop(cx, &key, purpose);
         }
+        self.stop_unused(cx);
     }
 
     /// Takes up a stop that has had to wait.
@@ -209,6 +215,12 @@ impl Stops<'_> {
         let rule = if let Purpose::Idle(_) = purpose { Rule::IdleStopsAwaitStore } else { Rule::MovesAwaitStore };
         // Without the window, thousands of children could be down while their saves queue.
         (!self.state.paced_stops.window.is_full() || cx.lacks(Rule::SavingStopsArePaced)) && self.can_save(cx, rule)
+    }
+
+    /// Whether a stop may begin that nothing waits for. Such stops leave half of the window to the others.
+    pub(super) fn has_spare_turn(&mut self, cx: &Context) -> bool {
+        let Window { runs, bytes } = &self.state.paced_stops.window;
+        runs.len() < WINDOW_RUNS / 2 && *bytes < WINDOW_BYTES / 2 && self.can_save(cx, Rule::IdleStopsAwaitStore)
     }
 
     /// Counts a run that is about to be stopped, or has been.

@@ -1,0 +1,108 @@
+//! Actors, which are on demand and may be dormant: they start again if they have work, and not if nothing needs them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use haulout::proto::Time;
+use haulout::{ChildId, StopReason};
+
+use super::jobs::slack;
+use super::{Demands, check, of_run};
+use crate::checker::history::Life;
+use crate::checker::journal::Run;
+use crate::invariants::calm::first_fault;
+use crate::invariants::{Checked, Evidence};
+
+/// An actor that has had no request for this long becomes dormant in place of a move.
+pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(5);
+
+/// Returns the runs of actors, each with its index in the journal. There are none unless all nodes have actors.
+fn runs_of_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = (usize, &'a Run)> + use<'a> {
+    let cluster = all.cluster;
+    let are_actors = cluster.nodes().all(|node| cluster.actor_timeout(node).is_some());
+    all.runs().filter(move |(_, run)| are_actors && !run.spec.stays() && run.spec.waits_for_node().is_none())
+}
+
+/// Whether a call to a child was open at any time from `from` to `to`, or a message was sent to it before.
+fn is_in_demand(all: &Demands<'_>, id: &ChildId, from: Time, to: Time) -> bool {
+    let mut calls = all.calls().filter(|(_, ask, _)| ask.to.1 == *id && ask.asked <= to);
+    let is_called = calls.any(|(number, ask, _)| {
+        let ended = ask.ended.as_ref().map_or(ask.until, |(at, _)| *at);
+        ended >= from || all.cluster.subscriptions().contains_key(&number)
+    });
+    is_called || all.cluster.messages.sent.iter().any(|sent| sent.to == *id && sent.at <= to)
+}
+
+/// Whether any node could take children from `from` to `to`.
+fn has_staying_node(all: &Demands<'_>, from: Time, to: Time) -> bool {
+    const SETTLED_AFTER: Duration = Duration::from_secs(3);
+    let stays = |life: &Life| life.from + SETTLED_AFTER <= from && !all.is_leaving(life.instance, to);
+    all.cluster.history().lives.iter().any(stays)
+}
+
+pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        let first_fault = first_fault(all.cluster);
+        let mut last_runs = BTreeMap::new();
+        for (entry, run) in runs_of_actors(all) {
+            let Some((last_entry, last)) = last_runs.insert(&run.id, (entry, run)) else { continue };
+            let stopped = last.signalled.or(last.ended).unwrap_or(run.began);
+            let unused_from = stopped - (UNUSED_AFTER + slack(evidence));
+            let has_worked = all.cluster.jobs.get(&last_entry).is_some_and(|jobs| {
+                jobs.running.or(jobs.waiting).is_some() || jobs.ended.last().is_some_and(|ended| *ended >= unused_from)
+            });
+            // A node that has no successor does not find out which of its actors are in use.
+            let is_stranded = all.cluster.stop_reason(last_entry) == Some(&StopReason::Leaving { to: None });
+            let is_needed = last.began >= unused_from
+                || has_worked
+                || is_stranded
+                || all.failing.contains(&run.id)
+                || is_in_demand(all, &run.id, unused_from, run.began);
+            if cases.judges(run.began >= first_fault) && !is_needed {
+                return Err(of_run("idle-actors-stay-dormant", run.began, run, "began although nothing needed it"));
+            }
+        }
+        Ok(())
+    })
+}
+
+/// After a crash or a full stop, it takes the scan for tasks, which is not part of the state machine.
+pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_>) -> Checked {
+    /// The time in which the run ends and the next one begins.
+    const WITHIN: Duration = Duration::from_secs(10);
+    check(evidence, |all, cases| {
+        for (entry, run) in runs_of_actors(all) {
+            let has_work = all.cluster.jobs.get(&entry).is_some_and(|jobs| jobs.running.or(jobs.waiting).is_some());
+            let Some(stopped) = run.signalled.filter(|_| has_work) else { continue };
+            let due = stopped + WITHIN;
+            let is_excused = due >= all.calm_until.min(all.cluster.now())
+                || all.is_being_ended(&run.id, run.began, due)
+                || !has_staying_node(all, stopped, due);
+            let is_next = |next: &Run| next.id == run.id && (stopped..=due).contains(&next.began);
+            if cases.judges(is_excused) && !all.runs().any(|(_, next)| is_next(next)) {
+                return Err(of_run(
+                    "actors-with-work-start-again",
+                    due,
+                    run,
+                    "was stopped with work, and has no successor",
+                ));
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Checked {
+    check(evidence, |all, cases| {
+        // The stop of a run with jobs may wait for its grace period.
+        for (_, run) in runs_of_actors(all).filter(|(entry, _)| !all.cluster.jobs.contains_key(entry)) {
+            let Some(&leave) = all.leaves.get(&run.instance) else { continue };
+            let due = leave.max(run.began) + slack(evidence);
+            let is_excused = due >= all.calm_until.min(all.cluster.now()) || !has_staying_node(all, leave, due);
+            if cases.judges(is_excused) && run.signalled.or(run.ended).is_none_or(|stopped| stopped > due) {
+                return Err(of_run("actors-are-passed-on", due, run, "still runs on a node that leaves"));
+            }
+        }
+        Ok(())
+    })
+}
