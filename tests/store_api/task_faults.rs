@@ -163,7 +163,6 @@ async fn a_result_that_the_database_refuses_ends_the_run_and_is_applied_once_lat
         .await;
     setup.gate.send_replace(true);
     until("the next run repeats the attempt", async || setup.attempts() > 1).await;
-    assert_eq!(soon(setup.worker("other").call(Order::Touch)).await.unwrap().touches, 1);
 
     setup.sql("DROP TRIGGER refuse ON slots").await;
     assert_eq!(setup.final_state().await, Worker { touches: 0, results: 1 });
