@@ -148,11 +148,9 @@ impl Setup {
     }
 }
 
-/// Goal: a refusal is not waited out like an outage (T5). Method: a trigger refuses the commit of the result, but not the next load.
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn a_result_that_the_database_refuses_ends_the_run_and_is_applied_once_later() {
-    let setup = Setup::new("refused", Duration::from_secs(2)).await;
+/// Has a trigger refuse the result of the worker "a", but not its next load. Returns when the next run has repeated the attempt.
+async fn refuse_result(name: &str) -> Setup {
+    let setup = Setup::new(name, Duration::from_secs(2)).await;
     setup.start_first_attempt().await;
     setup
         .sql(
@@ -163,7 +161,21 @@ async fn a_result_that_the_database_refuses_ends_the_run_and_is_applied_once_lat
         .await;
     setup.gate.send_replace(true);
     until("the next run repeats the attempt", async || setup.attempts() > 1).await;
+    setup
+}
 
+#[tokio::test]
+#[ignore = "needs .ci/postgres; a known fault makes it fail in most runs"]
+async fn a_refused_commit_fails_no_other_actor() {
+    let setup = refuse_result("beside_refused").await;
+    assert_eq!(soon(setup.worker("other").call(Order::Touch)).await.unwrap().touches, 1);
+}
+
+/// Goal: a refusal is not waited out like an outage (T5).
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_result_that_the_database_refuses_ends_the_run_and_is_applied_once_later() {
+    let setup = refuse_result("refused").await;
     setup.sql("DROP TRIGGER refuse ON slots").await;
     assert_eq!(setup.final_state().await, Worker { touches: 0, results: 1 });
     setup.scope.node().leave().await.unwrap();
