@@ -118,7 +118,7 @@ impl Cluster {
         let id = child_id(id.as_ref());
         let scope_id = ScopeId::of(scope);
         let runs = self.nodes().into_iter().filter(TestNode::is_running).filter_map(|node| {
-            let run = node.try_supervisor()?.node().dispatcher().view.peek(|it| it.own_run(scope_id, &id))??;
+            let run = node.try_supervisor()?.node().dispatcher().view.peek(|node| node.own_run(scope_id, &id))??;
             Some((run.epoch, node))
         });
         let running = runs.max_by_key(|(epoch, _)| *epoch).map(|(_, node)| node);
