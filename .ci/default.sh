@@ -55,8 +55,7 @@ step_store() {
   cargo test --workspace --lib --test store_api --no-run
   cargo build --workspace --example billing
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
-  .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored --skip a_refused_commit_fails_no_other_actor
-  skip part "a_refused_commit_fails_no_other_actor fails: a commit that the database refuses can fail that of another actor"
+  .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
 }
 
 step_released() {

@@ -273,6 +273,8 @@ pub enum Answer {
     Loaded(Vec<Loaded>),
     /// To `Save`, in the order of the saves.
     Saved(Vec<Saved>),
+    /// To `Save`, if the database has rejected some of them (W8).
+    SavedOrRejected(Vec<messages::Committed>),
     /// To `ReadSlots`.
     Slots {
         /// See [`Renewed::generation`].

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use haulout::actor::{
     Actor, ActorContext, ActorOptions, ActorRef, Background, Finish, Handle, Task, TaskContext, TaskError,
 };
-use haulout::{BoxError, Node, Store, Supervisor};
+use haulout::{BoxError, Node, Store, StoreStatus, Supervisor};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -148,27 +148,61 @@ impl Setup {
     }
 }
 
-/// Has a trigger refuse the result of the worker "a", but not its next load. Returns when the next run has repeated the attempt.
-async fn refuse_result(name: &str) -> Setup {
-    let setup = Setup::new(name, Duration::from_secs(2)).await;
+/// Has a trigger refuse the result of the worker "a", but not its next load. The sequence `refusals` counts how often.
+async fn begin_refusing(name: &str, lease: Duration) -> Setup {
+    let setup = Setup::new(name, lease).await;
     setup.start_first_attempt().await;
     setup
         .sql(
-            "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'refused by the test'; END $$;
+            "CREATE SEQUENCE refusals MINVALUE 0; SELECT nextval('refusals');
+             CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
+               BEGIN PERFORM nextval('refusals'); RAISE 'refused by the test'; END
+             $$;
              CREATE TRIGGER refuse BEFORE UPDATE ON slots FOR EACH ROW WHEN (NEW.id = 'worker/a' AND NEW.state <> OLD.state)
              EXECUTE FUNCTION refuse()",
         )
         .await;
     setup.gate.send_replace(true);
+    setup
+}
+
+/// Like [`begin_refusing`], and returns when the next run has repeated the attempt.
+async fn refuse_result(name: &str) -> Setup {
+    let setup = begin_refusing(name, Duration::from_secs(2)).await;
     until("the next run repeats the attempt", async || setup.attempts() > 1).await;
     setup
 }
 
+/// Method: other actors are called all through a run of the refused one, so that some share its batches.
 #[tokio::test]
-#[ignore = "needs .ci/postgres; a known fault makes it fail in most runs"]
+#[ignore = "needs .ci/postgres"]
 async fn a_refused_commit_fails_no_other_actor() {
     let setup = refuse_result("beside_refused").await;
-    assert_eq!(soon(setup.worker("other").call(Order::Touch)).await.unwrap().touches, 1);
+    let attempts = setup.attempts();
+    let touch_until_next_run = async |key: &str| {
+        let mut touches = 0;
+        until("another run repeats the attempt", async || {
+            touches += 1;
+            assert_eq!(soon(setup.worker(key).call(Order::Touch)).await.unwrap().touches, touches);
+            setup.attempts() > attempts
+        })
+        .await;
+    };
+    tokio::join!(touch_until_next_run("b"), touch_until_next_run("c"), touch_until_next_run("d"));
+    assert_eq!(setup.scope.store_status().await.unwrap(), Some(StoreStatus::Durable));
+}
+
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_refusal_that_ends_within_the_lease_repeats_no_attempt() {
+    let setup = begin_refusing("briefly_refused", Duration::from_secs(30)).await;
+    let count = "SELECT last_value FROM refusals";
+    let refusals = async || setup.admin.query_one(count, &[]).await.unwrap().get::<_, i64>(0);
+    until("the commit is repeated", async || refusals().await >= 3).await;
+    setup.sql("DROP TRIGGER refuse ON slots").await;
+    assert_eq!(setup.final_state().await, Worker { touches: 0, results: 1 });
+    assert_eq!(setup.attempts(), 1);
+    setup.scope.node().leave().await.unwrap();
 }
 
 /// Goal: a refusal is not waited out like an outage (T5).

@@ -370,12 +370,12 @@ pub struct Committed {
     pub wake_at: Option<u64>,
     /// A17: when the child's next message is due, if that is so soon that the node has to make a wake call without a poll.
     pub wake_call_at: Option<u64>,
-    /// W8: why the database refuses its rows. Nothing was changed then, and repeating it does not help.
+    /// Why the database refuses its data (W8). Nothing was changed then.
     pub rejection: Option<StoreError>,
 }
 
 impl Committed {
-    /// Returns the result of a commit whose rows the database refuses.
+    /// Returns the result of a save or commit whose data the database refuses.
     pub fn rejected(error: StoreError) -> Self {
         Committed { rejection: Some(error), ..Saved::Busy.into() }
     }

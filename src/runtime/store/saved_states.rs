@@ -182,7 +182,14 @@ impl SavedStates {
     async fn replace(&self, key: ChildKey, state: Option<Bytes>) -> Result<(), DeleteStateError> {
         let token = self.with_token(&key, async |token| {
             let save = Save { key: key.clone(), token, number: 1, state: state.clone(), kind: None };
-            Ok(matches!(self.run(Operation::Save(vec![save])).await?, Answer::Saved(saved) if saved == [Saved::Done]))
+            match self.run(Operation::Save(vec![save])).await? {
+                Answer::Saved(saved) => Ok(saved == [Saved::Done]),
+                Answer::SavedOrRejected(mut results) => {
+                    let rejection = results.pop().and_then(|result| result.rejection);
+                    Err(rejection.unwrap_or_else(unexpected_answer))
+                }
+                _ => Err(unexpected_answer()),
+            }
         });
         let token = token.await?;
         if state.is_none() {

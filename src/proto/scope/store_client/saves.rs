@@ -69,6 +69,10 @@ impl Action {
         self.exchange().is_some_and(|exchange| exchange.keeps_state)
     }
 
+    fn has_rows(&self) -> bool {
+        self.exchange().is_some_and(|exchange| exchange.changes.rows.is_some())
+    }
+
     /// Whether it only fetches messages or reports on them, so that nothing is lost if it fails.
     pub(crate) fn is_bookkeeping(&self) -> bool {
         self.exchange().is_some_and(|exchange| exchange.is_bookkeeping())
@@ -209,6 +213,7 @@ pub(crate) struct Saves {
     timeout: Duration,
     users: OrdMap<RunId, User>,
     tiers: [Tier; 2],
+    /// The loads and saves that are repeated later, in the order of those times.
     delayed: VecDeque<(Time, Pending)>,
     /// The slots without a state whose runs have ended, with their tokens.
     unused: OrdMap<ChildKey, u64>,

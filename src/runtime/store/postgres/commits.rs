@@ -9,34 +9,18 @@ use super::install::Addition;
 use super::message_queries::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
 use super::rows;
 use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed, numbered};
-use crate::error::StoreError;
 use crate::proto::store::messages::{
     Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, MessageRow, QueuePosition,
 };
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Saved};
 use crate::runtime::store::columns::{self, ordered};
-use crate::runtime::store::splitting::Splitting;
 
 // The verdicts of commits that are done.
 const NEW: i64 = 1;
 const REPEATED: i64 = 2;
 
-/// The classes of SQLSTATE that an index, a constraint or a trigger of the user raises for a value.
-const DATA_ERRORS: [&str; 5] = ["22", "23", "27", "54", "P0"];
-
 pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
-    let Some(mut splitting) = Splitting::new(commits) else { return commit_together(caller, commits).await };
-    while let Some(part) = splitting.next_part() {
-        let result = commit_together(caller, &part).await;
-        let is_for_data =
-            matches!(&result, Err(StoreError::Database(text)) if DATA_ERRORS.iter().any(|it| text.starts_with(it)));
-        splitting.handle(result, is_for_data)?;
-    }
-    splitting.finish()
-}
-
-async fn commit_together(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
     let columns = SaveColumns::of(commits);
     let with_messages = async { read_results(caller, commits, send(caller, commits, &columns).await?).await };
     if commits.iter().any(|it| it.touches_own() || !it.exchange.changes.sends.is_empty()) {

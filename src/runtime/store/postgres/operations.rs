@@ -1,11 +1,40 @@
 //! Passes each operation to the module that has its statements.
 
+use std::pin::Pin;
+
 use super::statement::Caller;
 use super::{children, commits, keys, message_queries, outside, rows, sessions, states};
+use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
+use crate::runtime::store::splitting::Splitting;
+
+/// The classes of SQLSTATE that an index, a constraint or a trigger of the user raises for a value.
+const DATA_ERRORS: [&str; 5] = ["22", "23", "27", "54", "P0"];
 
 pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
+    let Some(mut splitting) = Splitting::new(operation) else { return execute_whole(caller, operation).await };
+    while let Some(part) = splitting.next_part() {
+        let result = execute_whole(caller, &part).await;
+        let is_for_data = result.as_ref().is_err_and(is_for_data);
+        splitting.handle(result, is_for_data)?;
+    }
+    splitting.finish()
+}
+
+fn is_for_data(error: &StoreError) -> bool {
+    matches!(error, StoreError::Database(text) if DATA_ERRORS.iter().any(|class| text.starts_with(class)))
+}
+
+/// The future is boxed, because an unoptimised build would keep several copies of it on the stack for each caller.
+fn execute_whole<'a>(
+    caller: &'a Caller<'_>,
+    operation: &'a Operation,
+) -> Pin<Box<impl Future<Output = Result<Answer>>>> {
+    Box::pin(dispatch(caller, operation))
+}
+
+async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
     match operation {
         Operation::Identify => Ok(Answer::Identity(caller.schema.id.cast_unsigned())),
         Operation::Open { session, floor } => sessions::open(caller, session, *floor).await,

@@ -165,13 +165,12 @@ impl Database {
 
     /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that it has to be repeated.
     pub(super) fn execute(&mut self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
-        let splitting = if let Operation::Commit(commits) = operation { Splitting::new(commits) } else { None };
-        let Some(mut splitting) = splitting else {
+        let Some(mut splitting) = Splitting::new(operation) else {
             let result = self.execute_whole(scope, operation);
             return result.map_err(|error| self.explain(operation, error));
         };
         while let Some(part) = splitting.next_part() {
-            let result = self.execute_whole(scope, &Operation::Commit(part));
+            let result = self.execute_whole(scope, &part);
             // The errors of locks, of a full disk and of a damaged file have other variants.
             let is_for_data = matches!(&result, Err(StoreError::Database(text)) if !text.contains("I/O error"));
             splitting.handle(result, is_for_data)?;

@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 
 use super::support::*;
 use crate::error::{LoadError, StoreError};
+use crate::proto::store::messages::Commit;
 use crate::proto::store::{
     Answer, Change, Grant, LISTED_MAX, Loaded, Operation, Renewal, SAVED_BYTES_MAX, Save, Saved,
 };
@@ -16,6 +17,7 @@ use crate::runtime::store::{DeleteStateError, Store};
 super::for_each_back_end!(
     the_largest_state_is_saved_and_fills_an_answer,
     full_batches_are_stored_and_listed_in_pages,
+    a_trigger_of_the_user_rejects_only_the_save_or_commit_that_it_refuses,
     an_update_that_overtakes_another_does_not_remove_the_child,
     simultaneous_first_connections_get_one_store,
     concurrent_sessions_never_share_a_lock,
@@ -40,6 +42,39 @@ async fn the_largest_state_is_saved_and_fills_an_answer(place: Place) {
     assert!(matches!(&loaded[..], [Loaded::State(_, Some(found)), Loaded::Busy] if *found == state));
     assert_eq!(scope.load("b", 2).await.1.unwrap(), &b"small"[..]);
     assert_eq!(scope.store.saved_states("shop", "bank").page(None).await.unwrap().len(), 1);
+}
+
+/// Goal: W8, for batches without rows.
+async fn a_trigger_of_the_user_rejects_only_the_save_or_commit_that_it_refuses(place: Place) {
+    let scope = place.connect().await;
+    let trigger = if place.is_sqlite() {
+        "CREATE TRIGGER refuse BEFORE INSERT ON @states WHEN NEW.state = CAST('bad' AS BLOB)
+         BEGIN SELECT RAISE(ABORT, 'not that'); END"
+    } else {
+        "CREATE FUNCTION @refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'not that'; END $$;
+         CREATE TRIGGER refuse BEFORE UPDATE ON @slots FOR EACH ROW WHEN (NEW.state = 'bad') EXECUTE FUNCTION @refuse()"
+    };
+    place.sql(trigger).await;
+    for as_commits in [false, true] {
+        let mut saves = Vec::new();
+        for (number, state) in ["good", "bad", "good", "good", "bad"].into_iter().enumerate() {
+            let id = format!("{as_commits}/{number}");
+            let (token, _) = scope.load(&id, 1).await;
+            saves.push(Save { key: key(&id), token, number: 1, state: Some(state.into()), kind: None });
+        }
+        let batch = match as_commits {
+            true => Operation::Commit(saves.into_iter().map(Commit::from).collect()),
+            false => Operation::Save(saves),
+        };
+        let results = match scope.run(batch).await {
+            Ok(Answer::Committed { results, .. } | Answer::SavedOrRejected(results)) => results,
+            other => panic!("{other:?}"),
+        };
+        let are_done = Vec::from_iter(results.iter().map(|result| result.saved == Saved::Done));
+        assert_eq!(are_done, [true, false, true, true, false]);
+        assert!(results[1].rejection.as_ref().unwrap().to_string().contains("not that"), "{results:?}");
+    }
+    assert_eq!(scope.store.saved_states("shop", "bank").page(None).await.unwrap().len(), 6);
 }
 
 async fn full_batches_are_stored_and_listed_in_pages(place: Place) {

@@ -17,6 +17,8 @@ use crate::proto::{Output, Time};
 
 /// The delay before a load or save is repeated that met a locked row.
 const BUSY_RETRY: Duration = Duration::from_millis(25);
+/// The same for a save that the database has rejected. It is longer, because each attempt splits the batch that it is in.
+const REJECTED_RETRY: Duration = Duration::from_millis(250);
 
 /// Why a request has failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,7 +67,7 @@ impl Saves {
             if let Some(class) = class.filter(|_| !matches!(error, StoreError::Corrupt(_))) {
                 self.health.note_failure(cx.now(), class, sent, &error);
             }
-            // The content of one save may be the cause. Repeated for ever, it would keep failing those that share its requests.
+            // The content of one save may be the cause, although the store could not tell. Repeated for ever, it would keep failing those that share its requests.
             let is_refusal = has_lease && matches!(error, StoreError::Corrupt(_) | StoreError::Database(_));
             return self.expire(cx, &error, if is_refusal { Trouble::Refusal } else { Trouble::Outage });
         };
@@ -95,10 +97,10 @@ impl Saves {
             }
             Answer::Committed { now, results } => {
                 findings.clock = Some((began, now));
-                batch
-                    .into_iter()
-                    .zip(results)
-                    .for_each(|(it, result)| self.saved(cx, (it, sent), result, &mut findings));
+                self.saved_or_rejected(cx, batch, results, sent, has_lease, &mut findings);
+            }
+            Answer::SavedOrRejected(results) => {
+                self.saved_or_rejected(cx, batch, results, sent, has_lease, &mut findings);
             }
             _ if class == Some(Class::Probe) => self.health.note_saved(cx.now()),
             _ => {}
@@ -180,7 +182,40 @@ impl Saves {
         let stuck_since = *pending.stuck_since.get_or_insert(sent);
         match self.is_overdue(cx.now(), &pending, Some(stuck_since), Trouble::Outage) {
             true => self.fail(cx, &pending, StoreError::Timeout, findings),
-            false => self.delayed.push_back((cx.now() + BUSY_RETRY, pending)),
+            false => self.repeat_at(cx.now() + BUSY_RETRY, pending),
+        }
+    }
+
+    fn repeat_at(&mut self, due: Time, pending: Pending) {
+        let position = self.delayed.partition_point(|(other, _)| *other <= due);
+        self.delayed.insert(position, (due, pending));
+    }
+
+    /// Handles results among which some may be rejections (W8). Those say nothing about this node's health, and delay no other save.
+    ///
+    /// Rows fail at once, because an index of the user refuses the same value again. Anything else is repeated like a failed request.
+    fn saved_or_rejected(
+        &mut self,
+        cx: &mut Context,
+        batch: Vec<Pending>,
+        results: Vec<Committed>,
+        sent: Time,
+        has_lease: bool,
+        findings: &mut Findings,
+    ) {
+        let trouble = if has_lease { Trouble::Refusal } else { Trouble::Outage };
+        for (mut pending, mut result) in batch.into_iter().zip(results) {
+            let Some(error) = result.rejection.take() else {
+                self.saved(cx, (pending, sent), result, findings);
+                continue;
+            };
+            cx.count().store_failures += 1;
+            let stuck_since = *pending.stuck_since.get_or_insert(sent);
+            if pending.action.has_rows() || self.is_overdue(cx.now(), &pending, Some(stuck_since), trouble) {
+                self.fail(cx, &pending, error, findings);
+            } else {
+                self.repeat_at(cx.now() + REJECTED_RETRY, pending);
+            }
         }
     }
 
@@ -236,10 +271,8 @@ impl Saves {
         result: Committed,
         findings: &mut Findings,
     ) {
-        let Committed { saved, fetched, rejection, .. } = result;
-        if let Some(error) = rejection {
-            return self.fail(cx, &pending, error, findings);
-        } else if saved == Saved::Done {
+        let Committed { saved, fetched, .. } = result;
+        if saved == Saved::Done {
             let result = Committed { fetched: Fetched { messages: Vec::new(), ..fetched }, rejection: None, ..result };
             findings.commits.extend(pending.action.exchange().map(|it| (pending.key.clone(), it.clone(), result)));
             self.health.note_saved(cx.now());
@@ -285,7 +318,9 @@ fn fits(batch: &[Pending], answer: &Answer) -> bool {
     match (batch.first().map(Pending::class), answer) {
         (Some(Class::Load), Answer::Loaded(all)) => all.len() == batch.len() && all.iter().all(is_valid),
         (Some(Class::Save), Answer::Saved(all)) => all.len() == batch.len(),
-        (Some(Class::Save), Answer::Committed { results, .. }) => results.len() == batch.len(),
+        (Some(Class::Save), Answer::Committed { results, .. } | Answer::SavedOrRejected(results)) => {
+            results.len() == batch.len()
+        }
         (None, Answer::Done) => true,
         _ => false,
     }
