@@ -71,7 +71,7 @@ impl Unchecked {
             all.effects.append(match (write, error) {
                 _ if all.rewind.is_some() => effects.undo(UNDONE_WITH_EARLIER),
                 (Write::Unchecked(_, before), Some(error)) => {
-                    all.rewind = Some(before);
+                    all.rewind = Some(*before);
                     effects.undo(&format!("haulout: {error}"))
                 }
                 (Write::Unchecked(state, _) | Write::Save(state), _) => {

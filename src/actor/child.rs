@@ -7,11 +7,13 @@ use super::actor_type::ActorType;
 use super::commits::Next;
 use super::kind::KindState;
 use super::requests::are_names_unique;
-use super::run::Run;
+use super::run::{Parked, Run};
 use super::tasks::{TaskRequest, TaskType};
 use super::{Actor, ActorOptions};
 use crate::for_actors::{AcceptedKind, StartActor, TaskKind};
-use crate::{BoxError, ChildContext, ChildSpec, JoinScopeError, Kind, ScopeBuilder, Spec, SpecError, StopReason};
+use crate::{
+    BoxError, ChildContext, ChildSpec, Inbox, JoinScopeError, Kind, Received, ScopeBuilder, Spec, SpecError, StopReason,
+};
 
 impl ScopeBuilder {
     /// Registers a kind of [actor](crate::actor), so that this node can run it, and turns [durable messages](Self::durable_messages) on.
@@ -49,8 +51,8 @@ impl ScopeBuilder {
             scope = scope.actor_spec(specs.with_options.clone());
         }
         let idle_timeout = options.idle_timeout;
-        let options = Arc::new(options);
-        let scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, options.clone(), kind.clone(), specs.clone()));
+        let registration = Arc::new(Registration { options: Arc::new(options), kind, specs });
+        let scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, registration.clone()));
         let scope = scope.check_states(actor.kind, actor.check_saved);
         let scope = match spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
             Ok(spec) => {
@@ -78,8 +80,14 @@ fn task_types(actor: &ActorType, options: &ActorOptions) -> Result<Vec<Arc<TaskT
         .collect())
 }
 
+/// What every run of a kind starts with.
+struct Registration {
+    options: Arc<ActorOptions>,
+    kind: Arc<KindState>,
+    specs: Option<Specs>,
+}
+
 /// The spec with which callers start an actor, and the one that this node gives it.
-#[derive(Clone)]
 struct Specs {
     plain: Arc<Spec>,
     with_options: Arc<Spec>,
@@ -95,28 +103,58 @@ impl Specs {
     }
 }
 
-/// H5: after a failed commit it returns, and everything that waits ends in doubt.
-async fn run(
-    ctx: ChildContext,
-    options: Arc<ActorOptions>,
-    kind: Arc<KindState>,
-    specs: Option<Specs>,
-) -> Result<(), BoxError> {
+/// Runs an actor. After a failed commit it returns, and everything that waits ends in doubt (H5).
+///
+/// This future is most of the memory of an idle actor. So it only waits for a request, and all other steps are boxed.
+async fn run(ctx: ChildContext, registration: Arc<Registration>) -> Result<(), BoxError> {
+    let Some(mut parked) = Box::pin(start(&ctx, &registration)).await? else { return Ok(()) };
+    let mut inbox = ctx.inbox().idle_timeout(registration.options.idle_timeout);
+    let mut first = None;
+    loop {
+        match Box::pin(serve(parked, first, &mut inbox, &registration.options)).await? {
+            Some(next) => parked = next,
+            None => return Ok(()),
+        }
+        match inbox.next().await {
+            Some(received) => first = Some(Box::new(received)),
+            None => return Ok(()),
+        }
+    }
+}
+
+/// Loads the actor. Returns `None` if this run has ended, so that one with another spec can follow.
+async fn start(ctx: &ChildContext, registration: &Registration) -> Result<Option<Parked>, BoxError> {
+    let Registration { kind, specs, .. } = registration;
     if kind.actor.is_exclusive && ctx.token().is_none() {
-        return Box::pin(restart_as_exclusive(ctx, kind.actor)).await;
+        restart_as_exclusive(ctx, kind.actor).await?;
+        return Ok(None);
     }
     if let Some(specs) = specs
-        && Box::pin(ctx.adopt_options(&specs.plain, &specs.with_options)).await?
+        && ctx.adopt_options(&specs.plain, &specs.with_options).await?
     {
         // The waiting requests go to the next run.
         ctx.stopping().await;
-        return Ok(());
+        return Ok(None);
     }
-    let mut run = Run::load(&ctx, options.clone(), kind).await?;
-    let mut inbox = ctx.inbox().idle_timeout(options.idle_timeout);
+    Parked::load(ctx, kind.clone()).await.map(Some)
+}
+
+/// Handles requests and the outcomes of tasks until nothing is left to do. Returns `None` if the actor has stopped.
+async fn serve(
+    parked: Parked,
+    first: Option<Box<Received>>,
+    inbox: &mut Inbox,
+    options: &Arc<ActorOptions>,
+) -> Result<Option<Parked>, BoxError> {
+    let mut run = Run::resume(parked, options.clone());
+    let mut next = match first {
+        Some(received) => Next::Request(Some(*received)),
+        None => run.commits.next(inbox).await?,
+    };
     loop {
-        // Boxed, so that an idle actor takes less memory.
-        match run.commits.next(&mut inbox).await? {
+        // The handlers are boxed too, because an actor with tasks or subscribers waits here.
+        match next {
+            Next::Nothing => return Ok(Some(run.park())),
             Next::Request(None) => break,
             Next::Request(Some(mut received)) => {
                 if let Some(tasks) = &run.commits.tasks {
@@ -130,15 +168,17 @@ async fn run(
             }
             Next::Finished(finished) => Box::pin(run.finish(finished)).await?,
         }
-        // H7: one batch is being committed, and one is filled.
+        // One batch is being committed, and one is filled (H7).
         run.commits.reduce_to(2).await?;
+        next = run.commits.next(inbox).await?;
     }
     run.commits.stop_tasks();
-    Ok(run.commits.reduce_to(0).await?)
+    run.commits.reduce_to(0).await?;
+    Ok(None)
 }
 
 /// Replaces a child whose spec lacks the option: that of an older version, of its alarms, or of a caller without the actor's type.
-async fn restart_as_exclusive(ctx: ChildContext, actor: &ActorType) -> Result<(), BoxError> {
+async fn restart_as_exclusive(ctx: &ChildContext, actor: &ActorType) -> Result<(), BoxError> {
     let mut inbox = ctx.inbox().idle_timeout(Duration::ZERO);
     while let Some(received) = inbox.next().await {
         received.refuse("this actor is exclusive, but its spec was not: it restarts now, so try again");

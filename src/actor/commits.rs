@@ -55,6 +55,8 @@ pub(super) enum Next {
     /// `None` if the actor has to stop.
     Request(Option<Received>),
     Finished(Finished),
+    /// Everything is committed, and only a request can give the actor something to do.
+    Nothing,
 }
 
 impl Commits {
@@ -104,7 +106,11 @@ impl Commits {
                 last.handlers += handlers;
                 last.effects.append(effects);
             }
-            _ => self.batches.push_back(Batch { write, effects, handlers, confirmer: Confirmer::new(), commit: None }),
+            _ => {
+                // Most actors have only one batch at a time, and each takes 350 bytes.
+                self.batches.reserve_exact(1);
+                self.batches.push_back(Batch { write, effects, handlers, confirmer: Confirmer::new(), commit: None });
+            }
         }
     }
 
@@ -157,10 +163,16 @@ impl Commits {
             return Ok(finished);
         }
         poll_fn(|cx| match self.poll_during(cx, request.as_mut()) {
+            Poll::Pending if self.has_nothing_to_do() => Poll::Ready(Ok(Next::Nothing)),
             Poll::Pending => self.next_finished().map_or(Poll::Pending, |finished| Poll::Ready(Ok(finished))),
             ready => ready.map_ok(Next::Request),
         })
         .await
+    }
+
+    fn has_nothing_to_do(&self) -> bool {
+        let is_committed = self.batches.is_empty() && self.unchecked.is_none() && self.rewind.is_none();
+        is_committed && self.tasks.is_none() && self.subscribers.is_unused()
     }
 
     fn next_finished(&mut self) -> Option<Next> {
@@ -289,6 +301,10 @@ impl Commits {
             }
             effects.after_commit.drain(..).for_each(|act| act(&mut self.subscribers, None));
             self.batches.pop_front();
+            if self.batches.is_empty() {
+                // An actor with tasks or subscribers is not parked, and would keep the buffer while it is idle.
+                self.batches = VecDeque::new();
+            }
         }
     }
 }

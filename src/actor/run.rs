@@ -28,6 +28,8 @@ pub(super) struct Run {
     actor: &'static ActorType,
     kind: Arc<KindState>,
     state: State,
+    /// What the last handler has done to it.
+    write: Write,
     ctx: Box<dyn AnyContext>,
     monitor: HandlerMonitor,
     /// `None` until a call has a key.
@@ -38,26 +40,44 @@ pub(super) struct Run {
 /// The reply of a handler, or why it has failed.
 type Handled = Result<Box<dyn AnyReply>, String>;
 
-impl Run {
-    pub(super) async fn load(
-        child: &ChildContext,
-        options: Arc<ActorOptions>,
-        kind: Arc<KindState>,
-    ) -> Result<Self, BoxError> {
-        let actor = kind.actor;
+/// What a run keeps while it has nothing to do but wait for a request. That is far less than a [`Run`].
+pub(super) struct Parked {
+    state: State,
+    /// See [`Tables::owes_drop`].
+    owes_drop: bool,
+}
+
+impl Parked {
+    pub(super) async fn load(child: &ChildContext, kind: Arc<KindState>) -> Result<Self, BoxError> {
         if let Some(period) = kind.grace_period() {
             child.announce_grace(period);
         }
-        let state = State::load(child, kind.clone()).await?;
+        let state = State::load(child, kind).await?;
+        Ok(Parked { owes_drop: !state.is_stored(), state })
+    }
+}
+
+impl Run {
+    pub(super) fn resume(parked: Parked, options: Arc<ActorOptions>) -> Self {
+        let Parked { state, owes_drop } = parked;
+        let child = &state.child;
+        let kind = state.kind.clone();
+        let actor = kind.actor;
         let monitor = HandlerMonitor::new(child, actor.kind).timeout(options.handler_timeout);
-        let tables = Arc::new(Tables::new(child.clone(), kind.clone(), state.is_stored()));
+        let tables = Arc::new(Tables::new(child.clone(), kind.clone(), owes_drop));
         let ctx = (actor.context)(RunContext::new(child.clone(), actor.kind, options, tables.clone()));
         let commits = Commits::new(child.clone(), actor, tables);
-        let mut run = Run { actor, kind, state, ctx, monitor, lookups: None, commits };
+        let mut run = Run { actor, kind, state, write: Write::Keep, ctx, monitor, lookups: None, commits };
+        // An actor with a task table is never parked again, so this happens once.
         if !run.kind.task_types.is_empty() {
             run.open_task_table();
         }
-        Ok(run)
+        run
+    }
+
+    /// Call it only after [`Next::Nothing`](super::commits::Next::Nothing).
+    pub(super) fn park(mut self) -> Parked {
+        Parked { owes_drop: self.ctx.run().tables.owes_drop(), state: self.state }
     }
 
     fn open_task_table(&mut self) {
@@ -282,9 +302,9 @@ impl Run {
         let kept = match effects.error.take() {
             Some(error) => Err(error),
             None if route.may_change_state() => self.state.keep(effects, is_final),
-            None => Ok(()),
+            None => Ok(Write::Keep),
         };
-        kept.map_err(|why| self.monitor.reject(route.name, why))?;
+        self.write = kept.map_err(|why| self.monitor.reject(route.name, why))?;
         if let Some(changes) = self.ctx.run().tables.keep(draft, effects.deletes, self.state.is_stored()) {
             // What was looked up for the queued calls is no longer true.
             if changes.key_deletion.is_some() {
@@ -301,7 +321,7 @@ impl Run {
     fn push(&mut self, effects: Effects) {
         let ctx = self.ctx.run();
         (ctx.received, ctx.finished) = (None, None);
-        self.commits.push(self.state.take_write(), effects);
+        self.commits.push(std::mem::take(&mut self.write), effects);
     }
 }
 

@@ -39,7 +39,7 @@ impl RunContext {
         options: Arc<ActorOptions>,
         tables: Arc<Tables>,
     ) -> Self {
-        let id = String::from_utf8_lossy(child.id().as_bytes()).into_owned();
+        let id = String::from_utf8_lossy(child.id().as_bytes());
         let key = id.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).into();
         let (effects, attached, earlier, received, delivery, finished) = Default::default();
         RunContext { child, kind, key, options, effects, attached, tables, earlier, received, delivery, finished }

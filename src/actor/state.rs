@@ -20,7 +20,7 @@ pub(super) enum Write {
     Keep,
     Save(EncodedState),
     /// It saves a state that has not been read back yet. If that fails, the actor returns to the snapshot.
-    Unchecked(EncodedState, Snapshot),
+    Unchecked(EncodedState, Box<Snapshot>),
     Delete,
 }
 
@@ -34,13 +34,11 @@ pub(super) struct Snapshot {
 pub(super) struct State {
     pub(super) value: Box<dyn AnyState>,
     actor: &'static ActorType,
-    child: ChildContext,
-    kind: Arc<KindState>,
+    pub(super) child: ChildContext,
+    pub(super) kind: Arc<KindState>,
     last: Snapshot,
-    /// What the last handler has done.
-    write: Write,
     /// H9: what has to be saved before the next handler, because it would not come out the same again.
-    drawn: Option<EncodedState>,
+    drawn: Option<Box<EncodedState>>,
     /// The fields that only the loaded state has, until a save drops them.
     unknown_fields: Vec<String>,
 }
@@ -51,8 +49,8 @@ impl State {
         let value = child.load_as((actor.state_type)(), |state| actor.read(saved.insert(state.clone()))).await?;
         let value = value.unwrap_or_else(actor.default);
         let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
-        let (write, drawn, unknown_fields) = Default::default();
-        let mut state = State { value, actor, child: child.clone(), kind, last, write, drawn, unknown_fields };
+        let mut state =
+            State { value, actor, child: child.clone(), kind, last, drawn: None, unknown_fields: Vec::new() };
         match saved {
             Some(saved) => state.compare_with(&saved)?,
             None => state.compare_defaults()?,
@@ -63,7 +61,7 @@ impl State {
     /// H9: finds out whether the `Default` that the actor now has would differ in the next run.
     fn compare_defaults(&mut self) -> Result<(), BoxError> {
         let is_stable = (self.actor.default)().encode(&self.child)?.is_read_like(&self.last.encoded, None);
-        self.drawn = (!is_stable).then(|| self.last.encoded.with_version(self.actor.version)).transpose()?;
+        self.drawn = if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.actor.version)?)) };
         Ok(())
     }
 
@@ -75,7 +73,8 @@ impl State {
         }
         let second = self.actor.read(saved)?.encode(&self.child)?;
         if is_migrated {
-            self.drawn = (!first.is_like(&second)).then(|| first.with_version(self.actor.version)).transpose()?;
+            self.drawn =
+                if first.is_like(&second) { None } else { Some(Box::new(first.with_version(self.actor.version)?)) };
             return Ok(());
         }
         self.unknown_fields = saved.fields_dropped_by(first);
@@ -86,7 +85,7 @@ impl State {
                 again.is_some_and(|again| again.is_like(first))
             };
             let merged = saved.with_fields_added_by(first).filter(reads_the_same);
-            self.drawn = Some(merged.as_ref().unwrap_or(first).with_version(self.actor.version)?);
+            self.drawn = Some(Box::new(merged.as_ref().unwrap_or(first).with_version(self.actor.version)?));
             if merged.is_none() {
                 self.report_dropped_fields();
             }
@@ -109,18 +108,19 @@ impl State {
             self.kind.report_stored_default();
         }
         self.last.is_stored = true;
-        Some(Write::Save(drawn))
+        Some(Write::Save(*drawn))
     }
 
-    /// Keeps the changes of a handler that has returned `Ok`, or returns why it fails after all. If `is_final`, it is not undone later.
-    pub(super) fn keep(&mut self, effects: &Effects, is_final: bool) -> Result<(), String> {
+    /// Keeps the changes of a handler that has returned `Ok`. Returns what its commit does to the saved state, or why it fails after all.
+    /// If `is_final`, it is not undone later.
+    pub(super) fn keep(&mut self, effects: &Effects, is_final: bool) -> Result<Write, String> {
         if effects.deletes {
             return self.delete();
         }
         let encoded = self.encode()?;
         let needs_row = effects.need_state() && !self.last.is_stored;
         if encoded == self.last.encoded && !needs_row && !effects.forces_save {
-            return Ok(());
+            return Ok(Write::Keep);
         }
         let versioned = encoded.with_version(self.actor.version).map_err(|error| error.to_string())?;
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
@@ -128,16 +128,15 @@ impl State {
             self.actor.check(&encoded).inspect_err(|_| self.kind.note_unreadable())?;
         }
         let before = std::mem::replace(&mut self.last, Snapshot { encoded, is_stored: true });
-        self.write = if is_checked { Write::Save(versioned) } else { Write::Unchecked(versioned, before) };
         self.report_dropped_fields();
-        Ok(())
+        Ok(if is_checked { Write::Save(versioned) } else { Write::Unchecked(versioned, Box::new(before)) })
     }
 
     fn encode(&self) -> Result<EncodedState, String> {
         guarded(|| self.value.encode(&self.child))?.map_err(|error| error.to_string())
     }
 
-    fn delete(&mut self) -> Result<(), String> {
+    fn delete(&mut self) -> Result<Write, String> {
         self.value = (self.actor.default)();
         let after = Snapshot { encoded: self.encode()?, is_stored: false };
         let before = std::mem::replace(&mut self.last, after);
@@ -145,8 +144,8 @@ impl State {
             self.last = before;
             return Err(error.to_string());
         }
-        (self.write, self.unknown_fields) = (Write::Delete, Vec::new());
-        Ok(())
+        self.unknown_fields = Vec::new();
+        Ok(Write::Delete)
     }
 
     /// Undoes the changes of a handler that has failed, or of all since a snapshot. An error ends the run.
@@ -159,10 +158,5 @@ impl State {
         // H6: a decoded `HashMap` has another order.
         self.last.encoded = self.value.encode(&self.child)?;
         Ok(())
-    }
-
-    /// Returns what the commit of the last handler does to the saved state.
-    pub(super) fn take_write(&mut self) -> Write {
-        std::mem::take(&mut self.write)
     }
 }

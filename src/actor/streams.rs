@@ -154,13 +154,23 @@ impl Subscribers {
         Subscribers { ctx, lists: Lists::default() }
     }
 
+    /// Whether there is no subscriber. One that is gone counts until the next item is published.
+    pub(super) fn is_unused(&self) -> bool {
+        self.lists.0.is_empty()
+    }
+
     /// Queues an item for each subscriber, and drops those that are gone or too far behind.
     pub(super) fn publish<R: Request<Reply: Sync>>(&mut self, item: R::Reply) {
-        let (item, Some(list)) = (Arc::new(item), self.lists.of::<R>()) else { return };
+        let list = self.lists.0.get_mut(R::NAME).and_then(|list| list.downcast_mut::<Vec<Subscriber<R>>>());
+        let Some(list) = list else { return };
+        let item = Arc::new(item);
         list.retain_mut(|to| {
             to.keeps_up(&self.ctx)
                 && to.events.send(Event::Item(item.clone(), Place::Published(to.room.clone()))).is_ok()
         });
+        if list.is_empty() {
+            self.lists.0.remove(R::NAME);
+        }
     }
 }
 

@@ -74,8 +74,13 @@ pub(in crate::actor) struct Tables {
 }
 
 impl Tables {
-    pub(in crate::actor) fn new(child: ChildContext, kind: Arc<KindState>, is_stored: bool) -> Self {
-        Tables { child, kind, inner: Mutex::new(Inner { owes_drop: !is_stored, ..Inner::default() }) }
+    pub(in crate::actor) fn new(child: ChildContext, kind: Arc<KindState>, owes_drop: bool) -> Self {
+        Tables { child, kind, inner: Mutex::new(Inner { owes_drop, ..Inner::default() }) }
+    }
+
+    /// Whether the store may have rows from before a delete, because the actor has had no state (W6).
+    pub(in crate::actor) fn owes_drop(&self) -> bool {
+        self.lock().owes_drop
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

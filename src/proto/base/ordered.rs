@@ -118,6 +118,9 @@ impl<K, V> OrdMap<K, V> {
             // Only the last chunk is appended to. Keys that grow leave full chunks behind.
             let kept = if index == len { len } else { len / 2 };
             let rest = self.chunks[chunk].split_off(kept);
+            if kept == len {
+                self.chunks[chunk].shrink_to_fit();
+            }
             self.chunks.insert(chunk + 1, rest);
             if index >= kept {
                 (chunk, index) = (chunk + 1, index - kept);

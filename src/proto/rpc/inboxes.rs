@@ -393,6 +393,10 @@ impl<W> Inboxes<W> {
             inbox.rate.count(now);
             return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
+        if inbox.waiting.is_empty() {
+            // Most runs wait for far longer than they work, and the smallest buffer takes 600 bytes.
+            inbox.waiting = VecDeque::new();
+        }
         // Only a run without a mailbox has a wake call left.
         inbox.usage.take_wake_call();
         if inbox.waker.replace(waker()).is_none() {

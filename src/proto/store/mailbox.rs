@@ -316,7 +316,14 @@ impl Mailbox {
             self.held.insert(row.id, Held { alarm: row.content.alarm.clone(), is_retry: row.attempts > 1 });
             self.queue.push_back(row);
         }
-        self.stop.into_iter().for_each(|stop| self.stop(stop));
+        if let Some(stop) = self.stop {
+            self.stop(stop);
+        }
+        if self.held.is_empty() && self.queue.is_empty() {
+            // An idle run would keep their buffers.
+            self.held = OrdMap::new();
+            self.queue = VecDeque::new();
+        }
     }
 }
 

@@ -124,6 +124,8 @@ struct Inner {
     run: RunId,
     signal: StopSignal,
     start_info: Arc<StartInfo>,
+    /// `None` unless the scope has a store.
+    store: Option<Arc<StoreUse>>,
 }
 
 /// The data shared by runs that were started in the same scope of a node for the same reason.
@@ -135,8 +137,6 @@ pub(crate) struct StartInfo {
     pub(crate) state_status: StateStatus,
     /// Present if the run waits for start permission after its `init`. Such a run does not share this struct either.
     pub(crate) permission: Option<OnceLock<Permission>>,
-    /// Present in a scope with a store, where no run shares this struct.
-    pub(crate) store: Option<Arc<StoreUse>>,
     pub(crate) services: Arc<NodeServices>,
 }
 
@@ -167,9 +167,9 @@ pub(crate) struct NodeServices {
 }
 
 impl ChildContext {
-    pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>) -> Self {
+    pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>, store: Option<Arc<StoreUse>>) -> Self {
         let (id, epoch, run) = (start.id.clone(), start.epoch, start.run);
-        ChildContext { inner: Arc::new(Inner { id, epoch, run, signal: StopSignal::default(), start_info }) }
+        ChildContext { inner: Arc::new(Inner { id, epoch, run, signal: StopSignal::default(), start_info, store }) }
     }
 
     /// Creates the span for the child's log output. Returns `None` if the span is disabled, which then costs only a pointer.
@@ -210,7 +210,7 @@ impl ChildContext {
     }
 
     pub(crate) fn store_use(&self) -> Option<&Arc<StoreUse>> {
-        self.inner.start_info.store.as_ref()
+        self.inner.store.as_ref()
     }
 
     /// Sends an event of this run to the protocol loop. That fails only if the node is gone, and then the event is irrelevant.

@@ -108,7 +108,8 @@ impl Inbox {
     pub async fn next(&mut self) -> Option<Received> {
         consume_budget().await;
         if self.reader.is_none() && !self.ctx.is_stopping() {
-            self.reader = self.open().await;
+            // Boxed, because this future is part of every child that waits.
+            self.reader = Box::pin(self.open()).await;
         }
         let Inbox { ctx, reader, turns, idle } = self;
         let mut stopping = pin!(ctx.stopping());
@@ -140,9 +141,11 @@ impl Inbox {
                     let (metadata, delivery) = (delivery.metadata(), Some(delivery));
                     return Some(Received { ctx: ctx.clone(), taken: None, delivery, metadata, unreadable: None });
                 }
-                Step::Yield => tokio::task::yield_now().await,
+                Step::Yield => {}
                 Step::End => break,
             }
+            // Outside the `match`, so that the future needs no room for a step.
+            tokio::task::yield_now().await;
         }
         if ctx.is_stopping() {
             ctx.close_inbox();

@@ -44,7 +44,13 @@ pub(crate) fn write<S: Serialize + ?Sized>(
     if written.len() > max {
         return Err(StateError::TooLarge { type_name: type_name::<S>(), len: written.len(), max });
     }
-    Ok(written.into())
+    Ok(without_spare_capacity(written))
+}
+
+/// An actor keeps its encoded state for as long as it runs. A short one is copied, because shrinking it would leave a tiny free block.
+fn without_spare_capacity(written: Vec<u8>) -> Bytes {
+    const COPIED_BYTES_MAX: usize = 1_024;
+    if written.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(&written) } else { written.into_boxed_slice().into() }
 }
 
 /// Decodes a state, which another version of the service may have written.

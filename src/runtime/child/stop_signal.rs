@@ -46,8 +46,9 @@ pub(crate) struct StopNotice {
 /// State that most runs do not need while they are running, so it is allocated on demand.
 #[derive(Debug, Default)]
 struct Extras {
-    notice: Option<StopNotice>,
-    state: StateUse,
+    /// These two are boxed, because most runs with an inbox have neither.
+    notice: Option<Box<StopNotice>>,
+    state: Option<Box<StateUse>>,
     inbox: InboxState,
     has_streams: bool,
 }
@@ -121,7 +122,7 @@ impl StopSignal {
         let mut inner = lock(&self.inner);
         match &mut inner.extras.get_or_insert_default().notice {
             Some(known) => known.abort_at = notice.abort_at,
-            none => *none = Some(notice),
+            none => *none = Some(Box::new(notice)),
         }
         // The notice is stored first, so a task that sees the level finds it.
         self.stop_level.fetch_max(stop_level as u8, Ordering::AcqRel);
@@ -158,17 +159,18 @@ impl StopSignal {
 
     /// Returns the reason and deadline, if the signal was raised.
     pub(crate) fn notice(&self) -> Option<StopNotice> {
-        lock(&self.inner).extras.as_ref()?.notice.clone()
+        lock(&self.inner).extras.as_ref()?.notice.as_deref().cloned()
     }
 
     /// Updates the run's record of state. The result of `note` is dropped outside the lock, so it may be large.
     pub(crate) fn use_state<T>(&self, note: impl FnOnce(&mut StateUse) -> T) -> T {
-        note(&mut lock(&self.inner).extras.get_or_insert_default().state)
+        note(lock(&self.inner).extras.get_or_insert_default().state.get_or_insert_default())
     }
 
     /// Takes the record of state when the run ends.
     pub(crate) fn take_state_use(&self) -> Option<StateUse> {
-        Some(std::mem::take(&mut lock(&self.inner).extras.as_mut()?.state))
+        let state = lock(&self.inner).extras.as_mut()?.state.take()?;
+        Some(*state)
     }
 
     /// Registers a new reader of the inbox, replacing the previous one. Returns `None` if the inbox is closed.

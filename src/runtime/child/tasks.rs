@@ -94,15 +94,17 @@ impl Tasks {
 
     /// Starts a run in the named scope.
     pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, place: Place<'_>) {
-        let start_info = self.start_info(place, &start);
-        self.begin(now, start, runner, start_info);
+        let (scope, store) = place;
+        let start_info = self.start_info(scope, &start);
+        self.begin(now, start, runner, start_info, store);
     }
 
     /// Runs the `init` of a child, which then waits for [`permit`](Self::permit).
     pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, place: Place<'_>) {
+        let (scope, store) = place;
         let start = StartChild { inherited: None, token: None, ..start };
-        let start_info = StartInfo { permission: Some(OnceLock::new()), ..self.new_start_info(place, &start) };
-        self.begin(now, start, runner, Arc::new(start_info));
+        let start_info = StartInfo { permission: Some(OnceLock::new()), ..self.new_start_info(scope, &start) };
+        self.begin(now, start, runner, Arc::new(start_info), store);
     }
 
     /// Opens the inbox of an on-demand run that has just been started or permitted.
@@ -121,8 +123,16 @@ impl Tasks {
         }
     }
 
-    fn begin(&mut self, now: Time, start: StartChild, runner: &Runner, start_info: Arc<StartInfo>) {
-        let ctx = ChildContext::new(&start, start_info);
+    fn begin(
+        &mut self,
+        now: Time,
+        start: StartChild,
+        runner: &Runner,
+        start_info: Arc<StartInfo>,
+        store: Option<&Arc<SharedStore>>,
+    ) {
+        let store = store.map(|store| Arc::new(StoreUse::new(store, &start)));
+        let ctx = ChildContext::new(&start, start_info, store);
         let (report, spawn) =
             (Report { ctx: ctx.clone(), is_sent: false, is_detached: false, span: None }, runner.run.clone());
         self.wake_batches.add(move |user| {
@@ -136,20 +146,19 @@ impl Tasks {
         self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
     }
 
-    fn new_start_info(&self, (scope, store): Place<'_>, start: &StartChild) -> StartInfo {
+    fn new_start_info(&self, scope: &Arc<str>, start: &StartChild) -> StartInfo {
         StartInfo {
             scope: scope.clone(),
             reason: start.reason.clone(),
             inherited: start.inherited.clone(),
             state_status: start.state_status,
             permission: None,
-            store: store.map(|store| Arc::new(StoreUse::new(store, start))),
             services: self.services.clone(),
         }
     }
 
     /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
-    fn start_info(&mut self, (scope, store): Place<'_>, start: &StartChild) -> Arc<StartInfo> {
+    fn start_info(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<StartInfo> {
         let (reason, state_status) = (&start.reason, start.state_status);
         let is_same = |start_info: &&Arc<StartInfo>| {
             start_info.reason == *reason && start_info.state_status == state_status && start_info.scope == *scope
@@ -157,9 +166,9 @@ impl Tasks {
         if let Some(start_info) = self.start_infos.iter().find(is_same).filter(|_| start.inherited.is_none()) {
             return start_info.clone();
         }
-        let start_info = Arc::new(self.new_start_info((scope, store), start));
+        let start_info = Arc::new(self.new_start_info(scope, start));
         // Errors differ from child to child.
-        if start.inherited.is_none() && store.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
+        if start.inherited.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
             if self.start_infos.len() >= START_INFOS_MAX {
                 self.start_infos.retain(|start_info| Arc::strong_count(start_info) > 1);
                 self.start_infos.truncate(START_INFOS_MAX / 2);
