@@ -8,6 +8,7 @@ mod counter;
 mod database;
 mod first_calls;
 mod idle;
+mod idle_actors;
 mod moves;
 mod nodes;
 mod outside;
@@ -44,12 +45,18 @@ struct Options {
     /// The number of children of `apply` and `idle`.
     #[arg(long, default_value_t = 100_000)]
     children: usize,
+    /// The number of actors of `idle-actors`.
+    #[arg(long, default_value_t = 250_000)]
+    idle_actors: usize,
     /// Runs the node that `failover` kills, in this scope and with this seed.
     #[arg(long, hide = true, num_args = 2)]
     victim: Vec<String>,
     /// The same for `recovery`.
     #[arg(long, hide = true, num_args = 2)]
     task_victim: Vec<String>,
+    /// The same for the nodes of `idle-actors`.
+    #[arg(long, hide = true, num_args = 2)]
+    cart_host: Vec<String>,
     /// Cargo passes it.
     #[arg(long, hide = true)]
     bench: bool,
@@ -72,6 +79,7 @@ enum Part {
     Delivery,
     Transfers,
     PlainSql,
+    IdleActors,
     Reads,
     Alarm,
     Backlog,
@@ -108,6 +116,7 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::Delivery => actors::delivery(database, passes).await,
         Part::Transfers => actors::transfers(database, passes).await,
         Part::PlainSql => plain_sql::compare(database, passes).await,
+        Part::IdleActors => idle_actors::through_faults(database, options.idle_actors).await,
         Part::Reads => reads::by_size(database, passes).await,
         Part::Alarm => actors::alarms::lateness(database, passes).await,
         Part::Backlog => actors::alarms::beside_backlog(database).await,
@@ -134,6 +143,8 @@ async fn main() -> Result<(), BoxError> {
         return moves::victim(scope, seed).await;
     } else if let [scope, seed] = &options.task_victim[..] {
         return tasks::victim(scope, seed).await;
+    } else if let [scope, seed] = &options.cart_host[..] {
+        return idle_actors::host(scope, seed).await;
     }
     let from_environment = || std::env::var_os("HAULOUT_TEST_POSTGRES")?.into_string().ok();
     let url = options.url.clone().or_else(from_environment).ok_or("pass --url, or run this under .ci/postgres")?;

@@ -1,0 +1,235 @@
+//! Many idle actors on three processes: their memory, what they cost the busy ones in a deploy and a crash, and a cold start.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use haulout::actor::{Actor, ActorContext, ActorOptions, Handle};
+use haulout::{BoxError, Client, Config, Store};
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, Command};
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{Instant, interval, sleep, timeout};
+
+use crate::database::Database;
+use crate::nodes::{self, TIMEOUT};
+use crate::table::Row;
+
+/// The number of actors of the baseline.
+const FEW: usize = 1_000;
+/// So many actors are busy, and one of them is called at this interval.
+const BUSY: usize = 200;
+const CALL_INTERVAL: Duration = Duration::from_millis(10);
+const CREATORS: usize = 200;
+/// How long the calls go on after a crash, and how long the loads after a cold start are counted.
+const WATCHED_FOR: Duration = Duration::from_secs(12);
+
+#[derive(Default, Serialize, Deserialize)]
+struct Cart {
+    items: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Add;
+
+haulout::impl_request!(Add as "add" => u64);
+
+impl Actor for Cart {
+    const KIND: &'static str = "cart";
+    type Requests = (Add,);
+}
+
+impl Handle<Add> for Cart {
+    async fn handle(&mut self, _: Add, _: &mut ActorContext<Self>) -> Result<u64, BoxError> {
+        self.items += 1;
+        Ok(self.items)
+    }
+}
+
+/// Runs a node and prints its address. It leaves when it gets input. An empty seed begins the cluster.
+pub(crate) async fn host(scope: &str, seed: &str) -> Result<(), BoxError> {
+    let store = Store::builder_from_env().connect().await?;
+    let seed = Some(seed.to_owned()).filter(|seed| !seed.is_empty());
+    let options = ActorOptions::default().idle_timeout(Duration::from_secs(3_600));
+    let scope = nodes::scope(scope, seed, Some(store)).await?;
+    let scope = nodes::join(scope.actor_with::<Cart>(options)).await?;
+    println!("{}", scope.node().addr());
+    tokio::io::stdin().read_u8().await?;
+    Ok(scope.node().leave().await?)
+}
+
+/// A process that runs [`host`].
+struct Process {
+    child: Child,
+    addr: String,
+}
+
+impl Process {
+    async fn start(database: &Database, scope: &str, seed: &str) -> Result<Process, BoxError> {
+        let mut child = Command::new(std::env::current_exe()?)
+            .args(["--cart-host", scope, seed])
+            .env("HAULOUT_STORE", database.settings(&database.server))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        let mut lines = BufReader::new(child.stdout.take().ok_or("stdout is piped")?).lines();
+        let addr = timeout(TIMEOUT, lines.next_line()).await??.ok_or("the process has ended")?;
+        Ok(Process { child, addr })
+    }
+
+    /// Returns the most memory that it has had, or 0 on systems other than Linux.
+    fn peak_bytes(&self) -> usize {
+        let path = format!("/proc/{}/status", self.child.id().unwrap_or_default());
+        let status = std::fs::read_to_string(path).unwrap_or_default();
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        let kib = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+        kib.unwrap_or(0) * 1_024
+    }
+
+    async fn leave(mut self) -> Result<(), BoxError> {
+        self.child.stdin.as_mut().ok_or("stdin is piped")?.write_all(b"\n").await?;
+        let status = timeout(TIMEOUT, self.child.wait()).await??;
+        if status.success() { Ok(()) } else { Err("a node has failed to leave".into()) }
+    }
+}
+
+async fn start_three(database: &Database, scope: &str) -> Result<[Process; 3], BoxError> {
+    let first = Process::start(database, scope, "").await?;
+    let second = Process::start(database, scope, &first.addr).await?;
+    let third = Process::start(database, scope, &first.addr).await?;
+    Ok([first, second, third])
+}
+
+/// The calls to the busy actors during one event.
+#[derive(Default)]
+struct Calls {
+    longest: Duration,
+    failed: usize,
+}
+
+impl Calls {
+    fn describe(&self) -> String {
+        format!("{:.2?}, {} failed", self.longest, self.failed)
+    }
+}
+
+/// Calls the busy actors until it is ended.
+struct Load {
+    stop: oneshot::Sender<()>,
+    calls: JoinHandle<Calls>,
+}
+
+impl Load {
+    fn start(client: &Client) -> Load {
+        let (stop, stopped) = oneshot::channel();
+        Load { stop, calls: tokio::spawn(keep_calling(client.clone(), stopped)) }
+    }
+
+    async fn end(self) -> Result<Calls, BoxError> {
+        drop(self.stop);
+        Ok(self.calls.await?)
+    }
+}
+
+async fn keep_calling(client: Client, mut stopped: oneshot::Receiver<()>) -> Calls {
+    let mut open = JoinSet::new();
+    let mut ticks = interval(CALL_INTERVAL);
+    for key in (0..BUSY).cycle() {
+        tokio::select! {
+            _ = &mut stopped => break,
+            _ = ticks.tick() => {}
+        }
+        let cart = client.actor::<Cart>(key);
+        open.spawn(async move {
+            let began = Instant::now();
+            let result = cart.call(Add).await;
+            (began.elapsed(), result)
+        });
+    }
+    let mut calls = Calls::default();
+    for (took, result) in open.join_all().await {
+        calls.longest = calls.longest.max(took);
+        calls.failed += usize::from(result.is_err());
+    }
+    calls
+}
+
+async fn create(client: &Client, count: usize) -> Result<(), BoxError> {
+    let mut creators = JoinSet::new();
+    for first in 0..CREATORS {
+        let client = client.clone();
+        creators.spawn(async move {
+            for key in (first..count).step_by(CREATORS) {
+                client.actor::<Cart>(key).call(Add).within(TIMEOUT).await?;
+            }
+            Ok::<_, BoxError>(())
+        });
+    }
+    creators.join_all().await.into_iter().collect()
+}
+
+struct Results {
+    bytes_each: usize,
+    replacement: Duration,
+    deploy: Calls,
+    crash: Calls,
+    cold_loads: u64,
+}
+
+async fn measure(database: &Database, count: usize) -> Result<Results, BoxError> {
+    let scope = format!("carts-{count}");
+    let processes = start_three(database, &scope).await?;
+    let seeds = processes.iter().map(|process| process.addr.clone()).collect();
+    let client = Client::connect(Config { seeds, ..Config::default() }, &scope).await?;
+
+    let empty: usize = processes.iter().map(Process::peak_bytes).sum();
+    create(&client, count).await?;
+    let full: usize = processes.iter().map(Process::peak_bytes).sum();
+
+    let [replaced, mut killed, mut staying] = processes;
+    let load = Load::start(&client);
+    // An actor counts as in use for 5 s.
+    sleep(Duration::from_secs(7)).await;
+    let began = Instant::now();
+    let mut new = Process::start(database, &scope, &staying.addr).await?;
+    replaced.leave().await?;
+    let replacement = began.elapsed();
+    sleep(Duration::from_secs(3)).await;
+    let deploy = load.end().await?;
+
+    let load = Load::start(&client);
+    killed.child.kill().await?;
+    sleep(WATCHED_FOR).await;
+    let crash = load.end().await?;
+
+    staying.child.kill().await?;
+    new.child.kill().await?;
+    let before = database.transaction_id().await?;
+    let _restarted = start_three(database, &scope).await?;
+    sleep(WATCHED_FOR).await;
+    // A load writes the row of its actor.
+    let cold_loads = database.rows_written_since(before).await?;
+    Ok(Results { bytes_each: (full - empty) / count, replacement, deploy, crash, cold_loads })
+}
+
+pub(crate) async fn through_faults(database: &Database, count: usize) -> Result<Vec<Row>, BoxError> {
+    let few = measure(database, FEW).await?;
+    let many = measure(database, count).await?;
+    let row = |label: &str, measured: String, baseline: Option<String>, target| Row {
+        label: label.into(),
+        measured,
+        baseline: baseline.map(|baseline| format!("beside {FEW}: {baseline}")).unwrap_or_default(),
+        comparison: String::new(),
+        target,
+    };
+    let longest_target = "1 s; 3 s beside a million";
+    Ok(vec![
+        row(&format!("memory for each of {count} idle actors"), format!("{} bytes", many.bytes_each), None, "3 kB"),
+        row("replacing a node", format!("{:.1?}", many.replacement), Some(format!("{:.1?}", few.replacement)), ""),
+        row("the longest call in that deploy", many.deploy.describe(), Some(few.deploy.describe()), longest_target),
+        row("the longest call after kill -9", many.crash.describe(), Some(few.crash.describe()), longest_target),
+        row("loads after a cold start", many.cold_loads.to_string(), Some(few.cold_loads.to_string()), "none"),
+    ])
+}
