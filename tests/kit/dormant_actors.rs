@@ -1,12 +1,14 @@
 //! Actors that nothing asks for are not started again after a crash, a deploy or a full stop.
 
-use haulout::actor::ActorOptions;
+use haulout::actor::{Actor, ActorContext, ActorOptions, HandleStream, Streamed, Subscriber};
 use haulout::admin::Condition;
 use haulout::testing::{Cluster, Host, seeds};
 use haulout::{BoxError, ChildSpec, ChildState, Client};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
 
 use crate::scripted_tasks::Step::Sleep;
-use crate::scripted_tasks::{Exclusive, Order, Plain, saved, start, start_nodes};
+use crate::scripted_tasks::{Attempts, Exclusive, Late, Order, Plain, saved, start, start_nodes};
 use crate::{millis, secs};
 
 const ACTORS: usize = 30;
@@ -215,6 +217,191 @@ fn dormant_actors_start_beside_a_member_that_does_not_have_them_as_actors() {
         cluster.advance(secs(5)).await;
         let (running, dormant) = listed(&client).await?;
         assert_eq!((running.len(), dormant), (ACTORS, 0));
+        Ok(())
+    });
+}
+
+/// Makes a call for each key at once.
+async fn call_many(client: &Client, count: usize, order: Order) {
+    let mut calls = JoinSet::new();
+    for key in 0..count {
+        let call = client.actor::<Plain>(key).call(order.clone()).within(secs(60));
+        calls.spawn(call.into_future());
+    }
+    for result in calls.join_all().await {
+        result.unwrap();
+    }
+}
+
+#[test]
+fn a_caller_does_not_wait_for_the_actors_that_start_for_their_tasks() {
+    const WORKERS: usize = 1_000;
+    seeds(1, async |cluster| {
+        let (client, attempts) = start_nodes(&cluster, 1).await?;
+        client.actor::<Plain>("idle").call(Order::Touch).await?;
+        call_many(&client, WORKERS, start("long", [Sleep(3_000)])).await;
+        let round_trip = millis(100);
+        cluster.store().slow(round_trip);
+        cluster.crash_all();
+        cluster.restart_stopped().await?;
+        while attempts.of("long") <= WORKERS {
+            cluster.advance(millis(10)).await;
+        }
+
+        let supervisor = cluster.nodes()[0].supervisor();
+        for key in ["idle", "999"] {
+            let began = cluster.elapsed();
+            supervisor.actor::<Plain>(key).call(Order::Touch).await?;
+            let took = cluster.elapsed() - began;
+            // A load, a listing of tasks and a commit, each of which may wait for a request that is under way.
+            assert!(took < round_trip * 7, "{key}: {took:?}");
+        }
+        assert!(attempts.of("long") < 2 * WORKERS - 100, "many actors have still to start");
+        cluster.advance(secs(30)).await;
+        assert_eq!(attempts.of("long"), 2 * WORKERS);
+        Ok(())
+    });
+}
+
+#[test]
+fn dormant_actors_are_removed_at_a_bounded_rate() {
+    const MANY: usize = 1_000;
+    seeds(1, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 1).await?;
+        call_many(&client, MANY, Order::Touch).await;
+        cluster.crash_all();
+        cluster.restart_stopped().await?;
+        cluster.advance(secs(110)).await;
+        let supervisor = cluster.nodes()[0].supervisor();
+        let mut left = MANY as u64;
+        let deadline = cluster.elapsed() + secs(20);
+        while left > 0 {
+            assert!(cluster.elapsed() < deadline, "{left} are left");
+            cluster.advance(millis(40)).await;
+            let now_left = supervisor.stats().await?.children_desired;
+            assert!(left - now_left <= 100, "from {left} to {now_left}");
+            left = now_left;
+        }
+        Ok(())
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Room {}
+
+#[derive(Serialize, Deserialize)]
+struct Watch {}
+
+haulout::impl_request!(Watch as "watch" => u8);
+
+impl Actor for Room {
+    const KIND: &'static str = "room";
+    type Requests = (Streamed<Watch>,);
+}
+
+impl HandleStream<Watch> for Room {
+    async fn handle(
+        &mut self,
+        _: Watch,
+        to: &mut Subscriber<Watch>,
+        _: &mut ActorContext<Self>,
+    ) -> Result<(), BoxError> {
+        to.keep_open();
+        Ok(to.send(0).await?)
+    }
+}
+
+#[test]
+fn an_actor_with_a_subscriber_moves_although_it_has_had_no_request() {
+    seeds(2, async |cluster| {
+        cluster.start(2, async |host: Host| Ok(host.scope("s").await?.actor::<Room>().join().await?)).await?;
+        let client = cluster.client("s").await?;
+        let _subscription = client.actor::<Room>(0).subscribe(Watch {}).await?;
+        cluster.advance(secs(30)).await;
+        cluster.node_of("s", "room/0").leave().await?;
+        cluster.advance(millis(100)).await;
+        assert_eq!(listed(&client).await?, (vec!["room/0".into()], 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn an_idle_actor_of_a_later_stage_runs_until_that_stage() {
+    seeds(2, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 2).await?;
+        client.actor::<Plain>("worker").call(start("long", [Sleep(20)])).await?;
+        for key in 0..ACTORS {
+            client.actor::<Late>(key).call(Order::Touch).await?;
+        }
+        cluster.advance(secs(6)).await;
+        let leaving = cluster.node_of("s", "plain/worker");
+        let running = leaving.supervisor().stats().await?.children_running as usize;
+        let meanwhile = async {
+            cluster.advance(secs(10)).await;
+            listed(&client).await
+        };
+        let (left, meanwhile) = tokio::join!(leaving.leave(), meanwhile);
+        left?;
+        assert_eq!(meanwhile?.1, 0, "the task holds the first stage");
+        assert_eq!(listed(&client).await?.1, running - 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_leave_keeps_idle_actors_running_while_the_store_is_down() {
+    seeds(2, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 2).await?;
+        touch_all(&cluster, &client).await?;
+        let leaving = cluster.node_of("s", "plain/0");
+        let running = leaving.supervisor().stats().await?.children_running as usize;
+        cluster.store().down();
+        let meanwhile = async {
+            cluster.advance(secs(5)).await;
+            let meanwhile = listed(&client).await;
+            cluster.store().up();
+            meanwhile
+        };
+        let (left, meanwhile) = tokio::join!(leaving.leave(), meanwhile);
+        left?;
+        assert_eq!(meanwhile?.1, 0);
+        assert_eq!(listed(&client).await?.1, running);
+        Ok(())
+    });
+}
+
+#[test]
+fn actors_that_wait_for_their_node_are_taken_over() {
+    seeds(2, async |cluster| {
+        let options = ActorOptions::default().resource(Attempts::default()).wait_for_node(secs(5));
+        let service =
+            async move |host: Host| Ok(host.scope("s").await?.actor_with::<Plain>(options.clone()).join().await?);
+        cluster.start(2, service).await?;
+        let client = cluster.client("s").await?;
+        touch_all(&cluster, &client).await?;
+        cluster.node_of("s", "plain/0").crash();
+        cluster.advance(secs(15)).await;
+        let (running, dormant) = listed(&client).await?;
+        assert_eq!((running.len(), dormant), (ACTORS, 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn actors_in_a_group_are_dormant_and_start_for_a_call() {
+    seeds(2, async |cluster| {
+        let options = ActorOptions::default().resource(Attempts::default()).in_group("all");
+        let service =
+            async move |host: Host| Ok(host.scope("s").await?.actor_with::<Plain>(options.clone()).join().await?);
+        cluster.start(3, service).await?;
+        let client = cluster.client("s").await?;
+        touch_all(&cluster, &client).await?;
+        cluster.node_of("s", "plain/0").crash();
+        cluster.advance(secs(15)).await;
+        assert!(listed(&client).await?.1 > 0);
+        touch_all(&cluster, &client).await?;
+        assert!((0..ACTORS).all(|key| saved(&cluster, &format!("plain/{key}")).touches == 2));
+        assert_eq!(listed(&client).await?.1, 0);
         Ok(())
     });
 }
