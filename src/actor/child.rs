@@ -188,3 +188,18 @@ async fn restart_as_exclusive(ctx: &ChildContext, actor: &ActorType) -> Result<(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: an idle actor stays small. tokio rounds a task up to 128 bytes, and with a larger future it takes 768 in place of 640.
+    #[test]
+    fn the_future_of_a_parked_actor_is_small() {
+        fn future_bytes<F>(_: fn(ChildContext, Arc<Registration>) -> F) -> usize {
+            size_of::<F>()
+        }
+        let bytes = future_bytes(run);
+        assert!(bytes <= 424, "{bytes}");
+    }
+}

@@ -521,6 +521,8 @@ pub enum Output {
         id: ChildId,
         /// The spec with which to start it.
         start: Option<Arc<Spec>>,
+        /// The body of the request: a [carried](super::store::carried) message, or nothing.
+        body: Bytes,
         /// The timeout of the call.
         timeout: Duration,
     },

@@ -3,6 +3,7 @@
 //! Each operation is one transaction on one scope. Any request or answer may be lost, repeated or arbitrarily late. [`transactions`]
 //! defines what the operations do, and the rule numbers refer to `docs/internals/store.md`.
 
+pub mod carried;
 mod lookaheads;
 pub mod mailbox;
 #[cfg(any(test, feature = "simulation", feature = "testing"))]

@@ -80,9 +80,11 @@ pub(crate) struct Fate {
     /// The requests that have fetched it. A repeated one counts once.
     pub(crate) fetches: Vec<Fetch>,
     pub(crate) deliveries: Vec<Delivery>,
-    /// When its handler first failed, and when it first ended a run.
+    /// When its handler first failed, and when it first ended a run that had fetched it.
     pub(crate) failed: Option<Time>,
     pub(crate) ended_run: Option<Time>,
+    /// When the store first confirmed a request that reports its failure, and how many fetches it had had then.
+    pub(crate) reported: Option<(Time, usize)>,
     /// When the store last confirmed a request that cancels it.
     pub(crate) cancelled: Option<Time>,
 }
@@ -120,6 +122,8 @@ pub(crate) struct Delivery {
     pub(crate) at: Time,
     /// Whether the run had lost its token, and so could commit nothing.
     pub(crate) is_superseded: bool,
+    /// Whether it has come in a wake call, without a fetch.
+    pub(crate) is_carried: bool,
 }
 
 /// A transaction that may have changed accounts or messages.

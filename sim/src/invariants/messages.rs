@@ -242,12 +242,47 @@ pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
     let (log, store, mut cases) = logs(evidence);
     for (index, sent) in log.sent.iter().enumerate() {
         let mut counted = 0;
-        for fetch in &sent.fate.fetches {
+        for (earlier, fetch) in sent.fate.fetches.iter().enumerate() {
+            // A carried attempt counts once it is reported as failed.
+            if sent.fate.reported.is_some_and(|(_, fetches)| fetches == earlier) {
+                counted = counted.max(1);
+            }
             if cases.judges(store.may_be_lost(sent.at, fetch.at)) && fetch.attempt > counted + 1 {
                 let what = format!("is at attempt {}, but only {counted} earlier runs have kept it", fetch.attempt);
                 return violation("stops-count-no-attempt", fetch.at, log, index, what);
             }
             counted += u32::from(!fetch.is_returned);
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn failures_count(evidence: &Evidence<'_>) -> Checked {
+    let (log, store, mut cases) = logs(evidence);
+    for (index, sent) in log.sent.iter().enumerate() {
+        let Some((reported, earlier)) = sent.fate.reported else { continue };
+        let Some(next) = sent.fate.fetches.get(earlier) else { continue };
+        if cases.judges(store.may_be_lost(reported, next.at)) && next.attempt < 2 {
+            let what = format!("has failed at {}, and is at its first attempt again", At(reported));
+            return violation("failures-count", next.at, log, index, what);
+        }
+    }
+    Ok(cases)
+}
+
+pub(super) fn carried_are_new(evidence: &Evidence<'_>) -> Checked {
+    let (log, store, mut cases) = logs(evidence);
+    for (index, sent) in log.sent.iter().enumerate() {
+        for (earlier, delivery) in sent.fate.deliveries.iter().enumerate() {
+            if !delivery.is_carried {
+                continue;
+            }
+            let was_fetched = sent.fate.fetches.first().is_some_and(|fetch| fetch.at < delivery.at);
+            let is_excused = delivery.is_superseded || store.may_be_lost(sent.at, delivery.at);
+            if cases.judges(is_excused) && (earlier > 0 || was_fetched) {
+                let what = "was taken from a wake call after it had been fetched or handled";
+                return violation("carried-are-new", delivery.at, log, index, what);
+            }
         }
     }
     Ok(cases)

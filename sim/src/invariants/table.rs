@@ -673,6 +673,20 @@ pub(super) const ROWS: &[Row] = &[
     row!(
         Safety,
         "messages",
+        "carried-are-new",
+        messages::carried_are_new,
+        "a run that can commit takes a message from a wake call only if no run has fetched or handled it"
+    ),
+    row!(
+        Safety,
+        "messages",
+        "failures-count",
+        messages::failures_count,
+        "the attempt after a reported failure is at least the second"
+    ),
+    row!(
+        Safety,
+        "messages",
         "poison-is-isolated",
         messages::poison_is_isolated,
         "a message that has ended a run is fetched alone from then on",

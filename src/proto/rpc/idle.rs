@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::wire::{RunMark, Target};
 use super::{Calls, unsure};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::store::carried::Carried;
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::{Epoch, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
@@ -26,6 +27,8 @@ pub(super) struct Usage {
     expects_until: Time,
     /// Whether a wake call has come that the run has not seen.
     is_woken: bool,
+    /// The message that it has carried, unless another has come since.
+    carried: Option<Box<Carried>>,
     /// Whether the run has been made to fetch because its first request was missing.
     has_assumed_wake_call: bool,
     /// Whether the run fetches or holds durable messages.
@@ -41,12 +44,15 @@ impl Usage {
         (self.open, self.expects_until) = (self.open + 1, Time::ZERO);
     }
 
-    pub(super) fn note_wake_call(&mut self) {
-        (self.is_woken, self.expects_until) = (true, Time::ZERO);
+    pub(super) fn note_wake_call(&mut self, carried: Option<Carried>) {
+        self.carried = if self.is_woken { None } else { carried.map(Box::new) };
+        self.is_woken = true;
+        self.expects_until = Time::ZERO;
     }
 
-    /// Returns whether a wake call has come since the last call.
+    /// Returns whether a wake call has come since the last call, and drops what it has carried.
     pub(super) fn take_wake_call(&mut self) -> bool {
+        self.carried = None;
         std::mem::take(&mut self.is_woken)
     }
 
@@ -115,7 +121,11 @@ impl<C, W> Calls<C, W> {
     pub fn check_mailbox(&mut self, now: Time, to: &Target, run: RunMark, mailbox: &mut Mailbox) -> bool {
         let is_uncalled = self.inbox_len(to) == Some(0) && !self.rules.lacks(Rule::UncalledRunsFetch);
         let Some(usage) = self.inboxes.usage_of(to, run) else { return false };
-        if usage.take_wake_call() || is_uncalled && usage.assume_wake_call() {
+        let carried = usage.carried.take();
+        let is_woken = usage.take_wake_call();
+        if let Some(carried) = carried {
+            mailbox.offer(*carried);
+        } else if is_woken || is_uncalled && usage.assume_wake_call() {
             mailbox.wake_call();
         }
         if mailbox.has_delivered() {

@@ -9,6 +9,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::idle::{Candidates, Usage};
 use super::load::{InboxLoad, LONG_MIN, Rate, Unopened};
 use super::wire::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
@@ -17,6 +19,7 @@ use crate::error::Undelivered;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::BucketMap;
+use crate::proto::store::carried::Carried;
 use crate::proto::{ConnId, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
 
@@ -136,9 +139,9 @@ impl<W> Inbox<W> {
             return;
         }
         while let Some(at) = self.waiting.iter().position(|waiting| waiting.request.is_wake_call())
-            && let Some(Waiting { conn, call, request, .. }) = self.remove(at, to, conns)
+            && let Some(Waiting { conn, call, .. }) = self.remove(at, to, conns)
         {
-            conns.answer(conn, Answer::Replied { call, run: self.run, body: request.body });
+            conns.answer(conn, Answer::Replied { call, run: self.run, body: Bytes::new() });
         }
     }
 
@@ -322,10 +325,10 @@ impl<W> Inboxes<W> {
             return None;
         }
         if waiting.request.is_wake_call() {
-            inbox.usage.note_wake_call();
+            inbox.usage.note_wake_call(Carried::decode(to.key(), &waiting.request.body));
         }
         if waiting.request.is_wake_call() && inbox.is_read {
-            conns.answer(conn, Answer::Replied { call, run: inbox.run, body: waiting.request.body });
+            conns.answer(conn, Answer::Replied { call, run: inbox.run, body: Bytes::new() });
             return inbox.waker.take().map(CallOutput::Wake);
         }
         if inbox.is_full() {

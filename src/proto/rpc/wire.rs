@@ -46,6 +46,10 @@ impl Target {
     pub fn id(&self) -> &ChildId {
         self.key.id()
     }
+
+    pub(super) fn key(&self) -> &ChildKey {
+        &self.key
+    }
 }
 
 impl Key for Target {

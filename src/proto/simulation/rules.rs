@@ -578,6 +578,14 @@ pub enum Rule {
     ClaimsSweep,
     /// A run with a backlog of messages also fetches the alarms behind it, and the other way round.
     FetchesLookAhead,
+    /// A wake call carries a message only if no other is due for its receiver.
+    CarriedAreNextInLine,
+    /// Only the run whose token the sender's transaction has seen takes a carried message.
+    CarriedNeedToken,
+    /// It does so only if that transaction has seen all its fetches, acknowledgements and reports.
+    CarriedFollowRequests,
+    /// The failure of a carried message counts as an attempt.
+    CarriedFailuresCount,
 
     // Tasks
 

@@ -1,4 +1,4 @@
-//! The durable messages that one run holds: when it fetches, what it delivers, which commits it may make, and what it gives back (A3, A5, A15).
+//! The durable messages that one run holds: when it fetches, what it delivers, which commits it may make, and what it gives back (A3, A5, A15, A19).
 //!
 //! This is not part of the node, because it has to change in step with the child's own code. The driver keeps one for each run, and
 //! has at most one load, save or fetch of that run in progress.
@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::carried::Carried;
 use super::lookaheads::Lookaheads;
 use super::messages::{Changes, Exchange, Fetched, MessageId, MessageRow};
 use crate::error::SaveError;
@@ -75,6 +76,10 @@ pub struct Mailbox {
     rules: Rules,
     generation: Generation,
     is_loaded: bool,
+    /// The token of the run, once it has loaded.
+    token: u64,
+    /// The number of its last request that has handled messages, or 0. `None` while the store may have a later one (A19).
+    last_handling: Option<u64>,
     /// Whether the run has used messages. Until then, its saves are plain ones.
     is_used: bool,
     is_woken: bool,
@@ -98,12 +103,36 @@ impl Mailbox {
     /// Creates the mailbox of a run. It fetches without a wake call, because the wake calls for a child that was down or locked have backed off.
     /// The first run of an on-demand child that is not exclusive saves that request.
     pub fn new(rules: Rules, spec: &Spec, epoch: Epoch) -> Self {
-        Mailbox { rules, is_woken: !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1, ..Mailbox::default() }
+        let is_woken = !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1;
+        Mailbox { rules, is_woken, last_handling: Some(0), ..Mailbox::default() }
     }
 
     /// Notes that messages may be due.
     pub fn wake_call(&mut self) {
         self.is_woken = true;
+    }
+
+    /// Takes the message that a wake call has carried, if a fetch would return just that one (A19). Otherwise it notes the wake call.
+    pub fn offer(&mut self, carried: Carried) {
+        if !self.may_take(&carried) {
+            return self.wake_call();
+        }
+        self.is_used = true;
+        self.held.insert(carried.row.id, Held { alarm: None, is_retry: false });
+        self.queue.push_back(carried.row);
+    }
+
+    /// The store does not notice if one run handles a message twice, so the run must know that it has never had this one.
+    fn may_take(&self, carried: &Carried) -> bool {
+        // Another run may have handled it, with numbers of its own.
+        let has_token = carried.token == self.token || self.rules.lacks(Rule::CarriedNeedToken);
+        // A request that the sender's transaction has not seen may have fetched it.
+        let is_seen = self.last_handling.is_some_and(|number| number <= carried.number)
+            && !self.sent.as_ref().is_some_and(|sent| sent.exchange.handles_messages());
+        let has_none =
+            self.held.is_empty() && self.queue.is_empty() && self.failures.is_empty() && self.returns.is_empty();
+        let is_open = self.is_delivering() && self.stop.is_none();
+        is_open && has_token && has_none && (is_seen || self.rules.lacks(Rule::CarriedFollowRequests))
     }
 
     /// Whether the run has messages to fetch or to finish, and so is not idle.
@@ -128,6 +157,14 @@ impl Mailbox {
         (self.is_loaded, self.is_woken) = (false, self.is_woken || !self.held.is_empty());
         (self.queue, self.held, self.cursor) = Default::default();
         self.lookaheads = None;
+        if self.token != 0 {
+            self.last_handling = None;
+        }
+    }
+
+    /// Notes the token that a load has returned.
+    pub fn set_token(&mut self, token: u64) {
+        self.token = token;
     }
 
     /// Notes that the child has received its saved state, and whether it could decode that.
@@ -302,8 +339,12 @@ impl Mailbox {
             self.has_more = false;
             self.cursor.0 = 0;
             self.lookaheads = None;
+            self.last_handling = None;
             return;
         };
+        if exchange.handles_messages() {
+            self.last_handling = Some(fetched.number);
+        }
         let has_had_backlog = self.lookaheads.is_some() || fetched.has_more == Some(true);
         if exchange.fetch.is_some() && has_had_backlog && !self.rules.lacks(Rule::FetchesLookAhead) {
             self.lookaheads.get_or_insert_default().note_fetched(exchange.lookahead, &fetched);
@@ -331,7 +372,78 @@ impl Mailbox {
 mod tests {
     use super::*;
     use crate::proto::crdt::ChildKey;
-    use crate::proto::store::messages::Content;
+    use crate::proto::store::messages::{Content, Outgoing};
+
+    /// Returns a mailbox with the token 7 whose last fetch had the number 3.
+    fn after_a_fetch() -> Mailbox {
+        let mut mailbox = Mailbox { is_loaded: true, is_woken: true, token: 7, ..Mailbox::default() };
+        mailbox.send_fetch().expect("it was woken");
+        mailbox.handle_result(Some(Fetched { has_more: Some(false), number: 3, ..Fetched::default() }));
+        mailbox
+    }
+
+    fn carried(token: u64, number: u64) -> Carried {
+        let content = Content { alarm: None, name: "Pay".into(), body: Default::default() };
+        let to = ChildKey::new("a".try_into().unwrap());
+        let send = Outgoing { to, spec: None, due: None, deferred_until: None, content };
+        Carried::new(MessageId::new(1, 1, 0), &send, 0, token, number)
+    }
+
+    #[test]
+    fn a_carried_message_needs_no_fetch_and_leaves_no_buffer() {
+        let mut mailbox = after_a_fetch();
+        mailbox.offer(carried(7, 3));
+        let (generation, row) = mailbox.take().expect("it is taken");
+        assert!(mailbox.send_fetch().is_none());
+
+        mailbox.open_commit().unwrap();
+        let changes = Changes { done: [row.id].into(), ..Changes::default() };
+        let exchange = mailbox.send_commit(generation, changes, StateChange::Save, true).unwrap();
+        assert!(exchange.fetch.is_none() && exchange.changes.done.contains(&row.id));
+        mailbox.handle_result(Some(Fetched { has_more: Some(false), number: 4, ..Fetched::default() }));
+        assert_eq!(mailbox.queue.capacity(), 0);
+
+        mailbox.offer(carried(7, 3));
+        assert!(mailbox.take().is_none(), "a copy of the wake call");
+    }
+
+    #[test]
+    fn a_carried_message_is_only_a_wake_call_unless_the_run_cannot_have_had_it() {
+        type Prepare = fn(&mut Mailbox);
+        let begin_fetch: Prepare = |mailbox| {
+            mailbox.wake_call();
+            mailbox.send_fetch();
+        };
+        let fail_fetch: Prepare = |mailbox| {
+            mailbox.wake_call();
+            mailbox.send_fetch();
+            mailbox.handle_result(None);
+        };
+        let load_again: Prepare = |mailbox| {
+            mailbox.begin_load();
+            mailbox.end_load(true);
+        };
+        let fail_it: Prepare = |mailbox| {
+            mailbox.offer(carried(7, 3));
+            let (generation, row) = mailbox.take().unwrap();
+            mailbox.fail(generation, row.id, "failed".into());
+        };
+        let cases: [(&str, Prepare, Carried); 7] = [
+            ("another token", |_| {}, carried(8, 3)),
+            ("an earlier number", |_| {}, carried(7, 2)),
+            ("a fetch is under way", begin_fetch, carried(7, 4)),
+            ("a fetch is in doubt", fail_fetch, carried(7, 3)),
+            ("a second load", load_again, carried(7, 3)),
+            ("an unreported failure", fail_it, carried(7, 3)),
+            ("a stop", |mailbox| mailbox.stop(Stop::Planned), carried(7, 3)),
+        ];
+        for (case, prepare, carried) in cases {
+            let mut mailbox = after_a_fetch();
+            prepare(&mut mailbox);
+            mailbox.offer(carried);
+            assert!(mailbox.take().is_none() && mailbox.is_woken, "{case}");
+        }
+    }
 
     /// Goal: a cancelled alarm does not keep a run from fetching. Method: a commit cancels the only fetched message before the child has
     /// taken it, and a wake call arrives meanwhile.

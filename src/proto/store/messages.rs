@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
+use super::carried::Carried;
 use super::outside::{OutsideStatus, Unmoved};
 use super::rows::RowChanges;
 use super::{ANSWER_BYTES_TARGET, LISTED_MAX, Save, Saved};
@@ -290,6 +291,11 @@ impl Exchange {
     pub fn is_bookkeeping(&self) -> bool {
         self.keeps_state && self.changes.is_empty()
     }
+
+    /// Whether it fetches, acknowledges, fails or gives back messages.
+    pub fn handles_messages(&self) -> bool {
+        self.fetch.is_some() || !self.changes.done.is_empty() || !self.failures.is_empty() || !self.returns.is_empty()
+    }
 }
 
 /// A1: a save that may change and fetch messages.
@@ -313,10 +319,10 @@ impl Commit {
 
     /// Whether it reads or changes the messages to its own child.
     pub fn touches_own(&self) -> bool {
-        let Exchange { changes, failures, returns, fetch, .. } = &*self.exchange;
+        let changes = &self.exchange.changes;
         self.deletes()
-            || fetch.is_some()
-            || !(changes.done.is_empty() && changes.cancels.is_empty() && failures.is_empty() && returns.is_empty())
+            || self.exchange.handles_messages()
+            || !changes.cancels.is_empty()
             || changes.sends.iter().any(|send| send.to == self.save.key)
     }
 
@@ -357,6 +363,8 @@ pub struct Fetched {
     pub cursor: u64,
     /// If the store has carried out a [`Lookahead`], where the next one of its sort may begin.
     pub lookahead_from: Option<QueuePosition>,
+    /// The number of the request. The node sets it, and the store leaves it at 0.
+    pub number: u64,
 }
 
 /// The result of a commit.
@@ -370,6 +378,8 @@ pub struct Committed {
     pub wake_at: Option<u64>,
     /// A17: when the child's next message is due, if that is so soon that the node has to make a wake call without a poll.
     pub wake_call_at: Option<u64>,
+    /// Those of its messages that their wake calls may carry (A19).
+    pub carried: Vec<Carried>,
     /// Why the database refuses its data (W8). Nothing was changed then.
     pub rejection: Option<StoreError>,
 }
@@ -383,7 +393,14 @@ impl Committed {
 
 impl From<Saved> for Committed {
     fn from(saved: Saved) -> Self {
-        Committed { saved, fetched: Fetched::default(), wake_at: None, wake_call_at: None, rejection: None }
+        Committed {
+            saved,
+            fetched: Fetched::default(),
+            wake_at: None,
+            wake_call_at: None,
+            carried: Vec::new(),
+            rejection: None,
+        }
     }
 }
 

@@ -240,7 +240,11 @@ impl StoreUse {
     /// Settles the pending request, so that the end of the run no longer affects its result. The returned job wakes the requester.
     pub(crate) fn complete(self: Arc<Self>, mut completed: Completed) -> impl FnOnce() + Send + use<> {
         match &mut completed {
-            Completed::Load(result) => result.iter().for_each(|(token, _)| self.token.store(*token, Ordering::Release)),
+            Completed::Load(Ok((token, _))) => {
+                self.token.store(*token, Ordering::Release);
+                self.with_mailbox(|mailbox| mailbox.set_token(*token));
+            }
+            Completed::Load(Err(_)) => {}
             Completed::Save(result) => {
                 _ = self.with_mailbox(|it| it.handle_result(result.as_mut().ok().map(std::mem::take)))
             }

@@ -8,7 +8,7 @@ use super::pending::PendingNote;
 use super::{Driver, ScopeParts, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
-use crate::proto::rpc::Target;
+use crate::proto::rpc::{Request, Target};
 use crate::proto::store::messages::Fetched;
 use crate::proto::{ConnId, Epoch, Output, Reply, RequestId, RunId, ScopeId, StartChild, Time};
 use crate::runtime::child::kinds::Runner;
@@ -140,7 +140,9 @@ impl Driver {
             }
             Output::Committed { run, result } => self.tasks.complete(run, Completed::Save(result)),
             Output::Found { run, number, result } => self.tasks.complete_read(run, number, result),
-            Output::WakeCall { scope, id, start, timeout } => self.wake_call(Target::new(scope, id), start, timeout),
+            Output::WakeCall { scope, id, start, body, timeout } => {
+                self.wake_call(Target::new(scope, id), Request { body, ..Request::wake_call(start) }, timeout)
+            }
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
             Output::Event { scope, event } => self.emit(now, scope, event),
@@ -209,9 +211,9 @@ impl Driver {
         }
     }
 
-    fn wake_call(&mut self, to: Target, start: Option<Arc<Spec>>, timeout: Duration) {
+    fn wake_call(&mut self, to: Target, request: Request, timeout: Duration) {
         let dispatcher = self.dispatcher.clone();
-        self.tasks.wake_batches.add(move |_| dispatcher.wake_call(to, start, timeout));
+        self.tasks.wake_batches.add(move |_| dispatcher.wake_call(to, request, timeout));
     }
 
     fn close_if_idle(&mut self, now: Time, (scope, id): (ScopeId, ChildId), epoch: Epoch, timeout: Duration) {

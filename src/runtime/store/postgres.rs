@@ -3,6 +3,7 @@
 //! Each operation calls one function of the schema, whose source is in `postgres/sql`. No statement is named and no setting outlives its
 //! transaction, so a connection may lead through PgBouncer in transaction mode.
 
+mod carried;
 mod certificate;
 mod children;
 mod commits;

@@ -18,7 +18,7 @@ use crate::error::StoreError;
 pub(super) const VERSION: u32 = 1;
 
 /// The number of the last addition that this release knows.
-pub(super) const ADDITIONS: u32 = 6;
+pub(super) const ADDITIONS: u32 = 7;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -59,6 +59,7 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
         include_str!("postgres/sql/messages/commit-looking-ahead.sql"),
         include_str!("postgres/sql/actors/autovacuum.sql")
     ),
+    include_str!("postgres/sql/messages/carry.sql"),
 ];
 
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.

@@ -127,6 +127,7 @@ impl Cluster {
         match (operation, answer) {
             (Operation::Commit(commits), Answer::Committed { results, .. }) => {
                 for (commit, result) in commits.iter().zip(results).filter(|(_, it)| it.saved == Saved::Done) {
+                    self.record_failures(commit);
                     self.record_fetch(&commit.save, &result.fetched.messages);
                     self.record_returns(commit);
                     released.extend(self.record_changes(pending, commit));
@@ -184,6 +185,14 @@ impl Cluster {
                 let (is_alone, attempt) = (rows.len() == 1, row.attempts);
                 fetches.push(Fetch { at: self.now, request, store_clock, is_alone, attempt, is_returned: false });
             }
+        }
+    }
+
+    fn record_failures(&mut self, commit: &Commit) {
+        for (id, _) in &commit.exchange.failures {
+            let Some(index) = self.main_tables().messages.rows().get(id).map(index_of) else { continue };
+            let fate = &mut self.messages.sent[index].fate;
+            fate.reported.get_or_insert((self.now, fate.fetches.len()));
         }
     }
 

@@ -7,7 +7,6 @@ mod subscriptions;
 mod wake_calls;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::proto::rpc::{
@@ -18,7 +17,7 @@ use haulout::proto::{
     ChildEvent, Command, ConnId, Epoch, InstanceId, Node, Output, Reply, RequestId, RunId, ScopeId, Start, StreamEvent,
     Time,
 };
-use haulout::{CallError, ChildId, Outcome, Spec, StopReason, StreamError, Unavailable, Undelivered};
+use haulout::{CallError, ChildId, Outcome, StopReason, StreamError, Unavailable, Undelivered};
 
 pub(in crate::cluster) use accounts::Accounts;
 pub(crate) use accounts::{ACCOUNT, OutsideSend};
@@ -104,7 +103,7 @@ pub(in crate::cluster) enum Due {
     SendItems(usize),
     TakeItem(usize),
     Unsubscribe(usize),
-    WakeCall(usize, Option<Arc<Spec>>, Duration),
+    WakeCall(usize, Box<Request>, Duration),
     Woken(usize, Box<Result<(), CallError>>),
     /// The job of the run with this index in the journal is done.
     JobEnds(usize),
@@ -455,9 +454,7 @@ impl Cluster {
             Due::SendItems(number) => self.send_items(at, number),
             Due::TakeItem(number) => self.take_item(at, boot, number),
             Due::Unsubscribe(number) => self.unsubscribe(at, number),
-            Due::WakeCall(number, start, within) => {
-                self.send_wake_call((at, boot), number, Request::wake_call(start), within)
-            }
+            Due::WakeCall(number, request, within) => self.send_wake_call((at, boot), number, *request, within),
             Due::Woken(number, result) => self.end_wake_call(at, number, *result),
             Due::SeekAgain(request) => {
                 let process = self.slots[at.0].process.as_mut();

@@ -116,6 +116,8 @@ const MESSAGES: &[Mutant] = &[
     ("cancels-are-final", Rule::DeletesCancelAlarms, "alarms-are-cancelled"),
     ("messages-keep-order", Rule::RepeatedFetchesAreEqual, "message-fetch-is-repeated"),
     ("alarms-take-turns", Rule::FetchesLookAhead, "alarm-is-behind-a-backlog"),
+    ("carried-are-new", Rule::CarriedFollowRequests, "message-is-carried-too-late"),
+    ("failures-count", Rule::CarriedFailuresCount, "message-is-carried-and-fails"),
     ("poison-is-isolated", Rule::InterruptedAreFetchedAlone, "message-ends-its-run"),
     ("wakes-are-kept", Rule::ClaimsOnlyPostpone, "messages-and-alarms-of-one-account"),
     ("messages-prevent-idle", Rule::MessagesPreventIdle, "messages-and-alarms-of-one-account"),

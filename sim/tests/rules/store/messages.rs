@@ -53,3 +53,23 @@ fn a_child_that_starts_after_its_wake_call_has_timed_out_gets_its_messages() {
 fn a_repeated_fetch_does_not_reorder_messages() {
     scenario_needs(Rule::RepeatedFetchesAreEqual, "message-fetch-is-repeated");
 }
+
+#[test]
+fn a_carried_message_overtakes_no_other() {
+    scenario_needs(Rule::CarriedAreNextInLine, "message-is-carried-past-another");
+}
+
+#[test]
+fn the_next_run_does_not_take_a_carried_message() {
+    scenario_needs(Rule::CarriedNeedToken, "message-is-carried-to-the-next-run");
+}
+
+#[test]
+fn a_run_does_not_take_a_carried_message_that_it_has_fetched() {
+    scenario_needs(Rule::CarriedFollowRequests, "message-is-carried-too-late");
+}
+
+#[test]
+fn the_failure_of_a_carried_message_counts() {
+    scenario_needs(Rule::CarriedFailuresCount, "message-is-carried-and-fails");
+}

@@ -63,7 +63,13 @@ impl Durability<'_> {
         let moved = self.store.outside.as_mut().and_then(|outside| outside.handle(cx, self.table, result));
         let Some((wakes, (sent, moved))) = self.store.wakes.as_mut().zip(moved) else { return };
         wakes.note_clock(cx, self.table, sent, moved.now);
-        wakes.note_sends(cx, self.table, moved.now, &mut moved.messages.iter().map(|(to, spec, due)| (to, spec, *due)));
+        wakes.note_sends(
+            cx,
+            self.table,
+            moved.now,
+            &mut moved.messages.iter().map(|(to, spec, due)| (to, spec, *due)),
+            &[],
+        );
         if let Some(sweeps) = self.store.sweeps.as_mut().filter(|_| !moved.messages.is_empty()) {
             sweeps.note_write(cx.now(), None);
         }
@@ -73,7 +79,7 @@ impl Durability<'_> {
         let Some((wakes, (sent, now))) = self.store.wakes.as_mut().zip(findings.clock) else { return };
         wakes.note_clock(cx, self.table, sent, now);
         for (key, exchange, committed) in &findings.commits {
-            wakes.note_commit(cx, self.table, now, key, exchange);
+            wakes.note_commit(cx, self.table, now, key, exchange, &committed.carried);
             wakes.note_own_times(now, key, committed);
             if let Some((sweeps, rows)) = self.store.sweeps.as_mut().zip(exchange.changes.rows.as_deref()) {
                 sweeps.note_write(cx.now(), Some(rows));

@@ -16,6 +16,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
+use crate::proto::store::carried::Carried;
 use crate::proto::store::messages::{Committed, Exchange, Polled, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
 use crate::proto::store::outside::{OutsideStatus, UNMOVED_TOO_LONG, Unmoved};
 use crate::proto::store::{Answer, Operation};
@@ -177,7 +178,7 @@ impl Wakes {
         while let Some(key) = self.soon.pop_due(cx.now()) {
             // If the run has ended or the wake call finds no room, the child's wake time follows within a second.
             if table.run(&key).is_some() {
-                _ = self.wake_call(cx, table, &key, WakeCall { start: None, polls: 0 });
+                _ = self.wake_call(cx, table, &key, WakeCall { start: None, polls: 0, carried: None });
             }
         }
         if self.channel.is_busy() || self.poll_due(cx, may_poll).is_none_or(|due| due > cx.now()) {
@@ -270,7 +271,9 @@ impl Wakes {
         self.note_clock(cx, table, sent, now);
         self.end_scan(cx, sent, scanned, now);
         for (key, Wake { spec, polls, .. }) in wakes {
-            if let Err((group, wake_call)) = self.wake_call(cx, table, &key, WakeCall { start: spec, polls }) {
+            if let Err((group, wake_call)) =
+                self.wake_call(cx, table, &key, WakeCall { start: spec, polls, carried: None })
+            {
                 self.wake_calls.queue(key, &group, wake_call);
             }
         }
@@ -370,13 +373,15 @@ impl Wakes {
         now: u64,
         from: &ChildKey,
         exchange: &Exchange,
+        carried: &[Carried],
     ) {
         let Exchange { changes, failures, .. } = exchange;
         cx.count().durable_messages_sent += changes.sends.len() as u64;
         cx.count().durable_messages_done += changes.done.len() as u64;
         cx.count().durable_messages_failed += failures.len() as u64;
         let to_others = changes.sends.iter().filter(|send| send.to != *from);
-        self.note_sends(cx, table, now, &mut to_others.map(|send| (&send.to, &send.spec, send.due.unwrap_or(now))));
+        let mut sends = to_others.map(|send| (&send.to, &send.spec, send.due.unwrap_or(now)));
+        self.note_sends(cx, table, now, &mut sends, carried);
         if let Some((id, error)) = failures.first().cloned()
             && self.failure_warnings.note(cx.now(), from.clone()).is_some()
         {
@@ -395,13 +400,15 @@ impl Wakes {
         table: &Table,
         now: u64,
         sends: &mut dyn Iterator<Item = (&ChildKey, &Option<Arc<Spec>>, u64)>,
+        carried: &[Carried],
     ) {
         let mut receivers = OrdMap::new();
         for (to, spec, due) in sends {
             if due > now { self.note_wake(due) } else { _ = receivers.insert(to.clone(), spec.clone()) }
         }
         for (to, start) in receivers {
-            if self.wake_call(cx, table, &to, WakeCall { start, polls: 0 }).is_err() {
+            let carried = carried.iter().find(|carried| carried.row.to == to).cloned().map(Box::new);
+            if self.wake_call(cx, table, &to, WakeCall { start, polls: 0, carried }).is_err() {
                 self.note_wake(now);
             }
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Result, Slot, Tables, Transaction, first};
 use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
+use crate::proto::store::carried::Carried;
 use crate::proto::store::messages::{
     Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, Lookahead, MessageId, MessageQuery,
     MessageRow, OVERDUE_AFTER, Outgoing, Polled, QueuePosition, SCANNED_MAX, Scan, Scanned, Wake, WakePosition, micros,
@@ -87,12 +88,40 @@ impl<T: Tables> Transaction<'_, T> {
     /// Makes all changes before any fetch, so a message can be sent and fetched in one transaction.
     pub(super) fn commit_all(&mut self, commits: &[Commit]) -> Result<Answer> {
         let applied = commits.iter().map(|commit| self.apply(commit)).collect::<Result<Vec<_>>>()?;
-        let result = |(commit, (saved, is_new)): (&Commit, (Saved, bool))| match saved {
-            Saved::Done if commit.touches_own() => self.finish(commit, is_new),
-            _ => Ok(saved.into()),
-        };
-        let results = commits.iter().zip(applied).map(result).collect::<Result<_>>()?;
+        let mut results = Vec::new();
+        for (commit, &(saved, is_new)) in commits.iter().zip(&applied) {
+            let touches_own = saved == Saved::Done && commit.touches_own();
+            results.push(if touches_own { self.finish(commit, is_new)? } else { saved.into() });
+        }
+        // This comes last, because a receiver may have fetched the message in this transaction.
+        for (at, commit) in commits.iter().enumerate() {
+            if applied[at] == (Saved::Done, true) {
+                results[at].carried = self.find_carried(commit)?;
+            }
+        }
         Ok(Answer::Committed { now: self.tables.now(), results })
+    }
+
+    /// Returns the messages of a new commit that are unfetched, and the only ones due for their receivers (A19).
+    fn find_carried(&mut self, commit: &Commit) -> Result<Vec<Carried>> {
+        let now = self.tables.now();
+        let mut carried = Vec::new();
+        for (id, send) in commit.carriable() {
+            let mut is_alone = false;
+            self.tables.queue(&send.to, 0, &mut |row| {
+                if row.next_at > now {
+                    return false;
+                }
+                is_alone = row.id == id && row.attempts == 0;
+                is_alone
+            })?;
+            if (is_alone || self.rules.lacks(Rule::CarriedAreNextInLine))
+                && let Some(slot) = self.tables.slot(&send.to)?
+            {
+                carried.push(Carried::new(id, send, now, slot.token, slot.number));
+            }
+        }
+        Ok(carried)
     }
 
     /// Returns the verdict on a commit, and whether it is new.
@@ -143,8 +172,12 @@ impl<T: Tables> Transaction<'_, T> {
         }
         for (id, error) in &exchange.failures {
             let Some(row) = self.tables.message(*id)? else { continue };
-            let (next_at, error) = (retry_at(now, &row), Some(error.clone()));
-            self.tables.set_message(*id, Some(&MessageRow { next_at, error, fetched: None, ..row }))?;
+            // No fetch has counted the attempt of a carried message.
+            let attempts =
+                if self.rules.lacks(Rule::CarriedFailuresCount) { row.attempts } else { row.attempts.max(1) };
+            let next_at = retry_at(now, &row);
+            let failed = MessageRow { next_at, attempts, error: Some(error.clone()), fetched: None, ..row };
+            self.tables.set_message(*id, Some(&failed))?;
         }
         // These messages never reached the handler. If their fetch counted, two moves would put them into backoff and reorder them.
         for id in exchange.returns.iter().filter(|_| !self.rules.lacks(Rule::StopsGiveBack)) {

@@ -48,6 +48,9 @@ impl Delivery {
     }
 
     /// Returns the number of this attempt, from 1. It also counts a run that had fetched the message and crashed before it took it.
+    ///
+    /// It can miss one attempt that a crash has cut off, so 1 does not prove that no handler has begun. Make effects outside the store
+    /// idempotent with [`id`](Self::id).
     pub fn attempt(&self) -> u32 {
         self.row.attempts
     }

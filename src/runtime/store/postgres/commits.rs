@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use tokio_postgres::Row;
 
+use super::carried::Carrying;
 use super::install::Addition;
 use super::message_queries::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
 use super::rows;
@@ -22,12 +23,12 @@ const REPEATED: i64 = 2;
 
 pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
     let columns = SaveColumns::of(commits);
-    let with_messages = async { read_results(caller, commits, send(caller, commits, &columns).await?).await };
+    let with_messages = Box::pin(commit_with_messages(caller, commits, &columns));
     if commits.iter().any(|it| it.touches_own() || !it.exchange.changes.sends.is_empty()) {
         return with_messages.await;
     }
     let without = async {
-        let rows = rows::commit_with(caller, "commit_saves", &columns.arguments(), commits).await?;
+        let rows = rows::commit_with(caller, "commit_saves", &columns.arguments(), commits, None).await?;
         let row = rows.first().ok_or_else(malformed)?;
         let results = array(row, 1, commits.len())?.into_iter().map(|verdict| saved(verdict).map(Committed::from));
         Ok(Answer::Committed { now: columns::time(get(row, 0)?), results: results.collect::<Result<_>>()? })
@@ -37,6 +38,18 @@ pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<An
     } else {
         caller.by_addition(Addition::Rows, without, with_messages).await
     }
+}
+
+async fn commit_with_messages(caller: &Caller<'_>, commits: &[Commit], columns: &SaveColumns<'_>) -> Result<Answer> {
+    let carrying = Carrying::of(commits);
+    let sent = send(caller, commits, columns, carrying.as_ref()).await?;
+    let first = sent.rows.first().ok_or_else(malformed)?;
+    let now = columns::time(get(first, AFTER_MESSAGE)?);
+    let mut results = read_results(caller, commits, &sent).await?;
+    if let Some(carrying) = carrying.filter(|_| sent.has_carried) {
+        carrying.read(first, now, &mut results)?;
+    }
+    Ok(Answer::Committed { now, results })
 }
 
 fn saved(verdict: i64) -> Result<Saved> {
@@ -53,6 +66,8 @@ struct Sent {
     rows: Vec<Row>,
     /// Whether it comes from `commit_looking_ahead`, which has more columns.
     has_looked_ahead: bool,
+    /// Whether its last column comes from `carry_messages`.
+    has_carried: bool,
 }
 
 /// What the lookaheads of a statement have led to.
@@ -88,7 +103,7 @@ impl Lookaheads {
     }
 }
 
-async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: Sent) -> Result<Answer> {
+async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: &Sent) -> Result<Vec<Committed>> {
     let (first, inline) = sent.rows.split_first().ok_or_else(malformed)?;
     let lookaheads = if sent.has_looked_ahead { Lookaheads::read(first)? } else { Lookaheads::default() };
     let verdicts: Vec<i64> = array(first, AFTER_MESSAGE + 1, commits.len())?;
@@ -121,11 +136,11 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: Sent) -> Re
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
         messages.sort_by_key(|row| (row.due, row.id));
         let has_more = commit.touches_own().then_some(has_more);
-        let fetched = Fetched { messages, has_more, cursor: cursor(at), lookahead_from: lookaheads.position(at) };
+        let fetched =
+            Fetched { messages, has_more, cursor: cursor(at), lookahead_from: lookaheads.position(at), number: 0 };
         Ok(Committed { fetched, wake_at: time(&times, at), wake_call_at: time(&wake_calls, at), ..Saved::Done.into() })
     };
-    let results = commits.iter().enumerate().map(result).collect::<Result<_>>()?;
-    Ok(Answer::Committed { now: columns::time(get(first, AFTER_MESSAGE)?), results })
+    commits.iter().enumerate().map(result).collect()
 }
 
 /// The arguments with which every function for commits begins.
@@ -158,7 +173,12 @@ impl<'a> SaveColumns<'a> {
     }
 }
 
-async fn send(caller: &Caller<'_>, commits: &[Commit], saves: &SaveColumns<'_>) -> Result<Sent> {
+async fn send(
+    caller: &Caller<'_>,
+    commits: &[Commit],
+    saves: &SaveColumns<'_>,
+    carrying: Option<&Carrying<'_>>,
+) -> Result<Sent> {
     let (each, own, own_specs) = (|| commits.iter(), &saves.ids, specs(commits.iter().map(|it| &it.spec))?);
     let (touches, fetches): (Vec<_>, Vec<_>) =
         each().map(|it| (it.touches_own(), it.exchange.fetch.is_some())).collect();
@@ -188,24 +208,44 @@ async fn send(caller: &Caller<'_>, commits: &[Commit], saves: &SaveColumns<'_>) 
         &[&cursors, &returned_of, &returned],
     ];
     let all = arguments.concat();
-    // Both are boxed, because the stack of an unoptimised build has no room for their copies.
+    let looks_ahead = commits.iter().any(|commit| commit.exchange.lookahead.is_some());
+    // These are boxed, because the stack of an unoptimised build has no room for their copies.
     let ordinary = Box::pin(async {
         let rows = if rows::has_any(commits) {
-            rows::commit_with(caller, "commit_from", &all, commits).await?
+            rows::commit_with(caller, "commit_from", &all, commits, None).await?
         } else {
             call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await?
         };
-        Ok(Sent { rows, has_looked_ahead: false })
+        Ok(Sent { rows, has_looked_ahead: false, has_carried: false })
     });
-    if commits.iter().all(|commit| commit.exchange.lookahead.is_none()) {
-        return ordinary.await;
+    let without_carrying = Box::pin(async {
+        if !looks_ahead {
+            return ordinary.await;
+        }
+        let looking_ahead = Box::pin(send_looking_ahead(caller, commits, &all, None));
+        caller.by_addition(Addition::Backlogs, looking_ahead, ordinary).await
+    });
+    if carrying.is_none() {
+        return without_carrying.await;
     }
-    let looking_ahead = Box::pin(send_looking_ahead(caller, commits, &all));
-    caller.by_addition(Addition::Backlogs, looking_ahead, ordinary).await
+    // It has no fallback of its own, or the lack of this addition would be taken for that of an earlier one.
+    let with_carrying = Box::pin(async {
+        if looks_ahead {
+            return Box::pin(send_looking_ahead(caller, commits, &all, carrying)).await;
+        }
+        let rows = rows::commit_with(caller, "commit_from", &all, commits, carrying).await?;
+        Ok(Sent { rows, has_looked_ahead: false, has_carried: true })
+    });
+    caller.by_addition(Addition::Carrying, with_carrying, without_carrying).await
 }
 
 /// Sends commits of which some look ahead. `arguments` are those of `commit_from`.
-async fn send_looking_ahead(caller: &Caller<'_>, commits: &[Commit], arguments: &[&dyn Parameter]) -> Result<Sent> {
+async fn send_looking_ahead(
+    caller: &Caller<'_>,
+    commits: &[Commit],
+    arguments: &[&dyn Parameter],
+    carrying: Option<&Carrying<'_>>,
+) -> Result<Sent> {
     let lookaheads = || commits.iter().map(|commit| commit.exchange.lookahead.as_ref());
     let for_alarms = Vec::from_iter(lookaheads().map(|lookahead| Some(lookahead?.for_alarms)));
     let times = Vec::from_iter(lookaheads().map(|lookahead| Some(ordered(lookahead?.from.0))));
@@ -213,8 +253,8 @@ async fn send_looking_ahead(caller: &Caller<'_>, commits: &[Commit], arguments: 
     let passed_max = LOOKAHEAD_MAX as i64;
     let more: [&dyn Parameter; 4] = [&for_alarms, &times, &ids, &passed_max];
     let all = [arguments, &more].concat();
-    let rows = rows::commit_with(caller, "commit_looking_ahead", &all, commits).await?;
-    Ok(Sent { rows, has_looked_ahead: true })
+    let rows = rows::commit_with(caller, "commit_looking_ahead", &all, commits, carrying).await?;
+    Ok(Sent { rows, has_looked_ahead: true, has_carried: carrying.is_some() })
 }
 
 /// Reads the messages of fetches that are repeated or large, up to a count and from a cursor for each.

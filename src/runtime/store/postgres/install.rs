@@ -45,6 +45,7 @@ pub(super) enum Addition {
     Rows = 4,
     Updates = 5,
     Backlogs = 6,
+    Carrying = 7,
 }
 
 impl Schema {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use tokio_postgres::Row;
 
+use super::carried::Carrying;
 use super::install::{Addition, may_have_actor_data};
 use super::keys::{self, Deletions};
 use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed, numbered};
@@ -52,15 +53,18 @@ fn changes(commit: &Commit) -> Option<&RowChanges> {
     commit.exchange.changes.rows.as_deref()
 }
 
-/// Calls a function for commits, and writes their rows in the same statement.
+/// Calls a function for commits, and writes their rows in the same statement. With `carrying`, the last column is its result.
 pub(super) async fn commit_with(
     caller: &Caller<'_>,
     function: &str,
     arguments: &[&dyn Parameter],
     commits: &[Commit],
+    carrying: Option<&Carrying<'_>>,
 ) -> Result<Vec<Row>> {
+    let mut select = Select::new(caller, function, arguments);
     if !has_any(commits) {
-        return caller.call(function, arguments).await;
+        select.add_carrying(carrying);
+        return select.run().await;
     }
     let labels = Vec::from([&caller.scope.cluster, &caller.scope.scope].map(|name| columns::shown(name.as_bytes())));
     let (drop_of, drop_names) = numbered(commits, |it| {
@@ -95,26 +99,53 @@ pub(super) async fn commit_with(
         &[&row_tables, &keys, &json_keys, &values],
         &[&call_of, &call_keys, &digests, &replies, &retentions],
     ];
-    let mut more = more.concat();
-    let first = COMMON_ARGUMENTS + arguments.len() + 1;
-    let schema = &caller.schema.name;
-    // Only the first row of the result has verdicts, and these functions are strict.
-    let mut list =
-        format!("*, \"{schema}\".write_rows(_now,_verdicts,$3,$4,$5,$6,$7{})", placeholders(first, more.len()));
+    select.add("write_rows", "_now,_verdicts,$3,$4,$5,$6,$7", &more.concat());
     let deletions = Deletions::of(commits);
-    if deletions.of.is_empty() {
-        return caller.needing(NEEDED, caller.select(&list, function, (arguments, &more))).await;
+    let mut needed = NEEDED;
+    if !deletions.of.is_empty() {
+        let of_keys: [&dyn Parameter; 5] = [&deletions.of, &deletions.tags, &deletions.requests, &call_of, &call_keys];
+        select.add("delete_keys_of_commits", "_verdicts,$3,$4,$5", &of_keys);
+        needed = keys::NEEDED;
     }
-    let of_keys: [&dyn Parameter; 5] = [&deletions.of, &deletions.tags, &deletions.requests, &call_of, &call_keys];
-    let numbers = placeholders(first + more.len(), of_keys.len());
-    list += &format!(", \"{schema}\".delete_keys_of_commits(_verdicts,$3,$4,$5{numbers})");
-    more.extend(of_keys);
-    caller.needing(keys::NEEDED, caller.select(&list, function, (arguments, &more))).await
+    select.add_carrying(carrying);
+    caller.needing(needed, select.run()).await
 }
 
-/// Returns the placeholders for this many parameters from a number on, each after a comma.
-fn placeholders(first: usize, count: usize) -> String {
-    (first..first + count).map(|number| format!(",${number}")).collect()
+/// A statement that calls a function for commits, and then others with its result.
+///
+/// Only the first row of that result has verdicts, and the other functions are strict, so each runs once.
+struct Select<'a> {
+    caller: &'a Caller<'a>,
+    function: &'a str,
+    arguments: &'a [&'a dyn Parameter],
+    columns: String,
+    more: Vec<&'a dyn Parameter>,
+}
+
+impl<'a> Select<'a> {
+    fn new(caller: &'a Caller<'a>, function: &'a str, arguments: &'a [&'a dyn Parameter]) -> Self {
+        Select { caller, function, arguments, columns: "*".into(), more: Vec::new() }
+    }
+
+    /// Adds a function, whose arguments are those in the SQL `leading` and then `more`.
+    fn add(&mut self, function: &str, leading: &str, more: &[&'a dyn Parameter]) {
+        self.columns += &format!(", \"{}\".{function}({leading}", self.caller.schema.name);
+        for parameter in more {
+            self.more.push(*parameter);
+            self.columns += &format!(",${}", COMMON_ARGUMENTS + self.arguments.len() + self.more.len());
+        }
+        self.columns.push(')');
+    }
+
+    fn add_carrying(&mut self, carrying: Option<&'a Carrying<'a>>) {
+        if let Some(carrying) = carrying {
+            self.add("carry_messages", "_now,_verdicts,$3,$4", &carrying.arguments());
+        }
+    }
+
+    async fn run(&self) -> Result<Vec<Row>> {
+        self.caller.select(&self.columns, self.function, (self.arguments, &self.more)).await
+    }
 }
 
 pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answer> {

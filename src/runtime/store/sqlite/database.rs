@@ -22,7 +22,7 @@ use crate::runtime::store::{ScopeName, columns, invalid, schema};
 /// The migration at index `n` leads from version `n` to the next.
 const MIGRATIONS: [&str; schema::VERSION as usize] = [include_str!("sql/core.sql")];
 
-/// The addition at index `n` has the number `n + 1`. The third and fifth have only functions, which SQLite does not need.
+/// The addition at index `n` has the number `n + 1`. The third, fifth and seventh have only functions, which SQLite does not need.
 const ADDITIONS: [&str; schema::ADDITIONS as usize] = [
     include_str!("sql/state-kinds.sql"),
     include_str!("sql/messages.sql"),
@@ -30,6 +30,7 @@ const ADDITIONS: [&str; schema::ADDITIONS as usize] = [
     include_str!("sql/actors.sql"),
     "",
     include_str!("sql/sends.sql"),
+    "",
 ];
 
 /// `fullfsync` makes a commit durable on macOS. The size limit shrinks the log again after a large save.

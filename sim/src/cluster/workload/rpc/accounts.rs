@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use haulout::ChildId;
 use haulout::StopReason;
-use haulout::proto::rpc::Target;
+use haulout::proto::rpc::{Request, Target};
 use haulout::proto::store::mailbox::{Mailbox, Stop};
 use haulout::proto::store::messages::Fetched;
 use haulout::proto::{ChildEvent, InstanceId, Output, RunId, Time};
@@ -192,8 +192,8 @@ impl Cluster {
         };
         let mut next = self.now;
         match (output, entry.and_then(|entry| self.accounts.runs.get_mut(&entry))) {
-            (Output::WakeCall { scope, id, start, timeout }, _) => {
-                self.wake_call(at, Target::new(scope, id), start, timeout)
+            (Output::WakeCall { scope, id, start, body, timeout }, _) => {
+                self.wake_call(at, Target::new(scope, id), Request { body, ..Request::wake_call(start) }, timeout)
             }
             (Output::StoreClock { origin, .. }, _) => self.accounts.clocks.extend(self.instance(at).zip(Some(origin))),
             (Output::Loaded { result, .. }, Some(account)) => {

@@ -1,12 +1,11 @@
 //! Wake calls: the calls with which a node wakes a child for its durable messages.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use haulout::CallError;
 use haulout::proto::InstanceId;
 use haulout::proto::crdt::{Capabilities, Capability};
 use haulout::proto::rpc::{Request, Target};
-use haulout::{CallError, Spec};
 
 use super::Due;
 use crate::NodeIdx;
@@ -18,18 +17,18 @@ pub(super) const FIRST_WAKE_CALL: usize = usize::MAX / 2;
 
 impl Cluster {
     /// Records a wake call and schedules its call, for which the runtime spawns a task.
-    pub(super) fn wake_call(&mut self, at: NodeIdx, to: Target, start: Option<Arc<Spec>>, within: Duration) {
+    pub(super) fn wake_call(&mut self, at: NodeIdx, to: Target, request: Request, within: Duration) {
         let Some(process) = &mut self.slots[at.0].process else { return };
         let Some(state) = &mut process.rpc_state else { return };
         let number = FIRST_WAKE_CALL + self.messages.wake_calls.len();
         self.trace.show(self.now, at, "knock", to.id());
-        let (kind, id) = (start.as_ref().map(|spec| spec.kind.clone()), to.id().clone());
+        let (kind, id) = (request.options.start.as_ref().map(|spec| spec.kind.clone()), to.id().clone());
         let others =
             state.wake_calls.keys().filter(|other| self.messages.wake_calls[**other - FIRST_WAKE_CALL].kind == kind);
         let open = others.count() + 1;
         state.wake_calls.insert(number, to);
         self.messages.wake_calls.push(WakeCall { at: self.now, node: at, to: id, kind, open, has_failed: false });
-        self.queue.push(self.now, Scheduled::Call(at, process.boot, Due::WakeCall(number, start, within)));
+        self.queue.push(self.now, Scheduled::Call(at, process.boot, Due::WakeCall(number, Box::new(request), within)));
     }
 
     pub(super) fn send_wake_call(

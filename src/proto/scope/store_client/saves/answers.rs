@@ -295,7 +295,7 @@ impl Saves {
                     (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
                     cx.count().states_saved += 1;
                 }
-                self.end_save(cx, &pending, Ok(fetched), findings);
+                self.end_save(cx, &pending, Ok(Fetched { number: pending.number, ..fetched }), findings);
             }
             Saved::Superseded => {
                 self.verify_refused(&pending.key, pending.run);

@@ -11,6 +11,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
+use crate::proto::store::carried::Carried;
 use crate::proto::store::messages::WakeGroup;
 use crate::proto::{Output, Rule, Time};
 use crate::spec::Spec;
@@ -35,6 +36,8 @@ pub(super) struct WakeCall {
     pub(super) start: Option<Arc<Spec>>,
     /// How often the child was polled since it last handled its messages.
     pub(super) polls: u32,
+    /// The message that it carries. Only its first call does.
+    pub(super) carried: Option<Box<Carried>>,
 }
 
 #[derive(Debug)]
@@ -98,16 +101,19 @@ impl WakeCalls {
         cx: &mut Context,
         table: &Table,
         (key, group): (&ChildKey, &WakeGroup),
-        wake_call: WakeCall,
+        mut wake_call: WakeCall,
     ) -> Result<(), WakeCall> {
+        let carried = wake_call.carried.take();
         if let Some(Open { wake_call: open, is_repeated, .. }) = self.open.get_mut(key) {
-            *open = WakeCall { start: wake_call.start.or(open.start.take()), polls: wake_call.polls.max(open.polls) };
+            open.start = wake_call.start.or(open.start.take());
+            open.polls = wake_call.polls.max(open.polls);
             *is_repeated = true;
         } else if self.room(cx, group) == 0 {
             return Err(wake_call);
         } else {
             let (id, start) = (key.id().clone(), wake_call.start.clone());
-            cx.output(Output::WakeCall { scope: table.scope(), id, start, timeout: WAKE_CALL_TIMEOUT });
+            let body = carried.map(|carried| carried.encode()).unwrap_or_default();
+            cx.output(Output::WakeCall { scope: table.scope(), id, start, body, timeout: WAKE_CALL_TIMEOUT });
             self.groups.entry(group.clone()).or_default().taken += 1;
             self.open.insert(key.clone(), Open { wake_call, group: group.clone(), sent: cx.now(), is_repeated: false });
         }

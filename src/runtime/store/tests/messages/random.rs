@@ -53,7 +53,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
     }
     assert_eq!(
         Vec::from_iter(seen),
-        ["ahead", "claimed", "cut", "edited", "full", "large", "repeated", "retried", "soon", "superseded"]
+        ["ahead", "carried", "claimed", "cut", "edited", "full", "large", "repeated", "retried", "soon", "superseded"]
     );
 }
 
@@ -81,6 +81,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
     let cases = results.iter().map(|it| (it, &it.fetched.messages)).flat_map(|(result, rows)| {
         [
             (result.fetched.lookahead_from.is_some_and(|(_, id)| rows.iter().any(|row| row.id == id)), "ahead"),
+            (!result.carried.is_empty(), "carried"),
             (rows.len() == FETCH_MAX, "full"),
             (rows.iter().any(|row| row.content.body.len() >= 32_768), "large"),
             (!rows.is_empty() && result.wake_at.is_none(), "repeated"),

@@ -8,7 +8,7 @@ use crate::proto::store::messages::{Changes, Commit, Exchange};
 use crate::proto::store::{Answer, Operation, Save, Saved};
 use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, client, required};
-use crate::runtime::store::tests::messages::setting_alarm;
+use crate::runtime::store::tests::messages::{message, setting_alarm};
 use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, service};
 use crate::runtime::store::tests::support::*;
 
@@ -201,4 +201,28 @@ async fn the_next_actor_inherits_no_rows_from_a_delete_of_0_1_3() {
     assert_eq!(scope.lines("order/1", 2).await, [""; 0]);
     scope.commit("order/1", scope.load("order/1", 3).await.0, 1, putting([(number_key(2), "2")])).await;
     assert_eq!(scope.lines("order/1", 4).await, ["2"]);
+}
+
+/// Goal: A19 needs addition 7, and its lack costs nothing else.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_message_is_sent_without_the_function_that_carries_it() {
+    let place = Place::postgres(PRIMARY);
+    place.restore("1-addition-6").await;
+    let without = Scope::connect(service(&place).await).await;
+    let in_dump = without.messages().await.len();
+    let send = async |scope: &Scope, to: &str| {
+        scope.load(to, 1).await;
+        let sender = format!("order/{to}");
+        let (token, _) = scope.load(&sender, 1).await;
+        let changes = Changes { sends: vec![message(to)], ..putting([(number_key(1), "1")]) };
+        let committed = scope.commit(&sender, token, 1, changes).await;
+        assert_eq!(committed.saved, Saved::Done);
+        committed.carried.len()
+    };
+    assert_eq!(send(&without, "a").await, 0);
+    assert_eq!(send(&without, "b").await, 0);
+    let owner = place.connect().await;
+    assert_eq!(send(&owner, "c").await, 1);
+    assert_eq!(owner.messages().await.len(), in_dump + 3);
 }

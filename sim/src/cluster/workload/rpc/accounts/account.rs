@@ -185,6 +185,7 @@ impl Account {
     pub(super) fn handle_loaded(&mut self, now: Time, result: Result<(u64, Books), LoadError>) -> Time {
         match result {
             Ok((token, books)) => {
+                self.mailbox.set_token(token);
                 self.mailbox.end_load(true);
                 self.saved = None;
                 self.rows.iter_mut().for_each(|rows| rows.end_load(&books));

@@ -33,13 +33,17 @@ impl Cluster {
         self.trace.show(now, at, "delivery", &(entry, index, row.id));
         let is_superseded = self.stored_token(row.to.id()) != self.account(entry).token;
         let (Sent { cents, fate, .. }, plan) = (&mut self.messages.sent[index], &self.accounts.plans[index]);
-        fate.deliveries.push(Delivery { at: now, is_superseded });
+        let is_carried = row.fetched.is_none();
+        fate.deliveries.push(Delivery { at: now, is_superseded, is_carried });
         let fails = plan.fails.unwrap_or(0);
         if fate.deliveries.len() <= fails {
             fate.failed.get_or_insert(now);
             self.account(entry).mailbox.fail(generation, row.id, "failed".into());
         } else if fate.deliveries.len() <= fails + plan.crashes.unwrap_or(0) {
-            fate.ended_run.get_or_insert(now);
+            // The store knows nothing of a carried attempt.
+            if !is_carried {
+                fate.ended_run.get_or_insert(now);
+            }
             self.account(entry).end();
             let run = self.account(entry).run;
             self.change_stop((at, boot, run), SimulatedRun::panic);
