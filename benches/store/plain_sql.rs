@@ -106,7 +106,7 @@ pub(crate) async fn compare(database: &Database, passes: usize) -> Result<Vec<Ro
         [credits, updates, transfers, transactions, creations].map(|times| median(times) / REQUESTS as u32);
     Ok(vec![
         Row::rates("credits to 1,000 actors, 64 callers", credit, ("plain SQL", update), "2.5 times"),
-        Row::rates("transfers between them", transfer, ("plain SQL", transaction), "2 times"),
-        Row::rates("first calls that create an actor", creation, ("credits", credit), "0.5 times"),
+        Row::rates("transfers between them", transfer, ("plain SQL", transaction), "1.25 times"),
+        Row::rates("first calls that create an actor", creation, ("credits", credit), "0.35 times"),
     ])
 }
