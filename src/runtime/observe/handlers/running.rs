@@ -2,7 +2,7 @@
 //!
 //! Each run has a slot with a lock of its own, in which it notes its current handler. The protocol loop looks at the slots, so it also
 //! finds a handler that blocks its thread. Only slots that were used since the last check are listed, so idle actors cost nothing, and a
-//! busy one takes the lock of the list once per check.
+//! slot takes the lock of the list once per check.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -69,7 +69,7 @@ impl Slot {
         let was_listed = std::mem::replace(&mut state.is_listed, true);
         drop(state);
         if !was_listed {
-            lock(&running.new).push(self.clone());
+            running.list(self.clone());
         }
     }
 
@@ -95,6 +95,17 @@ impl Slot {
 }
 
 impl Running {
+    fn list(&self, slot: Arc<Slot>) {
+        let mut new = lock(&self.new);
+        // An actor gives its slot up whenever it is parked. Without this, the list would grow with each request until the next check.
+        if new.len() == new.capacity() {
+            new.retain(|listed| Arc::strong_count(listed) > 1);
+            let kept = new.len();
+            new.reserve(kept);
+        }
+        new.push(slot);
+    }
+
     /// Unlists the slots without a handler. Logs a handler when it is first found hung, and again whenever its age has doubled.
     pub(crate) fn check(&self, node: &Arc<str>, now: Time) {
         let (slots, last_check) = &mut *lock(&self.checked);
