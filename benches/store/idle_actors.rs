@@ -1,19 +1,19 @@
 //! Many idle actors on three processes: their memory, what they cost the busy ones in a deploy and a crash, and a cold start.
 
-use std::process::Stdio;
 use std::time::Duration;
 
 use haulout::actor::{Actor, ActorContext, ActorOptions, Handle};
 use haulout::{BoxError, Client, Config, Store};
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, Command};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::Child;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, interval, sleep, timeout};
 
 use crate::database::Database;
 use crate::nodes::{self, TIMEOUT};
+use crate::processes;
 use crate::table::Row;
 
 /// The number of actors of the baseline.
@@ -67,15 +67,7 @@ struct Process {
 
 impl Process {
     async fn start(database: &Database, scope: &str, seed: &str) -> Result<Process, BoxError> {
-        let mut child = Command::new(std::env::current_exe()?)
-            .args(["--cart-host", scope, seed])
-            .env("HAULOUT_STORE", database.settings(&database.server))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        let mut lines = BufReader::new(child.stdout.take().ok_or("stdout is piped")?).lines();
-        let addr = timeout(TIMEOUT, lines.next_line()).await??.ok_or("the process has ended")?;
+        let (child, addr) = processes::start(database, &["--cart-host", scope, seed]).await?;
         Ok(Process { child, addr })
     }
 

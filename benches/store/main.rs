@@ -13,6 +13,7 @@ mod moves;
 mod nodes;
 mod outside;
 mod plain_sql;
+mod processes;
 mod reads;
 mod rows;
 mod saves;

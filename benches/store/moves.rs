@@ -1,15 +1,14 @@
 //! The downtime of an exclusive child: in a planned move, and after `kill -9` of its node.
 
-use std::process::Stdio;
 use std::time::Duration;
 
 use haulout::{BoxError, ChildSpec, Store, Supervisor};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-use tokio::process::Command;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::io::AsyncReadExt;
+use tokio::time::{Instant, sleep};
 
 use crate::database::Database;
-use crate::nodes::{self, KIND, Markers, TIMEOUT};
+use crate::nodes::{self, KIND, Markers};
+use crate::processes;
 use crate::table::{Row, median};
 
 /// The default.
@@ -89,15 +88,8 @@ pub(crate) async fn victim(scope: &str, seed: &str) -> Result<(), BoxError> {
 pub(crate) async fn failover(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let (mut home, mut times) = (Home::start(database, "failover", true).await?, Vec::new());
     for pass in 0..passes {
-        let mut victim = Command::new(std::env::current_exe()?)
-            .args(["--victim", home.supervisor.scope(), &home.supervisor.node().addr().to_string()])
-            .env("HAULOUT_STORE", database.settings(&database.server))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        let mut lines = BufReader::new(victim.stdout.take().ok_or("stdout is piped")?).lines();
-        timeout(TIMEOUT, lines.next_line()).await??.ok_or("the process has ended")?;
+        let seed = home.supervisor.node().addr().to_string();
+        let (mut victim, _) = processes::start(database, &["--victim", home.supervisor.scope(), &seed]).await?;
         // The result depends on the time since the last renewal, so the kills are spread over the second between two.
         sleep(Duration::from_secs(1).mul_f64(pass as f64 / passes as f64)).await;
         let killed = Instant::now();

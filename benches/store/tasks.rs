@@ -1,6 +1,5 @@
 //! What the tasks of actors cost: to begin, to finish, to keep running, and to run again after a crash.
 
-use std::process::Stdio;
 use std::time::Duration;
 
 use haulout::actor::{
@@ -8,16 +7,16 @@ use haulout::actor::{
 };
 use haulout::{BoxError, Request, Store, Supervisor};
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-use tokio::process::Command;
+use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::actors::alarms::resident_kib;
 use crate::database::Database;
 use crate::idle::Relay;
 use crate::nodes::{self, TIMEOUT, Times};
+use crate::processes;
 use crate::table::{Row, median};
 
 const CALLS: usize = 300;
@@ -233,15 +232,8 @@ pub(crate) async fn recovery(database: &Database, passes: usize) -> Result<Vec<R
     let mut times = Vec::new();
     for scope in (0..passes).map(|pass| format!("tasks-{pass}")) {
         let mut host = Host::start(database.store().await?, (&scope, None), 1).await?;
-        let mut victim = Command::new(std::env::current_exe()?)
-            .args(["--task-victim", &scope, &host.scope.node().addr().to_string()])
-            .env("HAULOUT_STORE", database.settings(&database.server))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        let mut lines = BufReader::new(victim.stdout.take().ok_or("stdout is piped")?).lines();
-        timeout(TIMEOUT, lines.next_line()).await??.ok_or("the process has ended")?;
+        let seed = host.scope.node().addr().to_string();
+        let (mut victim, _) = processes::start(database, &["--task-victim", &scope, &seed]).await?;
         // The nodes open the connections by which they notice a crash.
         sleep(Duration::from_secs(3)).await;
         let killed = Instant::now();
