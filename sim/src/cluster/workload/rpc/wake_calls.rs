@@ -22,7 +22,8 @@ impl Cluster {
         let Some(state) = &mut process.rpc_state else { return };
         let number = FIRST_WAKE_CALL + self.messages.wake_calls.len();
         self.trace.show(self.now, at, "knock", to.id());
-        let (kind, id) = (request.options.start.as_ref().map(|spec| spec.kind.clone()), to.id().clone());
+        let kind = request.options.start.as_ref().map(|spec| spec.kind.clone());
+        let id = to.id().clone();
         let others =
             state.wake_calls.keys().filter(|other| self.messages.wake_calls[**other - FIRST_WAKE_CALL].kind == kind);
         let open = others.count() + 1;
