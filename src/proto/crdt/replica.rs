@@ -45,16 +45,17 @@ pub trait RecordStore<K: Key, V: Value> {
     /// Removes the record for a key.
     fn remove(&mut self, key: &K) -> Option<Record<V>>;
 
-    /// Iterates in order over the records from `key` on. The key need not be present.
-    fn from(&self, key: K) -> impl Iterator<Item = (K, &Record<V>)>;
+    /// Iterates in order over the records in a span of positions. It must not look beyond the span for the next record: a pull asks for
+    /// thousands of spans, and there may be a million entries without one.
+    fn within(&self, span: (u64, u64)) -> impl Iterator<Item = (K, &Record<V>)>;
 
     /// Iterates over all records in order.
     fn iter(&self) -> impl Iterator<Item = (K, &Record<V>)> {
-        self.from(K::first_at(0))
+        self.within((0, u64::MAX))
     }
 
-    /// Iterates over the position and dot of every record in a span, in any order. Unlike [`from`](Self::from) it clones no keys, which
-    /// saves a cache miss on each reference count.
+    /// Iterates over the position and dot of every record in a span, in any order. Unlike [`within`](Self::within) it clones no keys,
+    /// which saves a cache miss on each reference count.
     fn dots_within(&self, span: (u64, u64)) -> impl Iterator<Item = (u64, Dot)>;
 
     /// Iterates over the position and dot of every record, in memory order.
@@ -87,8 +88,8 @@ impl<K: Key, V: Value> RecordStore<K, V> for BucketMap<K, Record<V>> {
         BucketMap::remove(self, key)
     }
 
-    fn from(&self, key: K) -> impl Iterator<Item = (K, &Record<V>)> {
-        BucketMap::from(self, &key).map(|(key, record)| (key.clone(), record))
+    fn within(&self, span: (u64, u64)) -> impl Iterator<Item = (K, &Record<V>)> {
+        BucketMap::within(self, span).map(|(key, record)| (key.clone(), record))
     }
 
     fn dots_within(&self, span: (u64, u64)) -> impl Iterator<Item = (u64, Dot)> {
@@ -177,13 +178,6 @@ fn is_preferred<V>(held: &Record<V>, other: &Record<V>, rules: Rules) -> bool {
     // The clock comes first, so that a removed version can't win over the start that followed it. The dot breaks ties.
     let is_higher = (held.birth, held.dot) > (other.birth, other.dot);
     is_higher != rules.lacks(Rule::HigherBirthWins)
-}
-
-fn within<K: Key, V: Value>(
-    store: &impl RecordStore<K, V>,
-    (first, last): (u64, u64),
-) -> impl Iterator<Item = (K, &Record<V>)> {
-    store.from(K::first_at(first)).take_while(move |(key, _)| key.position() <= last)
 }
 
 impl<K: Key, V: Value> Replica<K, V> {
@@ -446,7 +440,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         let mut span: Span<K, V> =
             Span { positions: (*positions.start(), *positions.end()), listed: vec![], bodies: vec![] };
         let mut enough = false;
-        for (key, record) in within(store, span.positions) {
+        for (key, record) in store.within(span.positions) {
             if let Some((last, ..)) =
                 span.listed.last().filter(|(last, ..)| enough && last.position() != key.position())
             {
@@ -510,7 +504,8 @@ impl<K: Key, V: Value> Replica<K, V> {
         }
         let listed: OrdSet<(&K, Dot)> = span.listed.iter().map(|(key, dot, _)| (key, *dot)).collect();
         // There are no tombstones, so a dot that the peer has seen but does not list is the only sign of a missed removal.
-        let gone: Vec<K> = within(store, span.positions)
+        let gone: Vec<K> = store
+            .within(span.positions)
             .filter(|(key, record)| !listed.contains(&(key, record.dot)) && pull.seen.theirs().contains(record.dot))
             .filter(|_| !self.rules.lacks(Rule::ExchangeRemoves))
             .map(|(key, _)| key)

@@ -78,6 +78,10 @@ impl Storage {
             self.entries.remove(key);
         }
     }
+
+    fn members_within(&self, (first, last): (u64, u64)) -> impl Iterator<Item = (&OwnedKey, &Record<Owned>)> {
+        self.members.range(OwnedKey::first_at(first)..).take_while(move |(key, _)| key.position() <= last)
+    }
 }
 
 impl RecordStore<ChildKey, Desired> for Storage {
@@ -107,8 +111,8 @@ impl RecordStore<ChildKey, Desired> for Storage {
         Some(removed)
     }
 
-    fn from(&self, key: ChildKey) -> impl Iterator<Item = (ChildKey, &Record<Desired>)> {
-        self.entries.from(&key).filter_map(|(key, entry)| Some((key.clone(), entry.record.as_ref()?)))
+    fn within(&self, span: (u64, u64)) -> impl Iterator<Item = (ChildKey, &Record<Desired>)> {
+        self.entries.within(span).filter_map(|(key, entry)| Some((key.clone(), entry.record.as_ref()?)))
     }
 
     fn dots_within(&self, span: (u64, u64)) -> impl Iterator<Item = (u64, Dot)> {
@@ -156,13 +160,12 @@ impl RecordStore<OwnedKey, Owned> for Storage {
     }
 
     /// Member records sort among the claims by their hash, so this merges two ordered walks.
-    fn from(&self, key: OwnedKey) -> impl Iterator<Item = (OwnedKey, &Record<Owned>)> {
-        let first = key.child().cloned().unwrap_or_else(|| ChildKey::first_at(key.position()));
-        let claims = self.entries.from(&first).flat_map(|(child, entry)| {
+    fn within(&self, span: (u64, u64)) -> impl Iterator<Item = (OwnedKey, &Record<Owned>)> {
+        let claims = self.entries.within(span).flat_map(|(child, entry)| {
             entry.claim_records().map(move |(instance, record)| (OwnedKey::claim(child, instance), record))
         });
-        let mut members = self.members.range(key.clone()..).map(|(key, record)| (key.clone(), record)).peekable();
-        let mut claims = claims.skip_while(move |(claim, _)| *claim < key).peekable();
+        let mut claims = claims.peekable();
+        let mut members = self.members_within(span).map(|(key, record)| (key.clone(), record)).peekable();
         std::iter::from_fn(move || match (claims.peek(), members.peek()) {
             (Some((claim, _)), Some((member, _))) if claim < member => claims.next(),
             (_, Some(_)) => members.next(),
@@ -170,11 +173,9 @@ impl RecordStore<OwnedKey, Owned> for Storage {
         })
     }
 
-    fn dots_within(&self, (first, last): (u64, u64)) -> impl Iterator<Item = (u64, Dot)> {
-        let members =
-            self.members.range(OwnedKey::first_at(first)..).take_while(move |(key, _)| key.position() <= last);
-        let members = members.map(|(key, record)| (key.position(), record.dot));
-        members.chain(self.entries.within((first, last)).flat_map(claimed))
+    fn dots_within(&self, span: (u64, u64)) -> impl Iterator<Item = (u64, Dot)> {
+        let members = self.members_within(span).map(|(key, record)| (key.position(), record.dot));
+        members.chain(self.entries.within(span).flat_map(claimed))
     }
 
     fn dots(&self) -> impl Iterator<Item = (u64, Dot)> {

@@ -79,7 +79,7 @@ fn children_without_an_owner_are_counted() {
 }
 
 /// Goal: claims and member records are iterated in key order, as anti-entropy requires, although they are stored separately. Method: 300
-/// claims and 40 member records; compare the iteration from every key, and the dots of every span, with a sorted list.
+/// claims and 40 member records; compare the keys and the dots of many spans with a sorted list.
 #[test]
 fn claims_and_members_are_iterated_in_key_order() {
     let mut storage = Storage::default();
@@ -89,9 +89,12 @@ fn claims_and_members_are_iterated_in_key_order() {
         Replica::new(key.instance(), Rules::default()).write(&mut storage, key.clone(), claim(dot(1, 1)));
     }
     keys.sort();
-    for from in 0..keys.len() {
-        let walked = RecordStore::<OwnedKey, Owned>::from(&storage, keys[from].clone());
-        assert!(walked.map(|(key, _)| key).eq(keys[from..].iter().cloned()), "from {from}");
+    for first in 0..keys.len() {
+        let last = (first + 25).min(keys.len() - 1);
+        let span = (keys[first].position(), keys[last].position());
+        let inside = keys.iter().filter(|key| (span.0..=span.1).contains(&key.position()));
+        let walked = RecordStore::<OwnedKey, Owned>::within(&storage, span);
+        assert!(walked.map(|(key, _)| key).eq(inside.cloned()), "from {first}");
     }
     let sorted = |mut dots: Vec<(u64, Dot)>| {
         dots.sort_unstable();
