@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use haulout::actor::{Actor, ActorContext, ActorOptions, Handle};
-use haulout::{BoxError, Client, Config, Store};
+use haulout::{BoxError, CallError, Client, Config, InDoubt, Store};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Child;
@@ -98,12 +98,15 @@ async fn start_three(database: &Database, scope: &str) -> Result<[Process; 3], B
 #[derive(Default)]
 struct Calls {
     longest: Duration,
+    /// Those that were under way to a process as it was killed.
+    in_doubt: usize,
+    /// Those with any other error, or a timeout.
     failed: usize,
 }
 
 impl Calls {
     fn describe(&self) -> String {
-        format!("{:.2?}, {} failed", self.longest, self.failed)
+        format!("{:.2?}, {} failed, {} in doubt", self.longest, self.failed, self.in_doubt)
     }
 }
 
@@ -143,7 +146,11 @@ async fn keep_calling(client: Client, mut stopped: oneshot::Receiver<()>) -> Cal
     let mut calls = Calls::default();
     for (took, result) in open.join_all().await {
         calls.longest = calls.longest.max(took);
-        calls.failed += usize::from(result.is_err());
+        match result {
+            Ok(_) => {}
+            Err(CallError::InDoubt(InDoubt::Lost)) => calls.in_doubt += 1,
+            Err(_) => calls.failed += 1,
+        }
     }
     calls
 }
@@ -167,6 +174,8 @@ struct Results {
     replacement: Duration,
     deploy: Calls,
     crash: Calls,
+    /// The actors other than the busy ones that were loaded in the deploy or after the crash.
+    needless_loads: u64,
     cold_loads: u64,
 }
 
@@ -184,6 +193,7 @@ async fn measure(database: &Database, count: usize) -> Result<Results, BoxError>
     let load = Load::start(&client);
     // An actor counts as in use for 5 s.
     sleep(Duration::from_secs(7)).await;
+    let before_deploy = database.transaction_id().await?;
     let began = Instant::now();
     let mut new = Process::start(database, &scope, &staying.addr).await?;
     replaced.leave().await?;
@@ -195,15 +205,16 @@ async fn measure(database: &Database, count: usize) -> Result<Results, BoxError>
     killed.child.kill().await?;
     sleep(WATCHED_FOR).await;
     let crash = load.end().await?;
+    // A load writes the row of its actor.
+    let needless_loads = database.rows_written_since(before_deploy).await?.saturating_sub(BUSY as u64);
 
     staying.child.kill().await?;
     new.child.kill().await?;
     let before = database.transaction_id().await?;
     let _restarted = start_three(database, &scope).await?;
     sleep(WATCHED_FOR).await;
-    // A load writes the row of its actor.
     let cold_loads = database.rows_written_since(before).await?;
-    Ok(Results { bytes_each: (full - empty) / count, replacement, deploy, crash, cold_loads })
+    Ok(Results { bytes_each: (full - empty) / count, replacement, deploy, crash, needless_loads, cold_loads })
 }
 
 pub(crate) async fn through_faults(database: &Database, count: usize) -> Result<Vec<Row>, BoxError> {
@@ -222,6 +233,12 @@ pub(crate) async fn through_faults(database: &Database, count: usize) -> Result<
         row("replacing a node", format!("{:.1?}", many.replacement), Some(format!("{:.1?}", few.replacement)), ""),
         row("the longest call in that deploy", many.deploy.describe(), Some(few.deploy.describe()), longest_target),
         row("the longest call after kill -9", many.crash.describe(), Some(few.crash.describe()), longest_target),
+        row(
+            "loads of idle actors in both",
+            many.needless_loads.to_string(),
+            Some(few.needless_loads.to_string()),
+            "none",
+        ),
         row("loads after a cold start", many.cold_loads.to_string(), Some(few.cold_loads.to_string()), "none"),
     ])
 }
