@@ -399,6 +399,7 @@ impl SingleNode {
             | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }
             | Output::CloseIfUnused { .. }
+            | Output::FindUsed { .. }
             | Output::Evict { .. }
             | Output::ResolveSeeds
             | Output::Reply { .. }

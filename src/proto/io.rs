@@ -460,6 +460,13 @@ pub enum Output {
         /// For how long it must have been idle.
         timeout: Duration,
     },
+    /// Call [`Node::move_in_use`](super::Node::move_in_use) for each run of [`Calls::in_use`](super::rpc::Calls::in_use).
+    FindUsed {
+        /// The scope.
+        scope: ScopeId,
+        /// For how long a run counts as in use after a request.
+        timeout: Duration,
+    },
     /// Call [`Calls::evict`](super::rpc::Calls::evict) with the current [`Node::excess`](super::Node::excess).
     Evict {
         /// The scope.

@@ -449,7 +449,7 @@ impl Node {
         self.after_input();
     }
 
-    /// Moves an actor whose inbox was not closed for [`Output::CloseIfUnused`].
+    /// Moves an actor whose inbox was not closed for [`Output::CloseIfUnused`], or that was found for [`Output::FindUsed`].
     pub fn move_in_use(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
         self.before_input(now);
         self.in_scope(scope, |scope, cx| scope.runner().move_in_use(cx, &ChildKey::new(id.clone()), epoch));

@@ -9,6 +9,7 @@ mod support;
 /// Calls to children, and watches.
 mod calls {
     pub(crate) mod delivery;
+    pub(crate) mod dormant_actors;
     pub(crate) mod kinds_and_room;
     pub(crate) mod moves;
     pub(crate) mod on_demand;

@@ -15,13 +15,13 @@ use stages::Stages;
 use super::scopes::{self, Scopes};
 use crate::error::LeaveError;
 use crate::logging::line;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, Timer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::LINGER;
 use crate::proto::scope::Scope;
 use crate::proto::wire::{Message, Roots, TableEntry, TableState};
-use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, ScopeId, Time, Wakeup};
+use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, RunId, ScopeId, Time, Wakeup};
 use crate::spec::ChildId;
 
 /// The shortest interval between two checks of the progress.
@@ -70,7 +70,7 @@ struct Leaving {
     requests: Vec<RequestId>,
     deadline: Time,
     /// The children that ran here when the drain began, and have not been seen running elsewhere yet.
-    draining: OrdMap<(ScopeId, ChildKey), Drained>,
+    draining: Vec<Drained>,
     stages: Stages,
     progress: Progress,
     new_owners: NewOwners,
@@ -84,10 +84,32 @@ struct Leaving {
 }
 
 /// The run of a child that was here when the drain began.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Drained {
+    scope: ScopeId,
+    key: ChildKey,
+    run: RunId,
     epoch: Epoch,
     stage: i8,
+}
+
+impl Drained {
+    /// Whether it is an actor that waits for its turn to become dormant. There may be so many that looking each up in the table would
+    /// block the node for a second.
+    fn is_queued(&self, scope: &Scope) -> bool {
+        scope.runner_state().is_queued_actor(self.run)
+    }
+
+    fn is_awaited(&self, now: Time, scopes: &Scopes, must_be_up: bool) -> bool {
+        let Some(scope) = scopes.get(&self.scope) else { return false };
+        self.is_queued(scope) || !scope.has_moved(now, &self.key, self.epoch, must_be_up)
+    }
+
+    /// Returns the member that is to start the child.
+    fn successor(&self, scopes: &Scopes) -> Option<InstanceId> {
+        let scope = scopes.get(&self.scope)?;
+        if self.is_queued(scope) { None } else { scope.table().owner(&self.key) }
+    }
 }
 
 /// The new owners of drained children, which must learn that this node is leaving.
@@ -170,9 +192,7 @@ impl Leave {
         leaving.progress.report(cx, scopes);
         let holds_states = in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
         let must_be_up = leaving.stages.has_more();
-        leaving.draining.retain(|(scope, key), run| {
-            scopes.get(scope).is_some_and(|scope| !scope.has_moved(cx.now(), key, run.epoch, must_be_up))
-        });
+        leaving.draining.retain(|run| run.is_awaited(cx.now(), scopes, must_be_up));
         let (is_late, has_all_moved) = (cx.now() >= leaving.deadline, leaving.draining.is_empty() && !holds_states);
         let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
         if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
@@ -227,13 +247,16 @@ impl Leaving {
         }
         cx.begin_draining();
         cx.set_lingering(self.may_linger(cx, scopes));
-        let runs =
-            scopes.values().flat_map(|scope| scope.table().runs().map(|(key, run)| ((scope.id(), key.clone()), run)));
-        self.draining =
-            runs.map(|(key, run)| (key, Drained { epoch: run.epoch(), stage: run.spec().leave_stage() })).collect();
+        for scope in scopes.values() {
+            for (key, run) in scope.table().runs() {
+                let stage = run.spec().leave_stage();
+                let drained = Drained { scope: scope.id(), key: key.clone(), run: run.id(), epoch: run.epoch(), stage };
+                self.draining.push(drained);
+            }
+        }
         // A child of a later stage must keep running while those that depend on it are still shutting down.
         if !cx.lacks(Rule::LeaveInStages) {
-            self.stages = Stages::new(self.draining.values().map(|run| run.stage));
+            self.stages = Stages::new(self.draining.iter().map(|run| run.stage));
         }
         self.begin_next_stage(cx, scopes);
         true
@@ -262,7 +285,7 @@ impl Leaving {
             && self.stages.finish_current(
                 cx,
                 scopes,
-                self.draining.values().map(|run| run.stage),
+                self.draining.iter().map(|run| run.stage),
                 awaits_newcomer,
                 self.deadline,
             )
@@ -291,6 +314,10 @@ impl Leaving {
     /// Lets stops wait for the store until the deadline. The time in which children count as stuck begins when none waits any more.
     fn pace_stops(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool) {
         if self.is_forced {
+            let has_queued_actors = scopes.values().any(|scope| scope.runner_state().has_queued_actors());
+            if has_queued_actors && let Some((since, _)) = &mut self.stopped {
+                *since = cx.now();
+            }
             return;
         }
         let was_waiting =
@@ -344,7 +371,7 @@ impl Leaving {
             return;
         }
         if owners.to_notify.is_empty() {
-            let all = self.draining.keys().filter_map(|(id, key)| Some((scopes.get(id)?.table().owner(key)?, *id)));
+            let all = self.draining.iter().filter_map(|run| Some((run.successor(scopes)?, run.scope)));
             owners.to_notify.extend(all);
         }
         for _ in 0..NOTIFIED_MAX {

@@ -346,6 +346,7 @@ impl Nodes {
             Output::MemberDown { .. }
             | Output::CloseIfIdle { .. }
             | Output::CloseIfUnused { .. }
+            | Output::FindUsed { .. }
             | Output::SetShutdownTimeout { .. }
             | Output::HoldWork { .. }
             | Output::BeginGrace { .. }

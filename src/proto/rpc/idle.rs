@@ -152,6 +152,11 @@ impl<C, W> Calls<C, W> {
         self.inboxes.idle_at(to, timeout).map(|(at, _)| at)
     }
 
+    /// Returns the runs of a scope that have not been idle for `timeout`. Visits every inbox.
+    pub fn in_use(&self, now: Time, scope: ScopeId, timeout: Duration) -> Vec<(Target, Epoch)> {
+        self.inboxes.in_use(now, scope, timeout)
+    }
+
     /// Closes the inbox of a run if it has been idle for `timeout`. The driver must then call
     /// [`Node::stop_idle`](crate::proto::Node::stop_idle).
     pub fn close_if_idle(&mut self, now: Time, to: &Target, epoch: Epoch, timeout: Duration) -> bool {

@@ -20,7 +20,7 @@ use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::BucketMap;
 use crate::proto::store::carried::Carried;
-use crate::proto::{ConnId, Rule, Rules, ScopeId, Time};
+use crate::proto::{ConnId, Epoch, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
 
 /// For each kind, the kinds that some member registers beside it as another type. Kinds without any are left out.
@@ -116,6 +116,15 @@ impl<W> Inbox<W> {
         let kind = self.kind.as_ref().filter(|_| per_minute > 0 || len > 0)?.clone();
         let wait = self.waiting.front().map_or(Duration::ZERO, |first| now.since(first.since));
         Some(InboxLoad { id: to.id().clone(), kind, per_minute, len, wait })
+    }
+
+    /// Returns when the run will have been idle for `timeout` if no request comes, or `None` while it is in use.
+    fn idle_at(&self, timeout: Duration, rules: Rules) -> Option<Time> {
+        let waits_for_request = self.waker.is_some() && self.waiting.is_empty() && self.unread.is_empty();
+        if !waits_for_request {
+            return None;
+        }
+        self.usage.idle_at(timeout, rules)
     }
 
     fn has_room_again(&self) -> bool {
@@ -465,9 +474,20 @@ impl<W> Inboxes<W> {
 
     /// Returns when the run of a child will have been idle for `timeout`, if it is waiting for a request and nobody waits for it.
     pub(super) fn idle_at(&self, to: &Target, timeout: Duration) -> Option<(Time, RunMark)> {
-        let inbox =
-            self.open.get(to).filter(|it| it.waker.is_some() && it.waiting.is_empty() && it.unread.is_empty())?;
-        Some((inbox.usage.idle_at(timeout, self.rules)?, inbox.run))
+        let inbox = self.open.get(to)?;
+        Some((inbox.idle_at(timeout, self.rules)?, inbox.run))
+    }
+
+    /// Returns the runs of a scope that have not been idle for `timeout`.
+    pub(super) fn in_use(&self, now: Time, scope: ScopeId, timeout: Duration) -> Vec<(Target, Epoch)> {
+        let mut runs = Vec::new();
+        for (to, inbox) in self.open.entries() {
+            let is_idle = inbox.idle_at(timeout, self.rules).is_some_and(|at| at <= now);
+            if to.scope() == scope && !is_idle {
+                runs.push((to.clone(), inbox.run.epoch));
+            }
+        }
+        runs
     }
 
     pub(super) fn waiting_len(&self, to: &Target) -> Option<usize> {

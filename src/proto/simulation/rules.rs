@@ -622,6 +622,10 @@ pub enum Rule {
     RunnersPassActorsOn,
     /// It stops those that are not in use, and does not offer them.
     UnusedActorsDoNotMove,
+    /// That holds even if its leave has run out of time.
+    LateLeavesKeepActorsDormant,
+    /// A leaving node offers the actors in use without waiting for the stops of the others.
+    UsedActorsMoveFirst,
     /// A node that gives up a run which may have had work offers its actor, until there is another run.
     EndedActorsAreOffered,
     /// The owner of a dormant actor removes it after its idle timeout.

@@ -119,6 +119,7 @@ impl Driver {
             Output::CloseIfUnused { scope, id, epoch, timeout } => {
                 self.close_if_unused(now, &Target::new(scope, id), epoch, timeout)
             }
+            Output::FindUsed { scope, timeout } => self.move_used(now, scope, timeout),
             Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
@@ -228,6 +229,12 @@ impl Driver {
             self.node.write().stop_idle(now, to.scope(), to.id(), epoch);
         } else {
             self.node.write().move_in_use(now, to.scope(), to.id(), epoch);
+        }
+    }
+
+    fn move_used(&mut self, now: Time, scope: ScopeId, timeout: Duration) {
+        for (to, epoch) in self.dispatcher.with(|calls, now| calls.in_use(now, scope, timeout)) {
+            self.node.write().move_in_use(now, scope, to.id(), epoch);
         }
     }
 

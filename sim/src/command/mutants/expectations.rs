@@ -19,6 +19,7 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
         "after a pause, a run that is about to yield answers callers that have not declared its node down",
     ),
     (Rule::StaleRunsRemoveNothing, "after a pause, a child that is in use restarts once, as it may after any fault"),
+    (Rule::UsedActorsMoveFirst, "an actor in use moves late in a leave, and answers its calls until then"),
     (Rule::BacklogHoldsRequests, "replies pile up in memory"),
     (Rule::LeaveDrainsCalls, "calls in flight end as in doubt, which is true"),
     (Rule::LeaveAwaitsWelcomedCallers, "as without LeaveDrainsCalls"),
@@ -221,6 +222,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::CallsWakeDormantActors, include_str!("../../../regressions/actors-meet-a-leave.toml")),
     (Rule::RunnersPassActorsOn, include_str!("../../../regressions/actors-meet-a-leave.toml")),
     (Rule::UnusedActorsDoNotMove, include_str!("../../../regressions/actors-meet-a-leave.toml")),
+    (Rule::LateLeavesKeepActorsDormant, include_str!("../../../regressions/actors-meet-a-leave-without-time.toml")),
     (Rule::EndedActorsAreOffered, include_str!("../../../regressions/actor-with-work-loses-its-new-owner.toml")),
 ];
 

@@ -244,6 +244,8 @@ const ON_DEMAND: &[Rule] = &[
     Rule::CallsWakeDormantActors,
     Rule::RunnersPassActorsOn,
     Rule::UnusedActorsDoNotMove,
+    Rule::LateLeavesKeepActorsDormant,
+    Rule::UsedActorsMoveFirst,
     Rule::EndedActorsAreOffered,
     Rule::WorkPreventsIdle,
 ];

@@ -90,6 +90,7 @@ const ON_DEMAND: &[Mutant] = &[
     ("lingering-ends", Rule::LingeringEnds, "on-demand-jobs-meet-the-leave-of-all-nodes"),
     ("idle-actors-stay-dormant", Rule::IdleActorsStayDormant, "actors-meet-a-crash"),
     ("idle-actors-stay-dormant", Rule::UnusedActorsDoNotMove, "actors-meet-a-leave"),
+    ("idle-actors-stay-dormant", Rule::LateLeavesKeepActorsDormant, "actors-meet-a-leave-without-time"),
     ("actors-are-passed-on", Rule::RunnersPassActorsOn, "actors-meet-a-leave"),
     ("actors-with-work-start-again", Rule::EndedActorsAreOffered, "actor-with-work-loses-its-new-owner"),
     ("graces-end", Rule::LeavesShareDeadline, "on-demand-jobs-outlast-two-stages"),

@@ -52,7 +52,8 @@ pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -
                 jobs.running.or(jobs.waiting).is_some() || jobs.ended.last().is_some_and(|ended| *ended >= unused_from)
             });
             // A node that has no successor does not find out which of its actors are in use.
-            let is_stranded = all.cluster.stop_reason(last_entry) == Some(&StopReason::Leaving { to: None });
+            let is_stopped_by_leave = all.cluster.stop_reason(last_entry) == Some(&StopReason::Leaving { to: None });
+            let is_stranded = is_stopped_by_leave && !has_staying_node(all, stopped, stopped);
             let is_needed = last.began >= unused_from
                 || has_worked
                 || is_stranded

@@ -269,6 +269,13 @@ impl Cluster {
                     self.with_node(at, |node, local| node.move_in_use(local, scope, to.id(), epoch));
                 }
             }
+            Output::FindUsed { scope, timeout } => {
+                let mut used = Vec::new();
+                self.with_calls(at, |state, local, _| used = state.calls.in_use(local, scope, timeout));
+                for (to, epoch) in used {
+                    self.with_node(at, |node, local| node.move_in_use(local, scope, to.id(), epoch));
+                }
+            }
             Output::Evict { scope, kind } => {
                 let count = self.excess(at, scope, &kind);
                 self.with_calls(at, |state, local, _| closed = state.calls.evict(local, scope, &kind, count));

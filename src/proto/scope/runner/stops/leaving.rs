@@ -58,17 +58,27 @@ impl Runner<'_> {
 
     /// Stops all children, the lowest stage first. Returns how long the slowest may take once it neither waits for its turn nor saves.
     pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
-        let mut keys: Vec<_> = self.table.runs().map(|(key, run)| (run.spec().leave_stage(), key.clone())).collect();
-        sort_by(&mut keys, |(one, _), (other, _)| one.cmp(other));
+        let keeps_queue = self.is_in_late_leave(cx);
+        let mut keys = Vec::new();
         let mut longest = Duration::ZERO;
-        for (_, key) in keys {
-            longest = longest.max(match self.table.run(&key).map(|run| run.spec().shutdown) {
-                Some(Shutdown::Timeout(timeout)) => timeout,
-                Some(Shutdown::Brutal) | None => Duration::ZERO,
-                Some(Shutdown::Infinity) => Duration::from_secs(365 * 24 * 3600),
-            });
-            self.stop_for_leave(cx, &key);
+        for (key, run) in self.table.runs() {
+            let timeout = match run.spec().shutdown {
+                Shutdown::Timeout(timeout) => timeout,
+                Shutdown::Brutal => Duration::ZERO,
+                Shutdown::Infinity => Duration::from_secs(365 * 24 * 3600),
+            };
+            longest = longest.max(timeout);
+            if !(keeps_queue && self.state.is_queued_actor(run.id())) {
+                keys.push((run.spec().leave_stage(), key.clone()));
+            }
         }
+        sort_by(&mut keys, |(one, _), (other, _)| one.cmp(other));
+        for (_, key) in keys {
+            if !self.queue_in_late_leave(cx, &key) {
+                self.stop_for_leave(cx, &key);
+            }
+        }
+        self.stop_unused(cx);
         longest
     }
 }

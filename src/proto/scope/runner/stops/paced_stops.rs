@@ -220,7 +220,8 @@ impl Stops<'_> {
     /// Whether a stop may begin that nothing waits for. Such stops leave half of the window to the others.
     pub(super) fn has_spare_turn(&mut self, cx: &Context) -> bool {
         let Window { runs, bytes } = &self.state.paced_stops.window;
-        runs.len() < WINDOW_RUNS / 2 && *bytes < WINDOW_BYTES / 2 && self.can_save(cx, Rule::IdleStopsAwaitStore)
+        let has_room = runs.len() < WINDOW_RUNS / 2 && *bytes < WINDOW_BYTES / 2;
+        has_room && (self.state.paced_stops.is_forced || self.can_save(cx, Rule::IdleStopsAwaitStore))
     }
 
     /// Counts a run that is about to be stopped, or has been.
