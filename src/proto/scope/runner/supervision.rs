@@ -200,7 +200,9 @@ impl Runner<'_> {
     /// Handles what the runtime reports about a run.
     pub(crate) fn handle_event(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
         let Some(key) = &self.state.runs.get(run).cloned() else { return };
-        let is_leaving = self.state.paced_stops.waits_to_leave(run) || self.state.graces.waits_to_leave(run);
+        let is_leaving = self.state.paced_stops.waits_to_leave(run)
+            || self.state.graces.waits_to_leave(run)
+            || self.state.is_overdue_actor(run);
         if matches!(event, ChildEvent::Declined(_) | ChildEvent::Exited(_)) {
             self.state.graces.remove(run);
         }

@@ -40,7 +40,12 @@ impl RunnerState {
         self.misplaced.queued.contains(&run)
     }
 
-    /// Whether any run does.
+    /// Whether it does so although the leave has run out of time.
+    pub(in super::super) fn is_overdue_actor(&self, run: RunId) -> bool {
+        self.paced_stops.is_forced() && self.is_queued_actor(run)
+    }
+
+    /// Whether any run waits for its turn to become dormant.
     pub(crate) fn has_queued_actors(&self) -> bool {
         !self.misplaced.queued.is_empty()
     }
@@ -143,12 +148,14 @@ impl Runner<'_> {
     pub(crate) fn move_in_use(&mut self, cx: &mut Context, key: &ChildKey, epoch: Epoch) {
         let Some(run) = self.table.run(key).filter(|run| run.epoch() == epoch) else { return };
         let id = run.id();
-        let is_misplaced = self.misplaced_run(key).is_some() && !self.waits_for_stage(cx, key);
+        let is_misplaced = self.misplaced_run(key).is_some();
         if is_misplaced {
             self.state.paced_stops.cancel_reservation(id);
         }
         if self.state.paced_stops.is_forced() {
             self.stop_for_leave(cx, key);
+        } else if is_misplaced && self.waits_for_stage(cx, key) {
+            self.state.misplaced.of_later_stages.insert(key.clone());
         } else if is_misplaced {
             self.offer(cx, key);
         }

@@ -242,7 +242,9 @@ impl Stops<'_> {
     /// Ends all waiting, because the leave of this node has run out of time.
     pub(crate) fn force_stops(&mut self, cx: &mut Context) {
         let stops = &mut self.state.paced_stops;
-        (stops.is_forced, stops.queued) = (true, OrdMap::new());
+        stops.is_forced = true;
+        stops.queued = OrdMap::new();
+        stops.window = Window::default();
         Vec::from_iter(stops.waits.keys().copied()).into_iter().for_each(|run| self.end_save_wait(cx, run));
     }
 

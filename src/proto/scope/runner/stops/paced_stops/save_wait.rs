@@ -97,7 +97,10 @@ impl Stops<'_> {
             cx.output(Output::SetShutdownTimeout { run, timeout: None });
         }
         (wait.is_saving, wait.since) = (true, cx.now());
-        self.state.paced_stops.window.insert(run, bytes, None);
+        // After the timeout of a leave, the window only paces idle actors. They must not wait for saves that may never end.
+        if !self.state.paced_stops.is_forced {
+            self.state.paced_stops.window.insert(run, bytes, None);
+        }
         self.set_stops_timer(cx);
     }
 
