@@ -202,7 +202,9 @@ impl fmt::Display for NotRunning {
             NotRunning::WaitingForRoom { node } => {
                 return write!(f, "it is waiting for room on {node}, which has reached on_demand_max for its kind");
             }
-            NotRunning::Dormant { node } => return write!(f, "a call, a message or a task will start it on {node}"),
+            NotRunning::Dormant { node } => {
+                return write!(f, "a call, a message, an alarm or a task will start it on {node}");
+            }
             NotRunning::NoLease => return f.write_str("no member that could run it has a lease: check the store"),
             NotRunning::StoreBlocks(why) => return write!(f, "the store blocks it: {why}"),
             NotRunning::Pending { node } => return write!(f, "it is waiting to be started on {node}"),

@@ -1,7 +1,7 @@
 //! Actors that nothing asks for are not started again after a crash, a deploy or a full stop.
 
 use haulout::actor::{Actor, ActorContext, ActorOptions, HandleStream, Streamed, Subscriber};
-use haulout::admin::Condition;
+use haulout::admin::{Condition, HistoryEvent};
 use haulout::testing::{Cluster, Host, seeds};
 use haulout::{BoxError, ChildSpec, ChildState, Client};
 use serde::{Deserialize, Serialize};
@@ -56,6 +56,41 @@ fn a_crash_leaves_idle_actors_dormant_until_they_are_called() {
         assert_eq!(cluster.node_of("s", "plain/0").name(), owner.name());
         assert_eq!(saved(&cluster, "plain/0").touches, 2);
         assert_eq!(listed(&client).await?.1, lost - 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn the_start_of_an_actor_that_was_dormant_for_long_is_no_takeover() {
+    seeds(2, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 3).await?;
+        touch_all(&cluster, &client).await?;
+        let crashed = cluster.node_of("s", "plain/0");
+        let is_lost = |key: &usize| cluster.node_of("s", format!("plain/{key}")).name() == crashed.name();
+        let called_late = (1..ACTORS).find(is_lost).expect("a second actor of that node");
+        crashed.crash();
+        cluster.advance(secs(1)).await;
+        client.actor::<Plain>(0).call(Order::Touch).await?;
+        cluster.advance(secs(10)).await;
+        client.actor::<Plain>(called_late).call(Order::Touch).await?;
+
+        let entries = client.history().read().await?;
+        let takeovers = entries.iter().filter(|entry| entry.event == HistoryEvent::TakenOver);
+        assert_eq!(takeovers.map(|entry| entry.count).sum::<u64>(), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn all_actors_are_dormant_after_the_nodes_have_left_at_once() {
+    seeds(5, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 3).await?;
+        touch_all(&cluster, &client).await?;
+        let nodes = cluster.nodes();
+        tokio::try_join!(nodes[0].leave(), nodes[1].leave(), nodes[2].leave())?;
+        cluster.restart_stopped().await?;
+        cluster.advance(secs(5)).await;
+        assert_eq!(listed(&client).await?, (vec![], ACTORS));
         Ok(())
     });
 }

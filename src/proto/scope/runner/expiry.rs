@@ -9,7 +9,7 @@ use super::Runner;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::table::Entry;
+use crate::proto::scope::table::{Child, Entry};
 use crate::proto::{Rule, Time, Wakeup};
 use crate::spec::Kind;
 
@@ -22,6 +22,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// The least time that a record stays. A member to which this node has permitted the start has claimed the child by then.
 const KEPT_MIN: Duration = Duration::from_secs(5);
+/// The start of an actor that has been dormant for this long is no longer reported as a move or a takeover.
+const TAKEOVER_WITHIN: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -61,6 +63,15 @@ impl Runner<'_> {
             self.state.expiry.note(time);
             self.schedule_expiry(cx, time);
         }
+    }
+
+    /// Ends the idle timeout of a child that this node no longer leaves dormant.
+    pub(super) fn end_dormancy(&mut self, cx: &Context, key: &ChildKey) {
+        let since = self.table.child(key).and_then(Child::dormant_since);
+        if since.is_some_and(|since| cx.now() >= since + TAKEOVER_WITHIN) {
+            self.table.forget_previous_run(key);
+        }
+        self.table.set_dormant(key, None);
     }
 
     fn schedule_expiry(&mut self, cx: &mut Context, time: Time) {

@@ -129,7 +129,7 @@ impl Runner<'_> {
         let is_dormant = matches!(action, Action::Yield(Yield::NotWanted)) && !self.table.is_claimed_elsewhere(key);
         match (was_dormant, is_dormant) {
             (false, true) => self.begin_dormancy(cx, key),
-            (true, false) => self.table.set_dormant(key, None),
+            (true, false) => self.end_dormancy(cx, key),
             (false, false) | (true, true) => {}
         }
         match action {

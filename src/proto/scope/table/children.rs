@@ -305,6 +305,13 @@ impl Table {
         }
     }
 
+    /// Forgets how the last run of an idle child has ended.
+    pub(crate) fn forget_previous_run(&mut self, key: &ChildKey) {
+        if let Some(Child { local: Local::Idle(previous), .. }) = self.child_mut(key) {
+            *previous = None;
+        }
+    }
+
     fn change<T>(&mut self, key: &ChildKey, change: impl FnOnce(&mut Local) -> T) -> Option<T> {
         let child = self.storage.entries.get_mut(key)?.child.as_mut()?;
         let changed = change(&mut child.local);

@@ -30,10 +30,11 @@ impl Runner<'_> {
         self.stop_to_save(cx, key, StopReason::Idle);
     }
 
-    /// Removes the child of a run that was stopped as idle and has ended. An actor that belongs elsewhere is left to its owner.
+    /// Removes the child of a run that was stopped as idle and has ended. An actor is left to its next owner if it belongs
+    /// elsewhere or this node leaves.
     pub(in super::super) fn end_idle(&mut self, cx: &mut Context, key: &ChildKey) {
         let may_be_dormant = self.table.run(key).is_some_and(|run| self.owners().may_be_dormant(run.spec()));
-        let becomes_dormant = may_be_dormant && self.table.is_owned_elsewhere(key);
+        let becomes_dormant = may_be_dormant && (self.table.is_owned_elsewhere(key) || cx.is_draining());
         if !becomes_dormant && self.stops().may_remove(cx, key) {
             self.writer().remove(cx, key, Some(Notice::Idle));
         }
