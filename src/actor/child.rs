@@ -115,10 +115,12 @@ async fn run(ctx: ChildContext, registration: Arc<Registration>) -> Result<(), B
             Some(next) => parked = next,
             None => return Ok(()),
         }
+        ctx.set_parked(true);
         match inbox.next().await {
             Some(received) => first = Some(Box::new(received)),
             None => return Ok(()),
         }
+        ctx.set_parked(false);
     }
 }
 

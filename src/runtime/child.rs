@@ -1,5 +1,6 @@
 //! Running children on tokio: the `Child` trait, its context and inbox, and the task of each run.
 
+mod child_span;
 pub(crate) mod context;
 pub(crate) mod durable_messages;
 pub(crate) mod handler_monitor;

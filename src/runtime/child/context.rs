@@ -172,17 +172,16 @@ impl ChildContext {
         ChildContext { inner: Arc::new(Inner { id, epoch, run, signal: StopSignal::default(), start_info, store }) }
     }
 
-    /// Creates the span for the child's log output. Returns `None` if the span is disabled, which then costs only a pointer.
+    /// Creates the span for the child's log output.
     ///
     /// Do not call this on the protocol loop: the subscriber is notified of each span and may block.
-    pub(crate) fn span(&self) -> Option<Box<Span>> {
+    pub(crate) fn span(&self) -> Span {
         let Inner { id, epoch, start_info, .. } = &*self.inner;
         let node = start_info.services.node.get();
         // The highest level, so that the span is enabled for every line of the child that passes the filter.
-        let span = error_span!(
+        error_span!(
             target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %crate::logging::Escaped(id), epoch = %epoch
-        );
-        (!span.is_disabled()).then(|| Box::new(span))
+        )
     }
 
     /// Polls the child and records the poll for the detection of blocked threads.

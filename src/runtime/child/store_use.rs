@@ -96,6 +96,8 @@ pub(crate) struct StoreUse {
     aborts_process: AtomicBool,
     /// Whether the run ignores its idle timeout for now. It may still be stopped to make room.
     pub(super) postpones_idle: AtomicBool,
+    /// Whether the run is an actor that only waits for a request.
+    pub(super) is_parked: AtomicBool,
     /// Has a permit while no load or save is in progress. Closed when the run has ended.
     turn: Semaphore,
     inner: Mutex<Inner>,
@@ -114,6 +116,7 @@ impl StoreUse {
             is_executing: AtomicBool::new(false),
             aborts_process: AtomicBool::new(false),
             postpones_idle: AtomicBool::new(false),
+            is_parked: AtomicBool::new(false),
             turn: Semaphore::new(1),
             inner: Mutex::default(),
         }

@@ -7,12 +7,13 @@ use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tracing::{Span, warn};
+use tracing::warn;
 
+use super::child_span::ChildSpan;
 use super::context::{ChildContext, NodeServices, Permission, StartInfo};
 use super::kinds::{Failure, Runner};
 use super::stop_signal::{StopLevel, StopNotice};
@@ -133,8 +134,8 @@ impl Tasks {
     ) {
         let store = store.map(|store| Arc::new(StoreUse::new(store, &start)));
         let ctx = ChildContext::new(&start, start_info, store);
-        let (report, spawn) =
-            (Report { ctx: ctx.clone(), is_sent: false, is_detached: false, span: None }, runner.run.clone());
+        let report = Report::new(ctx.clone());
+        let spawn = runner.run.clone();
         self.wake_batches.add(move |user| {
             let ctx = report.ctx.clone();
             if ctx.stop_level() < StopLevel::Abort {
@@ -429,10 +430,10 @@ where
     F: Future<Output = Result<(), Failure>> + Send,
 {
     async move {
-        report.span = report.ctx.span();
+        report.span = ChildSpan::open(&report.ctx);
         let (event, has_failed) = {
             let mut run = pin!(Some(start(report.ctx.clone())));
-            let ended = caught(run.as_mut(), &report).await;
+            let ended = caught(run.as_mut(), &mut report).await;
             let dropped = catch_unwind(AssertUnwindSafe(|| report.polled(|| run.set(None))));
             report.end(match (ended, dropped) {
                 (Err(panic), _) | (Ok(_), Err(panic)) => Err(panic_text(&*panic).to_owned()),
@@ -451,18 +452,23 @@ where
 /// Awaits a run, and returns a panic as an error.
 fn caught<F>(
     mut run: Pin<&mut Option<F>>,
-    report: &Report,
+    report: &mut Report,
 ) -> impl Future<Output = std::thread::Result<Result<(), Failure>>>
 where
     F: Future<Output = Result<(), Failure>>,
 {
     poll_fn(move |cx| {
+        report.reopen_span();
         // The future is present until it has completed.
         let poll = || run.as_mut().as_pin_mut().map_or(Poll::Ready(Ok(())), |run| run.poll(cx));
-        report.ctx.poll_authorised(|| match catch_unwind(AssertUnwindSafe(|| report.polled(poll))) {
+        let result = report.ctx.poll_authorised(|| match catch_unwind(AssertUnwindSafe(|| report.polled(poll))) {
             Ok(poll) => poll.map(Ok),
             Err(panic) => Poll::Ready(Err(panic)),
-        })
+        });
+        if result.is_pending() {
+            report.close_span_if_due(cx);
+        }
+        result
     })
 }
 
@@ -473,13 +479,33 @@ pub(crate) struct Report {
     /// Whether the run was aborted, and this waits for the store in a task of its own.
     is_detached: bool,
     /// The span around the child's log lines. Only the task owns it, so that it is also closed there.
-    span: Option<Box<Span>>,
+    span: Option<Box<ChildSpan>>,
+    /// Whether it has been closed because the run is a parked actor.
+    is_span_closed: bool,
 }
 
 impl Report {
+    fn new(ctx: ChildContext) -> Self {
+        Report { ctx, is_sent: false, is_detached: false, span: None, is_span_closed: false }
+    }
+
+    fn close_span_if_due(&mut self, cx: &mut Context<'_>) {
+        if self.span.as_mut().is_some_and(|span| span.is_due_to_close(&self.ctx, cx)) {
+            self.span = None;
+            self.is_span_closed = true;
+        }
+    }
+
+    fn reopen_span(&mut self) {
+        if self.is_span_closed {
+            self.span = ChildSpan::open(&self.ctx);
+            self.is_span_closed = false;
+        }
+    }
+
     /// Polls the child on this thread, within its span.
     fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
-        let _entered = self.span.as_ref().map(|span| span.enter());
+        let _entered = self.span.as_ref().map(|open| open.span.enter());
         self.ctx.polled(poll)
     }
 
@@ -550,7 +576,8 @@ impl Drop for Report {
         match Handle::try_current().ok().filter(|_| is_restart && self.ctx.has_last_report()) {
             Some(runtime) => {
                 self.ctx.end_inbox(true);
-                let mut report = Report { ctx: self.ctx.clone(), is_sent: false, is_detached: true, span: None };
+                let mut report = Report::new(self.ctx.clone());
+                report.is_detached = true;
                 runtime.spawn(erased(async move { report.send_after_messages(event, true).await }));
             }
             None => self.send(event, true),

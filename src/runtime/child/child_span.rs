@@ -1,0 +1,55 @@
+//! The span around the log lines of a child.
+//!
+//! A subscriber keeps about 500 bytes for each open span. So the span of a parked actor is closed, and another is opened when it goes on.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::task::Context;
+use std::time::Duration;
+
+use tokio::time::Sleep;
+use tracing::Span;
+
+use super::context::ChildContext;
+use crate::runtime::system::simulation;
+
+/// How long a span stays open after its actor has first parked. A busy actor would otherwise open one for each request.
+const KEPT_FOR: Duration = Duration::from_secs(1);
+
+/// See the module.
+pub(super) struct ChildSpan {
+    pub(super) span: Span,
+    closing: Option<Pin<Box<Sleep>>>,
+}
+
+impl ChildContext {
+    /// Sets whether the run is an actor that only waits for a request.
+    pub(crate) fn set_parked(&self, is_parked: bool) {
+        if let Some(store) = self.store_use() {
+            store.is_parked.store(is_parked, Ordering::Relaxed);
+        }
+    }
+
+    fn is_parked(&self) -> bool {
+        self.store_use().is_some_and(|store| store.is_parked.load(Ordering::Relaxed))
+    }
+}
+
+impl ChildSpan {
+    /// Returns `None` if the span is disabled, which then costs only a pointer.
+    pub(super) fn open(ctx: &ChildContext) -> Option<Box<Self>> {
+        let span = ctx.span();
+        (!span.is_disabled()).then(|| Box::new(ChildSpan { span, closing: None }))
+    }
+
+    /// Whether the span is to be closed now. Call it after each poll of the child.
+    pub(super) fn is_due_to_close(&mut self, ctx: &ChildContext, cx: &mut Context<'_>) -> bool {
+        // In the test kit, the timer would make the run of a seed depend on whether there is a subscriber.
+        if !ctx.is_parked() || simulation::current().is_some() {
+            return false;
+        }
+        let closing = self.closing.get_or_insert_with(|| Box::pin(ctx.dispatcher().timers.sleep(KEPT_FOR)));
+        closing.as_mut().poll(cx).is_ready()
+    }
+}
