@@ -68,7 +68,9 @@ impl Runner<'_> {
                 Shutdown::Infinity => Duration::from_secs(365 * 24 * 3600),
             };
             longest = longest.max(timeout);
-            if !(keeps_queue && self.state.is_queued_actor(run.id())) {
+            // The queue may still have the id of a run that has failed since.
+            let is_queued = run.phase() == Phase::Running && self.state.is_queued_actor(run.id());
+            if !(keeps_queue && is_queued) {
                 keys.push((run.spec().leave_stage(), key.clone()));
             }
         }
