@@ -261,7 +261,7 @@ impl Node {
     /// Until `leave_timeout`, children that have [loaded](crate::ChildContext::load) state are stopped only as fast as the store takes
     /// their saves, and their shutdown timeouts are suspended while they save. So a leave takes that long if the store is down.
     ///
-    /// Idle actors are stopped one after another, even after `leave_timeout`. Allow a second for every 10,000.
+    /// Idle actors that another node can run are stopped one after another, even after `leave_timeout`. Allow a second for every 10,000.
     ///
     /// Use [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage) to move children last that others depend on.
     /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log report progress.
