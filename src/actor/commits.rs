@@ -172,7 +172,8 @@ impl Commits {
 
     fn has_nothing_to_do(&self) -> bool {
         let is_committed = self.batches.is_empty() && self.unchecked.is_none() && self.rewind.is_none();
-        is_committed && self.tasks.is_none() && self.subscribers.is_unused()
+        let has_no_tasks = self.tasks.as_ref().is_none_or(|tasks| tasks.started_if_unused().is_some());
+        is_committed && has_no_tasks && self.subscribers.is_unused()
     }
 
     fn next_finished(&mut self) -> Option<Next> {

@@ -45,6 +45,10 @@ pub(super) struct Parked {
     state: State,
     /// See [`Tables::owes_drop`].
     owes_drop: bool,
+    /// Whether the store has yet to be asked for the actor's tasks.
+    may_have_tasks: bool,
+    /// How many tasks this run has started. The next one's id continues that count.
+    tasks_started: u32,
 }
 
 impl Parked {
@@ -53,13 +57,13 @@ impl Parked {
             child.announce_grace(period);
         }
         let state = State::load(child, kind).await?;
-        Ok(Parked { owes_drop: !state.is_stored(), state })
+        Ok(Parked { owes_drop: !state.is_stored(), may_have_tasks: state.is_stored(), tasks_started: 0, state })
     }
 }
 
 impl Run {
     pub(super) fn resume(parked: Parked, options: Arc<ActorOptions>) -> Self {
-        let Parked { state, owes_drop } = parked;
+        let Parked { state, owes_drop, may_have_tasks, tasks_started } = parked;
         let child = &state.child;
         let kind = state.kind.clone();
         let actor = kind.actor;
@@ -68,28 +72,31 @@ impl Run {
         let ctx = (actor.context)(RunContext::new(child.clone(), actor.kind, options, tables.clone()));
         let commits = Commits::new(child.clone(), actor, tables);
         let mut run = Run { actor, kind, state, write: Write::Keep, ctx, monitor, lookups: None, commits };
-        // An actor with a task table is never parked again, so this happens once.
         if !run.kind.task_types.is_empty() {
-            run.open_task_table();
+            run.open_task_table(may_have_tasks, tasks_started);
         }
         run
     }
 
     /// Call it only after [`Next::Nothing`](super::commits::Next::Nothing).
     pub(super) fn park(mut self) -> Parked {
-        Parked { owes_drop: self.ctx.run().tables.owes_drop(), state: self.state }
+        let owes_drop = self.ctx.run().tables.owes_drop();
+        match self.commits.tasks.as_ref().and_then(|tasks| tasks.started_if_unused()) {
+            Some(tasks_started) => Parked { state: self.state, owes_drop, may_have_tasks: false, tasks_started },
+            None => Parked { state: self.state, owes_drop, may_have_tasks: true, tasks_started: 0 },
+        }
     }
 
-    fn open_task_table(&mut self) {
+    fn open_task_table(&mut self, may_have_tasks: bool, started: u32) {
         let RunContext { child, key, options, .. } = self.ctx.run();
-        let table = TaskTable::new(child, (**key).into(), options.clone(), self.kind.clone(), self.state.is_stored());
+        let table = TaskTable::new(child, (**key).into(), options.clone(), self.kind.clone(), may_have_tasks, started);
         self.commits.tasks = Some(Box::new(table));
     }
 
     /// Answers a request about tasks. An actor without types of task may still have some from another version of the service.
     pub(super) fn handle_task_request(&mut self, request: TaskRequest) {
         if self.commits.tasks.is_none() {
-            self.open_task_table();
+            self.open_task_table(self.state.is_stored(), 0);
         }
         self.commits.handle_task_request(request);
     }

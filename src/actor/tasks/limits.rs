@@ -37,7 +37,7 @@ pub(super) struct Slot {
     has_begun: bool,
 }
 
-/// The starts of the actors that have stopped on this node within the last period. So an idle stop does not begin a new period.
+/// The starts of the actors that were parked or stopped on this node within the last period, so that neither begins a new period.
 #[derive(Default)]
 pub(super) struct PastStarts(Mutex<Past>);
 
@@ -83,6 +83,10 @@ impl ActorLimits {
         if room == 0 { Err(Full::Running) } else { Ok(room) }
     }
 
+    pub(super) fn has_slot_taken(&self) -> bool {
+        lock(&self.usage).taken > 0
+    }
+
     /// Takes a slot, for which there must be room.
     pub(super) fn take(self: &Arc<Self>) -> Slot {
         let usage = &mut *lock(&self.usage);
@@ -91,7 +95,7 @@ impl ActorLimits {
         Slot { limits: self.clone(), has_begun: false }
     }
 
-    /// Leaves the starts of this period for the actor's next run on this node.
+    /// Leaves the starts of this period for the actor's next task on this node.
     pub(super) fn hand_over(&self, now: u64) {
         let Some((_, period)) = self.task_type.options.rate_max_per_actor else { return };
         let starts = std::mem::take(&mut lock(&self.usage).starts);

@@ -121,6 +121,10 @@ impl Queue {
         self.jobs.remove(&rank).is_some()
     }
 
+    pub(super) fn has_slot_taken(&self) -> bool {
+        self.limits.as_ref().is_some_and(|limits| limits.has_slot_taken())
+    }
+
     /// Estimates how many new jobs would begin at once.
     pub(super) fn room(&self, now: u64) -> usize {
         if !self.owner.child.may_begin_work(Urgency::Ordinary) {

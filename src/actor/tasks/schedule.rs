@@ -38,6 +38,11 @@ impl Schedule {
         &mut self.queues[at]
     }
 
+    /// Whether a schedule without jobs may be dropped. A cancelled attempt counts against the actor's limit until it has really ended.
+    pub(super) fn is_unused(&self) -> bool {
+        !self.postpones_idle && !self.queues.iter().any(Queue::has_slot_taken)
+    }
+
     /// Forgets the timer, which has fired. The store's clock may have been set back since, so the same time may need another.
     pub(super) fn note_timer(&mut self) {
         self.timer = None;

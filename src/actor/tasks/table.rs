@@ -98,13 +98,14 @@ pub(in crate::actor) struct TaskTable {
 }
 
 impl TaskTable {
-    /// An actor without a saved state has no stored tasks.
+    /// Reads the stored tasks if there may be any. `started` is the number of tasks that this run has started so far.
     pub(in crate::actor) fn new(
         child: &ChildContext,
         key: Arc<str>,
         options: Arc<ActorOptions>,
         kind: Arc<KindState>,
-        has_state: bool,
+        may_have_tasks: bool,
+        started: u32,
     ) -> Self {
         let grace_period = kind.grace_period().unwrap_or_default();
         let (sender, notes) = mpsc::unbounded_channel();
@@ -112,16 +113,26 @@ impl TaskTable {
         let owner = Arc::new(Owner { child: child.clone(), key, options, grace_period, pressed, notes: sender });
         TaskTable {
             schedule: Schedule::new(owner.clone(), kind.clone()),
-            listing: has_state.then(|| Listing::begin(&owner, &kind)),
+            listing: may_have_tasks.then(|| Listing::begin(&owner, &kind)),
             owner,
             kind,
             entries: BTreeMap::new(),
             notes,
             finished: VecDeque::new(),
             waiters: Waiters::default(),
-            started: 0,
+            started: started.into(),
             last_arrival: 0,
         }
+    }
+
+    /// Returns how many tasks this run has started, if a new table needs nothing else to take the place of this one.
+    ///
+    /// A parked actor has room for only 32 bits, so a run that has started more keeps its table.
+    pub(in crate::actor) fn started_if_unused(&self) -> Option<u32> {
+        if self.listing.is_some() || !self.entries.is_empty() || !self.schedule.is_unused() {
+            return None;
+        }
+        self.started.try_into().ok()
     }
 
     /// Notes a request that the actor has taken, which may show that an attempt is waiting for its tasks.

@@ -104,6 +104,22 @@ fn no_period_has_more_begins_than_the_rate_allows() {
 }
 
 #[test]
+fn an_actor_that_is_parked_between_tasks_keeps_its_rate_and_repeats_no_id() {
+    seeds(1, async |cluster| {
+        let (f, outside) = start(&cluster, 1, TaskOptions::default().rate_max_per_actor(2, secs(10))).await?;
+        for _ in 0..3 {
+            f.call(orders([task('a', [])])).await?;
+            cluster.advance(millis(300)).await;
+        }
+        assert_eq!(outside.begun().len(), 2);
+        cluster.advance(secs(10)).await;
+        let ids = std::collections::BTreeSet::from_iter(outside.ids.lock().unwrap().clone());
+        assert_eq!(ids.len(), 3);
+        Ok(())
+    });
+}
+
+#[test]
 fn the_period_of_a_rate_outlasts_an_idle_stop() {
     seeds(1, async |cluster| {
         let (f, outside) = start(&cluster, 1, TaskOptions::default().rate_max_per_actor(1, secs(10))).await?;
