@@ -8,8 +8,9 @@ use std::time::Duration;
 use haulout::proto::Time;
 
 use super::calm::first_fault;
-use super::{Cases, Checked, Evidence};
+use super::{Cases, Checked, END, Evidence};
 use crate::base::trace::At;
+use crate::checker::history::{Life, LifeEnd};
 use crate::checker::message_log::{Books, MessageLog, Transaction, WakeCall};
 use crate::checker::store_log::StoreLog;
 use crate::checker::verdict::Violation;
@@ -20,6 +21,8 @@ const WAKE_CALLS_MAX: usize = 512 + 64;
 const WAKE_CALL_WITHIN: Duration = Duration::from_millis(1_500);
 /// A node that leaves makes no poll, for up to this long before it ends.
 const LEAVE_MAX: Duration = Duration::from_secs(30);
+/// After a crash of all nodes, the first new one watches their entries in the store for this long.
+const CRASH_WATCH: Duration = Duration::from_secs(3);
 /// How long it may take until a child's node knows that a caller waits.
 const REMINDED_WITHIN: Duration = Duration::from_millis(100);
 
@@ -300,6 +303,7 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
         // A retry moves the wake time behind the cursors, where only the next sweep finds it.
         let retries = log.retries.iter().filter(|(at, to)| *to == sent.to && *at < woken);
         let due = retries.map(|(at, _)| *at).fold(sent.at + sent.delay, Time::max);
+        let due = due.max(end_of_crash_watch(lives, woken));
         let is_excused = due + WAKE_CALL_WITHIN >= calm_until
             || lives.iter().any(|life| life.to.is_some_and(|to| (sent.at..woken + LEAVE_MAX).contains(&to)))
             || store.clock_steps_back.iter().any(|step| *step <= woken)
@@ -310,6 +314,17 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
         }
     }
     Ok(cases)
+}
+
+/// Returns when the nodes may run children again after the last crash of them all before `at`, or zero if there was none.
+fn end_of_crash_watch(lives: &[Life], at: Time) -> Time {
+    let follows_crash_of_all = |new: &&Life| {
+        let earlier = lives.iter().filter(|life| life.from < new.from);
+        let Some(last) = earlier.max_by_key(|life| life.to.unwrap_or(END)) else { return false };
+        last.to.is_some_and(|to| to <= new.from) && last.end != Some(LifeEnd::Left)
+    };
+    let restarts = lives.iter().filter(|life| life.from <= at).filter(follows_crash_of_all);
+    restarts.map(|life| life.from + CRASH_WATCH).max().unwrap_or(Time::ZERO)
 }
 
 /// Checks each move of messages from outside. The kind of an actor is the part of its id before the first slash.
