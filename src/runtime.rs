@@ -25,8 +25,8 @@ pub mod testing;
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};
 pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
-pub use api::outside::SendToActor;
 pub use api::scope_builder::ScopeBuilder;
+pub use api::send_to_actor::SendToActor;
 pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
 pub use child::context::{Child, ChildContext};
 pub use child::durable_messages::{Commit, Delivery, Message};
@@ -60,7 +60,8 @@ pub(crate) mod for_actors {
     pub(crate) use super::store::task_rows;
     #[cfg(feature = "json")]
     pub(crate) use super::store::{
-        check_schema_name, outside::JSON_BYTES_MAX, outside::checked_key, outside::json_body,
+        check_schema_name, messages_and_keys::JSON_BYTES_MAX, messages_and_keys::checked_key,
+        messages_and_keys::json_body,
     };
     pub(crate) use super::sync::BoxCall;
     pub use super::{SendToActor, StoredRow, StoredRows};
@@ -68,6 +69,6 @@ pub(crate) mod for_actors {
     pub(crate) use crate::error::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL};
     pub(crate) use crate::proto::rpc::Metadata;
     pub(crate) use crate::proto::store::messages::{from_system_time, micros, to_system_time};
-    pub(crate) use crate::proto::store::outside::AcceptedKind;
+    pub(crate) use crate::proto::store::outside_messages::AcceptedKind;
     pub(crate) use crate::proto::store::{request_keys, row_keys, rows};
 }

@@ -1,8 +1,8 @@
 //! The tables of an actor: typed, ordered rows beside its state (W1 to W8).
 
 mod keys;
+mod range_read;
 mod reader;
-mod rows;
 mod uncommitted;
 
 use std::any::type_name;
@@ -21,8 +21,8 @@ use crate::for_actors::json;
 use crate::for_actors::rows::{KEY_BYTES_MAX, Range, VALUE_BYTES_MAX};
 pub use keys::TableKey;
 use keys::{Prefixed, encode};
+pub use range_read::Rows;
 pub use reader::TableReader;
-pub use rows::Rows;
 pub(super) use uncommitted::{Draft, Tables};
 
 /// The name and the types of a table. Each actor has its own rows in it, in the order of their keys. Use it through

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::status::RefusedHost;
 use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict};
 use crate::proto::base::sort::sort_by;
-use crate::proto::store::outside::UNMOVED_TOO_LONG;
+use crate::proto::store::outside_messages::UNMOVED_TOO_LONG;
 use crate::spec::{ChildId, is_actor_of};
 use crate::status::ChildState;
 

@@ -24,7 +24,7 @@ use super::joining::status::{self, StatusReporter};
 use super::rpc::{MarkState, OtherKinds, RunMark};
 use super::scope::Scope;
 use super::store;
-use super::store::outside::{AcceptedKind, OutsideStatus};
+use super::store::outside_messages::{AcceptedKind, OutsideStatus};
 use super::wire::{Message, Purpose};
 use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Loss, Output, Page, Reply, RequestId, Rule,

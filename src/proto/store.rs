@@ -9,7 +9,7 @@ pub mod mailbox;
 #[cfg(any(test, feature = "simulation", feature = "testing"))]
 pub mod memory;
 pub mod messages;
-pub mod outside;
+pub mod outside_messages;
 pub mod request_keys;
 pub mod row_keys;
 pub mod rows;
@@ -27,7 +27,7 @@ use super::crdt::{ChildKey, Desired, Record, Seen};
 use super::{Dot, InstanceId, RunId, ScopeId};
 use crate::spec::Kind;
 use messages::{Commit, Committed, Edit, Listed, MessageQuery, Polled, Scan};
-use outside::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
+use outside_messages::{AcceptedKind, Admission, Moved, OutsideRow, Sent};
 use request_keys::{KeyRow, RequestKey};
 use rows::{Found, ListedRow, RowPosition, RowRead, Swept};
 

@@ -4,7 +4,7 @@ pub(crate) mod actors;
 pub(crate) mod apply;
 pub(crate) mod node;
 pub(crate) mod or_update;
-pub(crate) mod outside;
 pub(crate) mod scope_builder;
+pub(crate) mod send_to_actor;
 pub(crate) mod supervisor;
 mod task_scan;

@@ -6,7 +6,7 @@ mod builder;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod columns;
 mod export;
-pub(crate) mod outside;
+pub(crate) mod messages_and_keys;
 mod password;
 mod pending_messages;
 #[cfg(feature = "postgres")]
@@ -38,7 +38,7 @@ use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
 pub use builder::StoreBuilder;
 pub use export::{Imported, StoredChild};
-pub use outside::{OutsideMessage, StoredKey};
+pub use messages_and_keys::{OutsideMessage, StoredKey};
 pub use pending_messages::{PendingMessage, PendingMessages};
 pub use saved_states::{DeleteStateError, SavedState, SavedStates};
 #[cfg(feature = "json")]

@@ -1,7 +1,7 @@
 //! A store in memory, for the simulator, the test kit, and as the reference in tests. A clone is a backup.
 
+mod actor_data;
 mod message_queues;
-mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,8 @@ use super::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Row, Session};
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, Rules, ScopeId};
 use crate::spec::Kind;
+pub use actor_data::MemoryRows;
 pub use message_queues::MemoryMessages;
-pub use rows::MemoryRows;
 
 /// A store with any number of scopes.
 #[derive(Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 
 use super::carried::Carried;
-use super::outside::{OutsideStatus, Unmoved};
+use super::outside_messages::{OutsideStatus, Unmoved};
 use super::rows::RowChanges;
 use super::{ANSWER_BYTES_TARGET, LISTED_MAX, Save, Saved};
 use crate::error::{MessageError, StoreError};

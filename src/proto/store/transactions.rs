@@ -1,17 +1,17 @@
 //! What each operation does to the tables of a store. The simulator's store and SQLite run this code. PostgreSQL has a copy in SQL, which a
 //! test compares with it.
 
+mod actor_tables;
 mod commits;
 mod keys;
-mod outside;
-mod rows;
+mod sends_and_moves;
 
 use bytes::Bytes;
 
+pub use actor_tables::{RowTables, TableHead, TableId};
 pub use commits::{MessageTables, Visit};
 pub use keys::KeyTables;
-pub use outside::OutsideTables;
-pub use rows::{RowTables, TableHead, TableId};
+pub use sends_and_moves::OutsideTables;
 
 use super::messages::Polled;
 use super::{

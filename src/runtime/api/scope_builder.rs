@@ -14,7 +14,7 @@ use super::supervisor::Supervisor;
 use super::task_scan;
 use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::store::outside::AcceptedKind;
+use crate::proto::store::outside_messages::AcceptedKind;
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeSetup};
 use crate::runtime::actor_tasks::TaskKind;

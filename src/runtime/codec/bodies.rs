@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::{depth, json, values};
-use crate::proto::store::outside::JSON_PREFIX;
+use crate::proto::store::outside_messages::JSON_PREFIX;
 
 const IF_EXISTS_PREFIX: &[u8] = b"\xc1\x00e";
 

@@ -9,7 +9,7 @@ use super::Driver;
 use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::store::outside::AcceptedKind;
+use crate::proto::store::outside_messages::AcceptedKind;
 use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
 use crate::runtime::child::store_use::SharedStore;

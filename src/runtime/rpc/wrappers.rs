@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::error::{CallError, NO_SUCH_ACTOR, OWN_REFUSAL, Undelivered};
 use crate::proto::rpc::{Request, RequestName};
-use crate::runtime::store::outside::checked_key;
+use crate::runtime::store::messages_and_keys::checked_key;
 
 const KEYED: &str = "haulout:keyed";
 const IF_EXISTS: &str = "haulout:if-exists";

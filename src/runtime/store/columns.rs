@@ -15,7 +15,7 @@ use crate::error::StoreError;
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Ranges, Record, Seen};
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
-use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::outside_messages::OutsideRow;
 use crate::proto::store::request_keys::{Digest, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::row_keys;
 use crate::proto::store::transactions::Result;

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use super::saved_states::unexpected_answer;
 use super::{Job, ScopeName, Store, thread_ended};
 use crate::error::StoreError;
-use crate::proto::store::outside::{Admission, OutsideRow, Sent};
+use crate::proto::store::outside_messages::{Admission, OutsideRow, Sent};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::sync::lock;
 

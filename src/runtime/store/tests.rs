@@ -17,7 +17,7 @@ mod postgres;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod random;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
-mod rows;
+mod rows_keys_and_sends;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod snapshots;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

@@ -1,8 +1,8 @@
 //! `messages`.
 
-mod outside;
 mod send;
 mod summary;
+mod unmoved;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,8 +12,8 @@ use haulout::{ChildId, StoreError};
 use haulout_console::json::{self, Lenient};
 use serde_json::json;
 
-use self::outside::Outside;
 use self::summary::Summary;
+use self::unmoved::Outside;
 use super::import::journal::is_mark;
 use super::pending_messages;
 use crate::arguments::{Database, MessageFilter, Messages};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use haulout::ChildId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::messages::{Commit, Edit, MessageId, MessageRow, micros};
-use haulout::proto::store::outside::OutsideRow;
+use haulout::proto::store::outside_messages::OutsideRow;
 use haulout::proto::store::{Answer, Basis, Erased, Operation, Save, Saved};
 use haulout::proto::{ScopeId, Time};
 

@@ -9,7 +9,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Findings, Outside, Sweeps, Wakes};
 use crate::proto::store::Answer;
-use crate::proto::store::outside::{AcceptedKind, OutsideStatus};
+use crate::proto::store::outside_messages::{AcceptedKind, OutsideStatus};
 use crate::spec::{ChildId, Spec};
 
 impl Durability<'_> {

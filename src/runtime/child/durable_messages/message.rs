@@ -11,7 +11,7 @@ use crate::error::MessageError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::{Metadata, Target};
 use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, Outgoing, from_system_time};
-use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::outside_messages::OutsideRow;
 use crate::proto::store::request_keys::Digest;
 use crate::runtime::codec::{bodies, depth, outline};
 use crate::runtime::rpc::ChildRef;

@@ -8,7 +8,7 @@ use tokio_postgres::Row;
 use super::carried::Carrying;
 use super::install::Addition;
 use super::message_queries::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
-use super::rows;
+use super::row_queries;
 use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed, numbered};
 use crate::proto::store::messages::{
     Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, MessageRow, QueuePosition,
@@ -28,12 +28,12 @@ pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<An
         return with_messages.await;
     }
     let without = async {
-        let rows = rows::commit_with(caller, "commit_saves", &columns.arguments(), commits, None).await?;
+        let rows = row_queries::commit_with(caller, "commit_saves", &columns.arguments(), commits, None).await?;
         let row = rows.first().ok_or_else(malformed)?;
         let results = array(row, 1, commits.len())?.into_iter().map(|verdict| saved(verdict).map(Committed::from));
         Ok(Answer::Committed { now: columns::time(get(row, 0)?), results: results.collect::<Result<_>>()? })
     };
-    if rows::has_any(commits) {
+    if row_queries::has_any(commits) {
         without.await
     } else {
         caller.by_addition(Addition::Rows, without, with_messages).await
@@ -211,8 +211,8 @@ async fn send(
     let looks_ahead = commits.iter().any(|commit| commit.exchange.lookahead.is_some());
     // These are boxed, because the stack of an unoptimised build has no room for their copies.
     let ordinary = Box::pin(async {
-        let rows = if rows::has_any(commits) {
-            rows::commit_with(caller, "commit_from", &all, commits, None).await?
+        let rows = if row_queries::has_any(commits) {
+            row_queries::commit_with(caller, "commit_from", &all, commits, None).await?
         } else {
             call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await?
         };
@@ -233,7 +233,7 @@ async fn send(
         if looks_ahead {
             return Box::pin(send_looking_ahead(caller, commits, &all, carrying)).await;
         }
-        let rows = rows::commit_with(caller, "commit_from", &all, commits, carrying).await?;
+        let rows = row_queries::commit_with(caller, "commit_from", &all, commits, carrying).await?;
         Ok(Sent { rows, has_looked_ahead: false, has_carried: true })
     });
     caller.by_addition(Addition::Carrying, with_carrying, without_carrying).await
@@ -253,7 +253,7 @@ async fn send_looking_ahead(
     let passed_max = LOOKAHEAD_MAX as i64;
     let more: [&dyn Parameter; 4] = [&for_alarms, &times, &ids, &passed_max];
     let all = [arguments, &more].concat();
-    let rows = rows::commit_with(caller, "commit_looking_ahead", &all, commits, carrying).await?;
+    let rows = row_queries::commit_with(caller, "commit_looking_ahead", &all, commits, carrying).await?;
     Ok(Sent { rows, has_looked_ahead: true, has_carried: carrying.is_some() })
 }
 

@@ -13,7 +13,7 @@ use crate::proto::store::messages::{
     Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER, OVERDUE_MAX, Polled,
     SCANNED_MAX, Scan, Scanned, Wake, WakeGroup, micros,
 };
-use crate::proto::store::outside::{OutsideStatus, Unmoved};
+use crate::proto::store::outside_messages::{OutsideStatus, Unmoved};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 use crate::runtime::store::pending_messages::TABLES_MISSING;

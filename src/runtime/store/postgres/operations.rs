@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use super::statement::Caller;
-use super::{children, commits, keys, message_queries, outside, rows, sessions, states};
+use super::{children, commits, keys, message_queries, outside_queries, row_queries, sessions, states};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
@@ -59,18 +59,18 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::ListMessages(query) => message_queries::list(caller, query).await,
         Operation::EditMessages(edit) => message_queries::edit(caller, edit).await,
         Operation::Scopes => children::scopes(caller).await,
-        Operation::ListIds { after, before } => rows::list_ids(caller, after, before).await,
-        Operation::ReadRows(reads) => rows::read(caller, reads).await,
-        Operation::Sweep { scans } => rows::sweep(caller, *scans).await,
+        Operation::ListIds { after, before } => row_queries::list_ids(caller, after, before).await,
+        Operation::ReadRows(reads) => row_queries::read(caller, reads).await,
+        Operation::Sweep { scans } => row_queries::sweep(caller, *scans).await,
         Operation::ListRows { of, after, count_max } => {
-            rows::list(caller, of.as_ref(), after.as_deref(), *count_max).await
+            row_queries::list(caller, of.as_ref(), after.as_deref(), *count_max).await
         }
-        Operation::ListKeys(after) => rows::list_keys(caller, after.as_ref()).await,
-        Operation::PutKeys(all) => rows::put_keys(caller, all).await,
+        Operation::ListKeys(after) => row_queries::list_keys(caller, after.as_ref()).await,
+        Operation::PutKeys(all) => row_queries::put_keys(caller, all).await,
         Operation::DeleteKeys { of, keys } => keys::delete(caller, of, keys).await,
-        Operation::Accept(kinds) => outside::accept(caller, kinds).await,
-        Operation::Send { messages, admission } => outside::send(caller, messages, admission).await,
-        Operation::Move { retention } => outside::move_all(caller, *retention).await,
-        Operation::ListOutside(after) => outside::list(caller, *after).await,
+        Operation::Accept(kinds) => outside_queries::accept(caller, kinds).await,
+        Operation::Send { messages, admission } => outside_queries::send(caller, messages, admission).await,
+        Operation::Move { retention } => outside_queries::move_all(caller, *retention).await,
+        Operation::ListOutside(after) => outside_queries::list(caller, *after).await,
     }
 }

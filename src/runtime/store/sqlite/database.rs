@@ -10,7 +10,7 @@ use super::tables::ScopeTables;
 use crate::error::StoreError;
 use crate::proto::Rules;
 use crate::proto::store::messages::Edit;
-use crate::proto::store::outside::Admission;
+use crate::proto::store::outside_messages::Admission;
 use crate::proto::store::transactions::{self, Header, Result, Tables};
 use crate::proto::store::{Answer, Operation, Snapshot};
 use crate::runtime::store::builder::Opening;

@@ -1,7 +1,7 @@
 //! The statements that read and write the tables of one scope in SQLite.
 
+mod actor_statements;
 mod message_rows;
-mod rows;
 
 use bytes::Bytes;
 use rusqlite::types::FromSql;

@@ -2,8 +2,8 @@
 
 mod account;
 mod handlers;
-mod outside;
-mod rows;
+mod message_table;
+mod outside_senders;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,8 +22,8 @@ use crate::children::word;
 use crate::cluster::{Cluster, Scheduled};
 use crate::scenario::{AccountStep, MessagePlan};
 use account::Account;
-pub(crate) use outside::OutsideSend;
-use rows::Rows;
+use message_table::Rows;
+pub(crate) use outside_senders::OutsideSend;
 
 /// A child of the main scope whose arguments begin with this is an account.
 pub(crate) const ACCOUNT: &str = "account";

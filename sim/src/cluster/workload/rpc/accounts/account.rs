@@ -7,7 +7,7 @@ use haulout::proto::store::messages::{Changes, Fetched, MessageId};
 use haulout::proto::{ChildEvent, RunId, Time};
 use haulout::{LoadError, SaveError};
 
-use super::rows::Rows;
+use super::message_table::Rows;
 use crate::checker::message_log::Books;
 
 /// The delay before a failed load is repeated.

@@ -10,7 +10,7 @@ use haulout::proto::store::messages::{Content, MessageRow, Outgoing, micros};
 use haulout::{ChildId, Spec};
 
 use super::account::{Account, Credit, Intent};
-use super::rows::Rows;
+use super::message_table::Rows;
 use crate::checker::message_log::{Delivery, Fate, Sent, index_of};
 use crate::children::{SimulatedRun, word};
 use crate::cluster::Cluster;

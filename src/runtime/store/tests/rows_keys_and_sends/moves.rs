@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::proto::store::messages::MessageQuery;
-use crate::proto::store::outside::{JSON_PREFIX, MOVED_MAX};
+use crate::proto::store::outside_messages::{JSON_PREFIX, MOVED_MAX};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::bodies;
 use crate::runtime::store::tests::support::*;

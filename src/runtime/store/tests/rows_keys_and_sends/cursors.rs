@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::error::StoreError;
 use crate::proto::store::messages::{Polled, Scan};
-use crate::proto::store::outside::{MOVED_MAX, OutsideStatus};
+use crate::proto::store::outside_messages::{MOVED_MAX, OutsideStatus};
 use crate::proto::store::{Answer, Erased, Operation};
 use crate::runtime::codec::jsonb;
 use crate::runtime::store::Store;

@@ -8,12 +8,12 @@ use bytes::Bytes;
 
 use crate::error::{MessageError, SendError};
 use crate::proto::rpc::Metadata;
-use crate::proto::store::outside::OutsideRow;
+use crate::proto::store::outside_messages::OutsideRow;
 use crate::proto::store::request_keys::Digest;
 use crate::runtime::admin::send_outside;
 use crate::runtime::child::durable_messages::Message;
 use crate::runtime::rpc::{CALL_TIMEOUT, ChildRef};
-use crate::runtime::store::outside::checked_key;
+use crate::runtime::store::messages_and_keys::checked_key;
 use crate::runtime::sync::BoxCall;
 
 /// A [`send`](crate::actor::ActorRef::send) that has not started. Await it, which also reports an error of any step.

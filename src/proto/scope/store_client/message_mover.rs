@@ -14,7 +14,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::micros;
-use crate::proto::store::outside::{AcceptedKind, Moved, OutsideStatus};
+use crate::proto::store::outside_messages::{AcceptedKind, Moved, OutsideStatus};
 use crate::proto::store::{Answer, Operation};
 
 /// After a message, the node polls at this interval for this long.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::{Transaction, set};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::OVERDUE_MAX;
-use crate::proto::store::outside::{OutsideRow, Unmoved, kind_prefix};
+use crate::proto::store::outside_messages::{OutsideRow, Unmoved, kind_prefix};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
 use crate::proto::store::rows::{Range, successor};
 use crate::proto::store::transactions::{KeyTables, OutsideTables, Result, RowTables, TableHead, TableId, Visit};

@@ -11,7 +11,7 @@ use super::number_key;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::{Changes, Commit, Exchange, MessageQuery, Scan};
-use crate::proto::store::outside::{AcceptedKind, Admission, OutsideRow, Sent};
+use crate::proto::store::outside_messages::{AcceptedKind, Admission, OutsideRow, Sent};
 use crate::proto::store::request_keys::{Digest, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::rows::{Found, Query, Range, RowChanges, RowPosition, RowRead, TableChanges};
 use crate::proto::store::{Answer, Load, Operation, TOKEN_EPOCH};

@@ -7,10 +7,12 @@ use tokio_postgres::types::FromSql;
 use super::install::Addition;
 use super::message_queries::specs;
 use super::move_cursors::MoveCursor;
-use super::rows::{call, call_listing, call_one};
+use super::row_queries::{call, call_listing, call_one};
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::proto::store::Answer;
-use crate::proto::store::outside::{AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent};
+use crate::proto::store::outside_messages::{
+    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent,
+};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, RowDecoder, ordered};
 

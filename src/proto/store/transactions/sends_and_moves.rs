@@ -11,7 +11,7 @@ use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
-use crate::proto::store::outside::{
+use crate::proto::store::outside_messages::{
     AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, OutsideStatus, Sent, Unmoved,
 };
 use crate::proto::store::request_keys::{KeyLink, KeyRow, RecordedCall, RequestKey};
@@ -28,7 +28,7 @@ pub trait OutsideTables {
     fn append_outside(&mut self, row: &OutsideRow) -> Result<()>;
     /// Visits the messages by their number, after this one.
     fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;
-    /// Returns the [kinds](crate::proto::store::outside::kind_prefix) that have messages.
+    /// Returns the [kinds](crate::proto::store::outside_messages::kind_prefix) that have messages.
     fn outside_kinds(&mut self) -> Result<Vec<Bytes>>;
     /// Visits the messages of one of those by their number.
     fn outside_rows_of(&mut self, kind: &[u8], visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;

@@ -7,7 +7,7 @@ use haulout::ChildId;
 use haulout::proto::InstanceId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::messages::micros;
-use haulout::proto::store::outside::{self, Admission, OutsideRow};
+use haulout::proto::store::outside_messages::{self, Admission, OutsideRow};
 use haulout::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX};
 use haulout::proto::store::{Answer, Operation};
 
@@ -120,6 +120,6 @@ impl Cluster {
     fn append_outside(&mut self, row: &OutsideRow) -> bool {
         let answer =
             self.execute_for_operator(&Operation::Send { messages: vec![row.clone()], admission: Admission::OptedIn });
-        matches!(answer, Some(Answer::Sent { results, .. }) if results == [outside::Sent::Done])
+        matches!(answer, Some(Answer::Sent { results, .. }) if results == [outside_messages::Sent::Done])
     }
 }

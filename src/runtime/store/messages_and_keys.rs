@@ -13,7 +13,7 @@ use super::stored_rows::unless_missing;
 use crate::error::{MessageError, SendError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{MESSAGE_BYTES_MAX, TIME_MAX, from_system_time, to_system_time};
-use crate::proto::store::outside::{Admission, JSON_PREFIX, OutsideRow, Sent};
+use crate::proto::store::outside_messages::{Admission, JSON_PREFIX, OutsideRow, Sent};
 use crate::proto::store::request_keys::{Digest, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::{bodies, depth, json};

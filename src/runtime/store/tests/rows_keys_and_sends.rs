@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::support::*;
 use crate::proto::store::messages::Changes;
-use crate::proto::store::outside::{AcceptedKind, JSON_PREFIX, Moved};
+use crate::proto::store::outside_messages::{AcceptedKind, JSON_PREFIX, Moved};
 use crate::proto::store::rows::{COMMIT_WRITES_MAX, Found, Query, Range, RowChanges, RowRead, SWEPT_MAX, TableChanges};
 use crate::proto::store::{Answer, Operation, Save, Saved, row_keys};
 use crate::spec::Spec;

@@ -9,7 +9,7 @@ use super::message_rows::optional;
 use super::{ScopeTables, bytes, classify, get, unless_missing};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::OVERDUE_MAX;
-use crate::proto::store::outside::{OutsideRow, Unmoved};
+use crate::proto::store::outside_messages::{OutsideRow, Unmoved};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
 use crate::proto::store::rows::{Range, successor};
 use crate::proto::store::transactions::{KeyTables, OutsideTables, Result, RowTables, TableHead, TableId, Visit};
