@@ -94,7 +94,9 @@ impl Trio {
             trio.round(Duration::from_millis(1));
         }
         // Wait out the period in which new members are synchronised immediately.
-        (0..3_000).for_each(|_| trio.round(Duration::from_millis(1)));
+        for _ in 0..3_000 {
+            trio.round(Duration::from_millis(1));
+        }
         trio
     }
 
@@ -159,7 +161,9 @@ impl Trio {
                 _ => {}
             }
         }
-        started.iter().for_each(|&run| self.nodes[index].handle_child(now, run, ChildEvent::Started));
+        for &run in started.iter() {
+            self.nodes[index].handle_child(now, run, ChildEvent::Started);
+        }
         !started.is_empty()
     }
 }

@@ -145,7 +145,8 @@ impl Exchange {
         let roots = [Message::Roots([(ScopeId::of("bench"), advertised)].into_iter().collect())];
         self.deliver(1, &roots);
         self.pair.now = self.pair.now + PULL_DELAY;
-        let (frames, bytes) = (self.pair.frames, self.pair.frame_bytes);
+        let frames = self.pair.frames;
+        let bytes = self.pair.frame_bytes;
         self.deliver(1, &roots);
         let began = Instant::now();
         self.pair.carry_all();

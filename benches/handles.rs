@@ -18,7 +18,9 @@ fn main() {
     {
         let monitor = monitor();
         let count: usize = count.parse().expect("a number of specs");
-        (0..count).for_each(|_| drop(ChildSpec::new("db", &monitor).expect("the arguments round-trip")));
+        for _ in 0..count {
+            drop(ChildSpec::new("db", &monitor).expect("the arguments round-trip"));
+        }
         return;
     }
     timing::print_header();

@@ -109,7 +109,8 @@ fn message() -> Message {
 
 /// Encodes the start of a child into a reused buffer.
 fn encode(times: usize) {
-    let (message, mut buffer) = (message(), Vec::with_capacity(1_400));
+    let message = message();
+    let mut buffer = Vec::with_capacity(1_400);
     for _ in 0..times {
         buffer.clear();
         buffer = postcard::to_extend(black_box(&message), buffer).expect("it can be encoded");
@@ -147,7 +148,8 @@ fn begin(codec: &Codec, packet: &mut Vec<u8>, bytes: usize) {
 
 /// Encrypts a packet of `bytes` bytes.
 fn seal(times: usize, bytes: usize) {
-    let (mut codec, mut packet) = (codec(), Vec::with_capacity(bytes));
+    let mut codec = codec();
+    let mut packet = Vec::with_capacity(bytes);
     for _ in 0..times {
         begin(&codec, &mut packet, bytes);
         codec.seal(black_box(&mut packet), 0, Binding::Datagram);
@@ -156,7 +158,9 @@ fn seal(times: usize, bytes: usize) {
 
 /// Decrypts a packet of `bytes` bytes. Its payload is malformed, so that only decryption is counted.
 fn open(times: usize, bytes: usize) {
-    let (mut codec, mut packet, mut opened) = (codec(), Vec::new(), Vec::new());
+    let mut codec = codec();
+    let mut packet = Vec::new();
+    let mut opened = Vec::new();
     begin(&codec, &mut packet, bytes);
     codec.seal(&mut packet, 0, Binding::Datagram);
     for _ in 0..times {
@@ -170,7 +174,9 @@ fn open(times: usize, bytes: usize) {
 fn refuse(times: usize, counter: fn(&Stats) -> u64, change: impl Fn(&mut Vec<u8>, u64)) {
     let mut pair = Pair::with_security(Security::Keyring { keys: vec![KEY], file: None, env: None });
     pair.run_until(|pair| pair.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
-    let (now, sender, mut packet) = (pair.now, addr(1 - pair.receiver), pair.packet.clone());
+    let now = pair.now;
+    let sender = addr(1 - pair.receiver);
+    let mut packet = pair.packet.clone();
     let receiver = &mut pair.nodes[pair.receiver];
     let mut send = |receiver: &mut Node, numbers: Range<u64>| {
         for number in numbers {

@@ -265,7 +265,8 @@ async fn start_up_children_that_a_rollback_does_not_bring_back_are_named() {
 async fn a_world_readable_key_file_causes_a_warning() {
     use std::os::unix::fs::PermissionsExt;
 
-    let (lines, key) = (lines(), haulout::Key::generate().to_base64());
+    let lines = lines();
+    let key = haulout::Key::generate().to_base64();
     for (name, mode, is_reported) in [("open", 0o644, true), ("closed", 0o600, false)] {
         let path = std::env::temp_dir().join(format!("haulout-logging-{}-{name}.keys", std::process::id()));
         std::fs::write(&path, &key).unwrap();

@@ -199,7 +199,8 @@ async fn a_permanent_child_that_returns_is_explained_once() {
         let spec = ChildSpec::new(id, &act).unwrap().restart(restart).max_restarts(5, LONG);
         supervisor.start_child(spec).await.unwrap();
     }
-    let (mut reported, mut ended) = (Vec::new(), 0);
+    let mut reported = Vec::new();
+    let mut ended = 0;
     while ended < 3 {
         match timeout(LONG, events.recv()).await.expect("they end").unwrap() {
             Event::PermanentReturned { id } => reported.push(id.to_string()),

@@ -164,7 +164,8 @@ async fn starts(released: Option<&Path>, count: usize, rows: &mut Vec<Row>) -> R
         }
     }
     let medians: Vec<_> = clusters.iter().map(|(_, medians)| quantile(medians, 500)).collect();
-    let (label, ours) = ("one start until it runs on another node, 30 ms apart, median", medians[0]);
+    let label = "one start until it runs on another node, 30 ms apart, median";
+    let ours = medians[0];
     rows.push(match medians.get(1) {
         Some(&theirs) => {
             let ratio = ours.div_duration_f64(theirs);

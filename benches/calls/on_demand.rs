@@ -51,7 +51,8 @@ impl Bench {
 
     pub(crate) async fn churn(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
         eprintln!("{count} children come and go, {ROUNDS} times ...");
-        let (mut memory, mut rates) = (Vec::new(), Vec::new());
+        let mut memory = Vec::new();
+        let mut rates = Vec::new();
         for _ in 0..ROUNDS {
             rates.push(self.measure(Route::New(Begin::FirstCall, IDLE), count, 4 * CALLERS).await?.per_second);
             self.wait_until_idle().await?;

@@ -80,7 +80,8 @@ async fn lose_often(loss: Loss, nodes: usize, children: usize, times: usize) -> 
 /// Kills or pauses the last node, and measures the failover.
 async fn lose(cluster: &mut Cluster, loss: Loss) -> Result<Lost, BoxError> {
     let children = cluster.usages().await?.last().map_or(0, |usage| usage.children);
-    let (victim, addr) = (cluster.processes.pop().ok_or("no process")?, cluster.addrs.pop().ok_or("no address")?);
+    let victim = cluster.processes.pop().ok_or("no process")?;
+    let addr = cluster.addrs.pop().ok_or("no address")?;
     let closing = tokio::spawn(until_closed(addr));
     // Give the spawned task time to connect.
     sleep(Duration::from_millis(100)).await;

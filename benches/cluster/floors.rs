@@ -79,11 +79,15 @@ pub(crate) async fn run(options: FloorOptions) -> Result<(), BoxError> {
 
 /// Spawns `count` waiting tasks. Returns the time until all have started, the time until all have ended, and the memory per task.
 async fn tasks(count: usize) -> Result<(u64, u64, usize), BoxError> {
-    let (begun, ended, stop) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let begun = Arc::new(Semaphore::new(0));
+    let ended = Arc::new(Semaphore::new(0));
+    let stop = Arc::new(Semaphore::new(0));
     let before = resident_bytes().unwrap_or(0);
     let began = clock::now();
     for _ in 0..count {
-        let (begun, ended, stop) = (begun.clone(), ended.clone(), stop.clone());
+        let begun = begun.clone();
+        let ended = ended.clone();
+        let stop = stop.clone();
         tokio::spawn(async move {
             begun.add_permits(1);
             // Returns when the semaphore is closed.
@@ -135,7 +139,8 @@ fn stream(count: usize) -> Result<(u64, usize), BoxError> {
 /// Receives and stores the records. Returns the time at which the last one was stored.
 fn store(mut stream: TcpStream, count: usize) -> Result<u64, std::io::Error> {
     let mut stored = BTreeMap::new();
-    let (mut length, mut frame) = ([0; 4], Vec::new());
+    let mut length = [0; 4];
+    let mut frame = Vec::new();
     while stored.len() < count {
         stream.read_exact(&mut length)?;
         frame.resize(u32::from_be_bytes(length) as usize, 0);

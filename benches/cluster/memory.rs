@@ -17,7 +17,8 @@ pub(crate) async fn measure(sizes: &[usize], rows: &mut Vec<Row>) -> Result<(), 
         let grown = |node: usize| {
             after[node].resident_bytes.saturating_sub(before[node].resident_bytes) as f64 / children as f64
         };
-        let (runner, bystander) = (grown(0), grown(1).max(grown(2)));
+        let runner = grown(0);
+        let bystander = grown(1).max(grown(2));
         let floors = Floors::of(children).await?;
         rows.push(
             Row::new(format!("memory per child on a node that runs all {children}"), format!("{runner:.0} B"))

@@ -25,7 +25,8 @@ pub(crate) async fn measure(children: usize, rows: &mut Vec<Row>) -> Result<(), 
     let slowest = |nanos: fn(&crate::node::QueryTimes) -> u64| {
         Duration::from_nanos(asked.iter().map(nanos).max().unwrap_or_default())
     };
-    let (copy, look_up) = (slowest(|asked| asked.copy_nanos), slowest(|asked| asked.look_up_nanos));
+    let copy = slowest(|asked| asked.copy_nanos);
+    let look_up = slowest(|asked| asked.look_up_nanos);
     rows.extend([
         Row::time(
             format!("which_children(Global), {children} children, median of 20, slowest node"),

@@ -90,7 +90,8 @@ pub(crate) async fn flood(plan: Plan) -> Result<Report, BoxError> {
 
 /// Starts children one at a time from the first node for `within`, and returns their start latencies.
 async fn starts(cluster: &mut Cluster, prefix: &str, within: Duration) -> Result<Vec<Duration>, BoxError> {
-    let (mut called, mut late) = (BTreeMap::new(), Vec::new());
+    let mut called = BTreeMap::new();
+    let mut late = Vec::new();
     let until = clock::now() + within.as_nanos() as u64;
     while clock::now() < until {
         let id = format!("{prefix}-{}", called.len() + late.len());

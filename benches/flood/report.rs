@@ -111,7 +111,8 @@ impl fmt::Display for Report {
             mebibytes(self.resident_bytes_max)
         )?;
         for (when, latencies) in [("without", &self.baseline), ("with", &self.flooded)] {
-            let (median, p99) = (quantile(latencies, 500), Report::p99(latencies));
+            let median = quantile(latencies, 500);
+            let p99 = Report::p99(latencies);
             let count = latencies.len();
             writeln!(f, "starts {when:7} flood   median {}, p99 {}, of {count}", show(median), show(p99))?;
         }

@@ -101,7 +101,9 @@ impl Pair {
 
     /// Delivers one node's output to the other. Returns whether there was any.
     fn carry(&mut self, from: usize) -> bool {
-        let (now, to, mut any) = (self.now, 1 - from, false);
+        let now = self.now;
+        let to = 1 - from;
+        let mut any = false;
         while let Some(transmit) = self.nodes[from].poll_transmit(now) {
             self.packet.clear();
             self.packet.extend_from_slice(transmit.bytes);

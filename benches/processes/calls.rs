@@ -124,10 +124,12 @@ pub(crate) async fn measure(children: &Supervisor, load: Load) -> Result<CallSta
         To::Echoes(echoes) => (0..echoes).map(|number| children.child(name(number))).collect(),
         _ => [children.on_demand(ChildSpec::new(name(0), &Echo)?)].into(),
     };
-    let (mut callers, began) = (JoinSet::new(), clock::now());
+    let mut callers = JoinSet::new();
+    let began = clock::now();
     let at_once = if let To::Stream = load.to { 1 } else { load.callers };
     for caller in 0..at_once {
-        let (count, handles) = (load.count / at_once, handles.clone());
+        let count = load.count / at_once;
+        let handles = handles.clone();
         match load.to {
             To::Bare(addr) => callers.spawn(call_bare(addr, count)),
             To::Echoes(_) | To::OnDemand => callers.spawn(call_repeatedly(handles, count, Random::new(caller as u64))),
@@ -143,7 +145,8 @@ pub(crate) async fn measure(children: &Supervisor, load: Load) -> Result<CallSta
 async fn call_bare(addr: SocketAddr, count: usize) -> Result<Vec<u64>, BoxError> {
     let mut stream = TcpStream::connect(addr).await?;
     stream.set_nodelay(true)?;
-    let (mut bytes, mut took) = ([7; PAYLOAD_BYTES], Vec::with_capacity(count));
+    let mut bytes = [7; PAYLOAD_BYTES];
+    let mut took = Vec::with_capacity(count);
     for _ in 0..count {
         let began = clock::now();
         stream.write_all(&bytes).await?;
@@ -170,7 +173,8 @@ static ANSWERED: AtomicU64 = AtomicU64::new(0);
 pub(crate) fn call_forever(children: &Supervisor, echoes: usize, callers: usize) {
     let handles: Arc<[ChildRef]> = (0..echoes).map(|number| children.child(name(number))).collect();
     for caller in 0..callers {
-        let (handles, mut random) = (handles.clone(), Random::new(caller as u64));
+        let handles = handles.clone();
+        let mut random = Random::new(caller as u64);
         tokio::spawn(async move {
             loop {
                 let answered = call_echo(&handles[random.below(handles.len())]).await.is_ok();

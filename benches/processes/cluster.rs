@@ -79,7 +79,8 @@ impl Cluster {
 
     /// Adds a node that also runs children.
     pub(crate) async fn grow(&mut self) -> Result<(), BoxError> {
-        let (name, bind) = (format!("node-{}", self.processes.len() + 1), free_ports(1)?[0]);
+        let name = format!("node-{}", self.processes.len() + 1);
+        let bind = free_ports(1)?[0];
         let mut args: Vec<OsString> = vec!["node".into(), "--bind".into(), bind.to_string().into()];
         args.extend(self.addrs.iter().flat_map(|seed| ["--seed".into(), seed.to_string().into()]));
         let mut process = Process::spawn(&name, args, &self.dir.join(format!("{name}.log")))?;
@@ -194,14 +195,16 @@ impl Cluster {
     ///
     /// Listings can't be used for this, because they show the children as running until the loss is detected.
     pub(crate) async fn until_moved(&mut self, children: usize, since: u64) -> Result<(usize, u64), BoxError> {
-        let (mut moved, mut last) = (0, 0);
+        let mut moved = 0;
+        let mut last = 0;
         while moved < children {
             if clock::now() > since + LONG_TIMEOUT.as_nanos() as u64 {
                 return Err(format!("{moved} of {children} children of the lost node were restarted").into());
             }
             sleep(Duration::from_millis(20)).await;
             let (lines, at) = self.first_lines().await?;
-            (moved, last) = (moved + lines, last.max(at));
+            moved = moved + lines;
+            last = last.max(at);
         }
         Ok((moved, last))
     }

@@ -289,7 +289,8 @@ async fn for_each(children: &Supervisor, call: Call, prefix: String, count: usiz
     let at = clock::now();
     let mut callers = JoinSet::new();
     for caller in 0..CALLERS {
-        let (children, prefix) = (children.clone(), prefix.clone());
+        let children = children.clone();
+        let prefix = prefix.clone();
         callers.spawn(async move {
             for number in (caller..count).step_by(CALLERS) {
                 call.make(&children, format!("{prefix}-{number}")).await?;
@@ -346,7 +347,8 @@ fn first_lines() -> Answer {
 async fn time_queries(children: Supervisor) -> Result<QueryTimes, BoxError> {
     const LISTINGS: usize = 20;
     const LOOK_UPS: usize = 10_000;
-    let (mut listings, mut copies) = (Vec::new(), Vec::new());
+    let mut listings = Vec::new();
+    let mut copies = Vec::new();
     let mut listing = Vec::new();
     for _ in 0..LISTINGS {
         let began = clock::now();
@@ -362,7 +364,8 @@ async fn time_queries(children: Supervisor) -> Result<QueryTimes, BoxError> {
         copies.push(clock::now() - began);
     }
     let places: BTreeMap<_, _> = listing.iter().map(|child| (child.id.clone(), child.node.clone())).collect();
-    let (mut whereis, mut look_ups) = (Vec::new(), Vec::new());
+    let mut whereis = Vec::new();
+    let mut look_ups = Vec::new();
     for child in listing.iter().cycle().step_by(7).take(LOOK_UPS) {
         let began = clock::now();
         let found = children.whereis(&child.id).await?;

@@ -18,7 +18,8 @@ pub(crate) struct Row {
 
 impl Row {
     pub(crate) fn new(label: impl Into<String>, measured: impl Into<String>) -> Row {
-        let (label, measured) = (label.into(), measured.into());
+        let label = label.into();
+        let measured = measured.into();
         Row { label, measured, floor: String::new(), pogo: "", horde: "" }
     }
 
@@ -33,7 +34,8 @@ impl Row {
     }
 
     pub(crate) fn peers(mut self, pogo: &'static str, horde: &'static str) -> Row {
-        (self.pogo, self.horde) = (pogo, horde);
+        self.pogo = pogo;
+        self.horde = horde;
         self
     }
 

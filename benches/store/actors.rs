@@ -27,27 +27,34 @@ async fn write(child: &ChildRef) -> Result<Duration, BoxError> {
 }
 
 fn rate(label: String, count: usize, times: Vec<Duration>, updates: Vec<Duration>, target: &'static str) -> Row {
-    let (rate, bare_rate) = (count as f64 / median(times).as_secs_f64(), 1.0 / median(updates).as_secs_f64());
-    let (measured, baseline) = (format!("{rate:.0}/s"), format!("UPDATE: {bare_rate:.0}/s"));
+    let rate = count as f64 / median(times).as_secs_f64();
+    let bare_rate = 1.0 / median(updates).as_secs_f64();
+    let measured = format!("{rate:.0}/s");
+    let baseline = format!("UPDATE: {bare_rate:.0}/s");
     Row { label, measured, baseline, comparison: format!("{:.1} times", rate / bare_rate), target }
 }
 
 pub(crate) async fn one_caller(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let bank = Bank::start(database.store().await?).await?;
-    let (actor, child) = (bank.scope.actor::<Account>(0), bank.scope.on_demand(ChildSpec::raw("0", BY_HAND, "")?));
-    let (mut times, mut by_hand) = (Vec::new(), Vec::new());
+    let actor = bank.scope.actor::<Account>(0);
+    let child = bank.scope.on_demand(ChildSpec::raw("0", BY_HAND, "")?);
+    let mut times = Vec::new();
+    let mut by_hand = Vec::new();
     for _ in 0..passes * CALLS {
         times.push(write(actor.child()).await?);
         by_hand.push(write(&child).await?);
     }
     bank.scope.node().leave().await?;
-    let (time, by_hand) = (median(times), median(by_hand));
+    let time = median(times);
+    let by_hand = median(by_hand);
     let row = Row::ratio("one actor, one caller".into(), time, ("saving by hand", by_hand), "at most +10 %");
     Ok(vec![Row { comparison: format!("{:+.1} %", 100.0 * (time.div_duration_f64(by_hand) - 1.0)), ..row }])
 }
 
 pub(crate) async fn many_callers(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (bank, mut times, mut updates) = (Bank::start(database.store().await?).await?, Vec::new(), Vec::new());
+    let bank = Bank::start(database.store().await?).await?;
+    let mut times = Vec::new();
+    let mut updates = Vec::new();
     for _ in 0..passes {
         updates.extend(database.updates(CALLS).await?);
         let began = Instant::now();
@@ -73,7 +80,8 @@ pub(crate) async fn delivery(database: &Database, passes: usize) -> Result<Vec<R
         for _ in 0..CALLS {
             let began = Instant::now();
             sender.call(Transfer { to: 1, delay: None }).await?;
-            let (committed, handled) = (Instant::now(), bank.credits.last_of(1).await?);
+            let committed = Instant::now();
+            let handled = bank.credits.last_of(1).await?;
             after.push(handled - committed);
             whole.push(handled - began);
             // The first reply waits for the acknowledgement, and the second for nothing.
@@ -84,7 +92,8 @@ pub(crate) async fn delivery(database: &Database, passes: usize) -> Result<Vec<R
         }
     }
     bank.scope.node().leave().await?;
-    let (update, call) = (median(updates), median(calls));
+    let update = median(updates);
+    let call = median(calls);
     let row = |label: &str, time: Duration, target| Row {
         label: label.into(),
         measured: format!("{time:.2?}"),
@@ -105,7 +114,9 @@ pub(crate) async fn total(bank: &Bank) -> Result<i64, BoxError> {
 }
 
 pub(crate) async fn transfers(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut bank, mut times, mut updates) = (Bank::start(database.store().await?).await?, Vec::new(), Vec::new());
+    let mut bank = Bank::start(database.store().await?).await?;
+    let mut times = Vec::new();
+    let mut updates = Vec::new();
     let count = ACCOUNTS * TRANSFERS_EACH;
     total(&bank).await?;
     for _ in 0..passes {

@@ -30,7 +30,8 @@ async fn node(database: &Database, scope: &str, seed: Option<String>) -> Result<
 
 /// Returns the time until every node has made its first calls.
 async fn call_new((nodes, args, _): Setup<'_>, pass: usize, in_flight: usize) -> Result<Duration, BoxError> {
-    let (mut callers, began) = (JoinSet::new(), Instant::now());
+    let mut callers = JoinSet::new();
+    let began = Instant::now();
     for (caller, node) in nodes.iter().cycle().take(nodes.len() * in_flight).cloned().enumerate() {
         callers.spawn(async move {
             for number in 0..CALLS_EACH / in_flight {
@@ -83,7 +84,8 @@ async fn in_one_cluster(database: &Database, passes: usize) -> Result<Vec<Row>, 
 
 /// The counter alone: each node has a scope and a cluster of its own, so that only the counter row differs between the two setups.
 async fn in_own_scopes(database: &Database, schemas: &[Database], passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut sharing, mut separate) = (Vec::new(), Vec::new());
+    let mut sharing = Vec::new();
+    let mut separate = Vec::new();
     for (number, schema) in schemas.iter().enumerate() {
         schema.delay_commits(COMMIT_DELAY).await?;
         sharing.push(node(database, &format!("scope-{number}"), None).await?);

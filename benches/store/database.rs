@@ -64,7 +64,8 @@ impl Database {
     /// A deferred trigger runs after the last statement and before any lock is released, like the wait for a disk or a standby. A delay
     /// in the network would fall outside the locks, because each of haulout's transactions is a single statement.
     pub(crate) async fn delay_commits(&self, delay: Duration) -> Result<(), BoxError> {
-        let (schema, seconds) = (&self.schema, delay.as_secs_f64());
+        let schema = &self.schema;
+        let seconds = delay.as_secs_f64();
         let mut sql = format!(
             "CREATE FUNCTION {schema}.delay_commit() RETURNS trigger LANGUAGE plpgsql
              AS $$ BEGIN PERFORM pg_sleep({seconds}) WHERE current_setting('synchronous_commit') <> 'off'; RETURN NULL; END $$;"
@@ -153,10 +154,12 @@ impl Database {
     }
 
     async fn time(&self, sql: &str, bytes: usize, count: usize) -> Result<Vec<Duration>, BoxError> {
-        let (statement, mut times) = (self.client.prepare(sql).await?, Vec::new());
+        let statement = self.client.prepare(sql).await?;
+        let mut times = Vec::new();
         for number in 0..count {
             // PostgreSQL logs only the bytes of a row that have changed, so all of them do.
-            let (value, began) = (vec![number as u8; bytes], Instant::now());
+            let value = vec![number as u8; bytes];
+            let began = Instant::now();
             self.client.execute(&statement, &[&value]).await?;
             times.push(began.elapsed());
         }

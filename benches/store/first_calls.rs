@@ -19,7 +19,9 @@ pub(crate) async fn echo(ctx: ChildContext, loads: Bytes) -> Result<(), BoxError
     }
     let mut inbox = ctx.inbox();
     while let Some(received) = inbox.next().await {
-        received.into_raw().into_iter().for_each(|(body, reply)| reply.send_raw(body));
+        if let Some((body, reply)) = received.into_raw() {
+            reply.send_raw(body);
+        }
     }
     Ok(())
 }
@@ -38,7 +40,8 @@ async fn pair(database: Option<&Database>, scope: &str) -> Result<[Supervisor; 2
 async fn call_new(caller: &Supervisor, pass: usize, args: &'static str) -> Result<Vec<Duration>, BoxError> {
     let mut times = Vec::new();
     for number in 0..CALLS {
-        let (spec, began) = (ChildSpec::raw(format!("{pass}-{number}"), "echo", args)?, Instant::now());
+        let spec = ChildSpec::raw(format!("{pass}-{number}"), "echo", args)?;
+        let began = Instant::now();
         caller.on_demand(spec).call_raw("echo", "", TIMEOUT).await?;
         times.push(began.elapsed());
     }
@@ -46,8 +49,11 @@ async fn call_new(caller: &Supervisor, pass: usize, args: &'static str) -> Resul
 }
 
 pub(crate) async fn with_load(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (plain, stored) = (pair(None, "plain").await?, pair(Some(database), "stored").await?);
-    let (mut without, mut with, mut updates) = (Vec::new(), Vec::new(), Vec::new());
+    let plain = pair(None, "plain").await?;
+    let stored = pair(Some(database), "stored").await?;
+    let mut without = Vec::new();
+    let mut with = Vec::new();
+    let mut updates = Vec::new();
     for pass in 0..passes {
         updates.extend(database.updates(CALLS).await?);
         without.extend(call_new(&plain[1], pass, "").await?);
@@ -56,7 +62,9 @@ pub(crate) async fn with_load(database: &Database, passes: usize) -> Result<Vec<
     for supervisor in plain.iter().rev().chain(stored.iter().rev()) {
         supervisor.node().leave().await?;
     }
-    let (without, with, update) = (median(without), median(with), median(updates));
+    let without = median(without);
+    let with = median(with);
+    let update = median(updates);
     Ok(vec![Row {
         label: "a first call with a load".into(),
         measured: format!("{with:.2?}"),

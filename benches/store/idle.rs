@@ -24,7 +24,8 @@ const WINDOW: Duration = Duration::from_secs(20);
 /// Forwards a client's messages, and counts those that execute something: Query and Execute.
 async fn forward(from: ReadHalf<'_>, mut to: WriteHalf<'_>, statements: &AtomicU64) -> std::io::Result<u64> {
     // The start-up message has no type.
-    let (mut from, mut message) = (BufReader::new(from), Vec::new());
+    let mut from = BufReader::new(from);
+    let mut message = Vec::new();
     loop {
         let length = from.read_u32().await?;
         message.extend(length.to_be_bytes());
@@ -38,12 +39,14 @@ async fn forward(from: ReadHalf<'_>, mut to: WriteHalf<'_>, statements: &AtomicU
 async fn relay(listener: TcpListener, server: (String, u16), statements: Arc<AtomicU64>) -> std::io::Result<()> {
     let mut connections = JoinSet::new();
     loop {
-        let (mut near, mut far) = (listener.accept().await?.0, TcpStream::connect(&server).await?);
+        let mut near = listener.accept().await?.0;
+        let mut far = TcpStream::connect(&server).await?;
         near.set_nodelay(true)?;
         far.set_nodelay(true)?;
         let statements = statements.clone();
         connections.spawn(async move {
-            let ((from_near, mut to_near), (mut from_far, to_far)) = (near.split(), far.split());
+            let (from_near, mut to_near) = near.split();
+            let (mut from_far, to_far) = far.split();
             tokio::try_join!(forward(from_near, to_far, &statements), tokio::io::copy(&mut from_far, &mut to_near))
         });
     }
@@ -58,7 +61,8 @@ pub(crate) struct Relay {
 
 impl Relay {
     pub(crate) async fn start(database: &Database) -> Result<Relay, BoxError> {
-        let (listener, statements) = (TcpListener::bind("127.0.0.1:0").await?, Arc::<AtomicU64>::default());
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let statements = Arc::<AtomicU64>::default();
         let settings = database.settings(&("127.0.0.1".into(), listener.local_addr()?.port()));
         let task = JoinSet::from_iter([relay(listener, database.server.clone(), statements.clone())]);
         Ok(Relay { store: Store::connect(settings).await?, statements, _task: task })
@@ -71,7 +75,8 @@ impl Relay {
 }
 
 async fn count(database: &Database, children: usize) -> Result<Row, BoxError> {
-    let (relay, mut markers) = (Relay::start(database).await?, Markers::new());
+    let relay = Relay::start(database).await?;
+    let mut markers = Markers::new();
     let scope = nodes::scope(&format!("idle-{children}"), None, Some(relay.store.clone())).await?;
     let supervisor = nodes::join(markers.register(scope)).await?;
     apply_set(&supervisor, &mut markers, children).await?;

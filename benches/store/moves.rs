@@ -24,7 +24,8 @@ struct Home {
 
 impl Home {
     async fn start(database: &Database, scope: &str, is_exclusive: bool) -> Result<Home, BoxError> {
-        let (mut markers, spec) = (Markers::new(), ChildSpec::raw("job", KIND, "")?);
+        let mut markers = Markers::new();
+        let spec = ChildSpec::raw("job", KIND, "")?;
         let scope = nodes::scope(scope, None, Some(database.store().await?)).await?;
         let supervisor = nodes::join(markers.register(scope).weight(1)).await?;
         supervisor.start_child(if is_exclusive { spec.exclusive()? } else { spec }).await?;
@@ -51,7 +52,9 @@ impl Home {
 pub(crate) async fn planned(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let mut ordinary = Home::start(database, "ordinary", false).await?;
     let mut exclusive = Home::start(database, "exclusive", true).await?;
-    let (store, mut trips, mut updates) = (database.store().await?, Vec::new(), Vec::new());
+    let store = database.store().await?;
+    let mut trips = Vec::new();
+    let mut updates = Vec::new();
     for _ in 0..passes * ROUND_TRIPS {
         updates.extend(database.updates(100).await?);
         trips.push([ordinary.round_trip(store.clone()).await?, exclusive.round_trip(store.clone()).await?]);
@@ -86,7 +89,8 @@ pub(crate) async fn victim(scope: &str, seed: &str) -> Result<(), BoxError> {
 }
 
 pub(crate) async fn failover(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut home, mut times) = (Home::start(database, "failover", true).await?, Vec::new());
+    let mut home = Home::start(database, "failover", true).await?;
+    let mut times = Vec::new();
     for pass in 0..passes {
         let seed = home.supervisor.node().addr().to_string();
         let (mut victim, _) = processes::start(database, &["--victim", home.supervisor.scope(), &seed]).await?;

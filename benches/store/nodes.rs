@@ -49,7 +49,8 @@ impl Times {
 
     /// Waits for `count` times, and returns the latest.
     pub(crate) async fn last_of(&mut self, count: usize) -> Result<Instant, BoxError> {
-        let (mut times, deadline) = (Vec::new(), Instant::now() + TIMEOUT);
+        let mut times = Vec::new();
+        let deadline = Instant::now() + TIMEOUT;
         while times.len() < count {
             let missing = count - times.len();
             let received = tokio::time::timeout_at(deadline, self.receiver.recv_many(&mut times, missing)).await;
@@ -71,9 +72,11 @@ impl Markers {
     }
 
     pub(crate) fn register(&self, scope: ScopeBuilder) -> ScopeBuilder {
-        let (begins, ends) = (self.begins.sender.clone(), self.ends.sender.clone());
+        let begins = self.begins.sender.clone();
+        let ends = self.ends.sender.clone();
         scope.kind_fn(KIND, move |ctx, _| {
-            let (begins, ends) = (begins.clone(), ends.clone());
+            let begins = begins.clone();
+            let ends = ends.clone();
             async move {
                 let _ = begins.send(Instant::now());
                 ctx.stopping().await;

@@ -45,7 +45,8 @@ impl Handle<Pay> for Till {
 
 /// Returns a node, and the times of its handlers.
 async fn start(store: Store) -> Result<(Supervisor, Times), BoxError> {
-    let (scope, handled) = (nodes::scope("tills", None, Some(store)).await?.outside_messages(), Times::new());
+    let scope = nodes::scope("tills", None, Some(store)).await?.outside_messages();
+    let handled = Times::new();
     Ok((
         nodes::join(scope.actor_with::<Till>(ActorOptions::default().resource(handled.sender.clone()))).await?,
         handled,
@@ -69,7 +70,8 @@ fn spread(label: &str, times: Vec<Duration>, target: &'static str) -> Row {
 pub(crate) async fn function(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     start(database.store().await?).await?.0.node().leave().await?;
     let keyed = SEND.replace(')', ", left(encode($1, 'hex'), 36))");
-    let (mut sends, mut inserts) = (Vec::new(), Vec::new());
+    let mut sends = Vec::new();
+    let mut inserts = Vec::new();
     for _ in 0..passes {
         sends.extend(database.statements(&keyed, CALLS).await?);
         inserts.extend(database.inserts(CALLS).await?);
@@ -84,7 +86,9 @@ pub(crate) async fn function(database: &Database, passes: usize) -> Result<Vec<R
 
 pub(crate) async fn arrival(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let relay = Relay::start(database).await?;
-    let ((scope, mut handled), mut first, mut next) = (start(relay.store.clone()).await?, Vec::new(), Vec::new());
+    let (scope, mut handled) = start(relay.store.clone()).await?;
+    let mut first = Vec::new();
+    let mut next = Vec::new();
     for turn in 0..passes as u64 * 3 {
         sleep(Duration::from_millis(2_000 + turn * 377 % 1_000)).await;
         first.push(send(database, &mut handled).await?);
@@ -106,10 +110,12 @@ pub(crate) async fn arrival(database: &Database, passes: usize) -> Result<Vec<Ro
 }
 
 pub(crate) async fn beside_open_sender(database: &Database) -> Result<Vec<Row>, BoxError> {
-    let ((scope, mut handled), open) = (start(database.store().await?).await?, database.reconnected().await?);
+    let (scope, mut handled) = start(database.store().await?).await?;
+    let open = database.reconnected().await?;
     send(database, &mut handled).await?;
     open.execute(&format!("BEGIN; {SEND}")).await?;
-    let (began, mut times) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut times = Vec::new();
     while began.elapsed() < WINDOW {
         times.push(send(database, &mut handled).await?);
         sleep(Duration::from_millis(times.len() as u64 % 37)).await;

@@ -52,7 +52,8 @@ async fn together<T: Clone + Send + 'static, F: Future<Output = Result<(), BoxEr
     shared: &T,
     request: impl Fn(T, usize) -> F + Copy + Send + 'static,
 ) -> Result<Duration, BoxError> {
-    let (began, mut callers) = (Instant::now(), JoinSet::new());
+    let began = Instant::now();
+    let mut callers = JoinSet::new();
     for (caller, shared) in (0..CALLERS).zip(std::iter::repeat(shared.clone())) {
         callers.spawn(async move {
             for number in (caller..REQUESTS).step_by(CALLERS) {
@@ -80,13 +81,15 @@ async fn transfer(bank: Supervisor, number: usize) -> Result<(), BoxError> {
 }
 
 pub(crate) async fn compare(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut bank, tellers) = (Bank::start(database.store().await?).await?, tellers(database).await?);
+    let mut bank = Bank::start(database.store().await?).await?;
+    let tellers = tellers(database).await?;
     let [mut credits, mut updates, mut transfers, mut transactions, mut creations] = [const { Vec::new() }; 5];
     total(&bank).await?;
     for _ in 0..passes {
         credits.push(together(&bank.scope, |bank, n| deposit(bank, n % ACCOUNTS)).await?);
         updates.push(together(&tellers, |all, n| async move { all[n % CALLERS].add(n % ACCOUNTS, 1).await }).await?);
-        let (before, began) = (total(&bank).await?, Instant::now());
+        let before = total(&bank).await?;
+        let began = Instant::now();
         together(&bank.scope, transfer).await?;
         bank.credits.last_of(REQUESTS).await?;
         if total(&bank).await? != before {

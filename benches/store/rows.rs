@@ -88,7 +88,8 @@ async fn call_together(
 }
 
 pub(crate) async fn large_table(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (scope, mut times) = (start(database).await?, [const { Vec::new() }; 8]);
+    let scope = start(database).await?;
+    let mut times = [const { Vec::new() }; 8];
     let call = async |key: u8, request| {
         let began = Instant::now();
         scope.actor::<Log>(key).call(request).within(TIMEOUT).await.map(|()| began.elapsed())
@@ -127,7 +128,9 @@ pub(crate) async fn large_table(database: &Database, passes: usize) -> Result<Ve
 }
 
 pub(crate) async fn keyed_calls(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (scope, mut with, mut without) = (start(database).await?, Vec::new(), Vec::new());
+    let scope = start(database).await?;
+    let mut with = Vec::new();
+    let mut without = Vec::new();
     call_together(&scope, ACTORS, Do::Count, None).await?;
     for pass in 0..passes * 3 {
         without.push(call_together(&scope, ACTORS, Do::Count, None).await?);

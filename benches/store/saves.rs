@@ -37,9 +37,11 @@ async fn save(
             () = ctx.stopping() => return Ok(()),
             changed = orders.changed() => changed?,
         }
-        let (count, mut times) = (*orders.borrow_and_update(), Vec::new());
+        let count = *orders.borrow_and_update();
+        let mut times = Vec::new();
         for number in 0..count {
-            let (state, began) = (Bytes::from(vec![number as u8; STATE_BYTES]), Instant::now());
+            let state = Bytes::from(vec![number as u8; STATE_BYTES]);
+            let began = Instant::now();
             ctx.save(&state).await?;
             times.push(began.elapsed());
         }
@@ -50,7 +52,8 @@ async fn save(
 impl Savers {
     /// Starts the children, and waits until they have loaded.
     async fn start(database: &Database, children: usize) -> Result<Savers, BoxError> {
-        let ((orders, receiver), (sender, reports)) = (watch::channel(0), mpsc::unbounded_channel());
+        let (orders, receiver) = watch::channel(0);
+        let (sender, reports) = mpsc::unbounded_channel();
         let scope = nodes::scope("saves", None, Some(database.store().await?)).await?;
         let scope = scope.kind_fn("saver", move |ctx, _| save(ctx, receiver.clone(), sender.clone()));
         let mut savers = Savers { supervisor: nodes::join(scope).await?, children, orders, reports };
@@ -76,7 +79,9 @@ impl Savers {
 }
 
 pub(crate) async fn one(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut savers, mut saves, mut updates) = (Savers::start(database, 1).await?, Vec::new(), Vec::new());
+    let mut savers = Savers::start(database, 1).await?;
+    let mut saves = Vec::new();
+    let mut updates = Vec::new();
     for _ in 0..passes {
         updates.extend(database.updates(STATEMENTS).await?);
         saves.extend(savers.save(STATEMENTS).await?);
@@ -86,7 +91,9 @@ pub(crate) async fn one(database: &Database, passes: usize) -> Result<Vec<Row>, 
 }
 
 pub(crate) async fn many(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut savers, mut saves, mut updates) = (Savers::start(database, CHILDREN).await?, Vec::new(), Vec::new());
+    let mut savers = Savers::start(database, CHILDREN).await?;
+    let mut saves = Vec::new();
+    let mut updates = Vec::new();
     let mut connections = 0;
     for _ in 0..passes {
         updates.extend(database.updates(STATEMENTS).await?);

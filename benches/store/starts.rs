@@ -35,12 +35,15 @@ async fn cluster(
 pub(crate) async fn one(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let mut rows = Vec::new();
     for (size, label) in [(1, "one durable start"), (3, "one durable start, 3 nodes")] {
-        let (mut markers, mut starts, mut inserts) = (Markers::new(), Vec::new(), Vec::new());
+        let mut markers = Markers::new();
+        let mut starts = Vec::new();
+        let mut inserts = Vec::new();
         let cluster = cluster(Some(database), label, size, &markers).await?;
         for pass in 0..passes {
             inserts.extend(database.inserts(STARTS).await?);
             for number in 0..STARTS {
-                let (spec, began) = (ChildSpec::raw(format!("{pass}-{number}"), KIND, "")?, Instant::now());
+                let spec = ChildSpec::raw(format!("{pass}-{number}"), KIND, "")?;
+                let began = Instant::now();
                 cluster[0].start_child(spec).await?;
                 starts.push(began.elapsed());
                 markers.begins.last_of(1).await?;
@@ -61,7 +64,8 @@ pub(crate) async fn apply_set(
     children: usize,
 ) -> Result<Duration, BoxError> {
     let specs = (0..children).map(|number| ChildSpec::raw(format!("set/{number}"), KIND, ""));
-    let (specs, began) = (specs.collect::<Result<Vec<_>, _>>()?, Instant::now());
+    let specs = specs.collect::<Result<Vec<_>, _>>()?;
+    let began = Instant::now();
     supervisor.apply("set", 1, specs).await?;
     Ok(Instant::now().max(markers.begins.last_of(children).await?) - began)
 }
@@ -86,7 +90,9 @@ async fn cold_start(store: Store, scope: &str, children: usize) -> Result<Durati
 }
 
 pub(crate) async fn apply(database: &Database, passes: usize, children: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut without, mut with, mut cold) = (Vec::new(), Vec::new(), Vec::new());
+    let mut without = Vec::new();
+    let mut with = Vec::new();
+    let mut cold = Vec::new();
     for pass in 0..passes {
         let scope = format!("apply-{pass}");
         without.push(apply_on_new_node(None, &scope, children).await?);

@@ -61,7 +61,9 @@ impl Actor for Shop {
 impl Handle<Start> for Shop {
     async fn handle(&mut self, Start { tasks, sleeps }: Start, ctx: &mut ActorContext<Self>) -> Result<u64, BoxError> {
         self.started += 1;
-        (0..tasks).for_each(|number| ctx.start_task(&format!("{}-{number}", self.started), Job { sleeps }));
+        for number in 0..tasks {
+            ctx.start_task(&format!("{}-{number}", self.started), Job { sleeps });
+        }
         Ok(self.finished)
     }
 }
@@ -96,7 +98,8 @@ struct Host {
 
 impl Host {
     async fn start(store: Store, (scope, seed): (&str, Option<String>), weight: u16) -> Result<Host, BoxError> {
-        let (begins, finishes) = (Times::new(), Times::new());
+        let begins = Times::new();
+        let finishes = Times::new();
         let options = ActorOptions::default().resource(Reports(begins.sender.clone(), finishes.sender.clone()));
         let options = options.task::<Job>(TaskOptions::default().grace_period(Duration::ZERO));
         let scope = nodes::scope(scope, seed, Some(store)).await?.weight(weight).actor_with::<Shop>(options);
@@ -121,20 +124,24 @@ impl Host {
 
 pub(crate) async fn first_line(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
     let mut host = Host::alone(database.store().await?).await?;
-    let (shop, mut updates, mut times) = (host.scope.actor::<Shop>(0), Vec::new(), Vec::new());
+    let shop = host.scope.actor::<Shop>(0);
+    let mut updates = Vec::new();
+    let mut times = Vec::new();
     for _ in 0..passes {
         updates.extend(database.updates(CALLS).await?);
         for _ in 0..CALLS {
             let began = Instant::now();
             shop.call(Start { tasks: 1, sleeps: false }).await?;
-            let (replied, first_line) = (Instant::now(), host.begins.last_of(1).await?);
+            let replied = Instant::now();
+            let first_line = host.begins.last_of(1).await?;
             times.push((first_line - replied, first_line - began));
             host.finishes.last_of(1).await?;
             shop.call(Start { tasks: 0, sleeps: false }).await?;
         }
     }
     host.scope.node().leave().await?;
-    let (update, (after, whole)) = (("UPDATE", median(updates)), times.into_iter().unzip());
+    let update = ("UPDATE", median(updates));
+    let (after, whole) = times.into_iter().unzip();
     Ok(vec![
         Row::ratio("from a commit's reply to its task's first line".into(), median(after), update, "at most 2 times"),
         Row::ratio("the same with the call and its commit".into(), median(whole), update, ""),
@@ -172,7 +179,8 @@ pub(crate) async fn empty(database: &Database, passes: usize) -> Result<Vec<Row>
 
 pub(crate) async fn sleeping(database: &Database) -> Result<Vec<Row>, BoxError> {
     let relay = Relay::start(database).await?;
-    let (mut host, count) = (Host::alone(relay.store.clone()).await?, ACTORS * TASKS_EACH);
+    let mut host = Host::alone(relay.store.clone()).await?;
+    let count = ACTORS * TASKS_EACH;
     host.call_all(TASKS_EACH, 0, true).await?;
     let before = resident_kib();
     host.call_all(TASKS_EACH, 1, true).await?;
@@ -181,7 +189,8 @@ pub(crate) async fn sleeping(database: &Database) -> Result<Vec<Row>, BoxError> 
         resident_kib().zip(before).map_or(f64::NAN, |(after, before)| (after - before) as f64 * 1.024 / count as f64);
     let (first_row, _) = (database.transaction_id().await?, relay.take_count());
     sleep(WINDOW).await;
-    let (statements, rows) = (relay.take_count(), database.rows_written_since(first_row).await?);
+    let statements = relay.take_count();
+    let rows = database.rows_written_since(first_row).await?;
     host.scope.node().leave().await?;
     let [statements, rows] = [statements, rows].map(|count| count as f64 / WINDOW.as_secs_f64());
     Ok(vec![Row {
@@ -194,7 +203,8 @@ pub(crate) async fn sleeping(database: &Database) -> Result<Vec<Row>, BoxError> 
 }
 
 pub(crate) async fn call_beside(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut host, mut times) = (Host::alone(database.store().await?).await?, [const { Vec::new() }; 3]);
+    let mut host = Host::alone(database.store().await?).await?;
+    let mut times = [const { Vec::new() }; 3];
     let shops = [0, 1, 2].map(|key| host.scope.actor::<Shop>(key));
     shops[0].call(Start { tasks: 100, sleeps: true }).await?;
     // Once a run has used alarms, messages or tasks, each of its saves is the statement that can also commit those.

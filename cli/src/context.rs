@@ -87,7 +87,8 @@ impl Context {
 
     /// Connects to the scope that `--scope` names, or else to all.
     pub(crate) async fn clients(&self, tool: &str) -> Result<Vec<Client>> {
-        let (config, mut clients) = (self.client_config()?, Vec::new());
+        let config = self.client_config()?;
+        let mut clients = Vec::new();
         for scope in self.scopes(&config).await? {
             clients.push(Client::connect_as_operator(config.clone(), scope, &operator(tool)).await?);
         }

@@ -60,7 +60,8 @@ fn escaped(text: &str) -> String {
 
 /// Breaks text into lines of a width: between words, and within a word that is longer.
 fn wrapped(text: &str, width: usize) -> Vec<String> {
-    let (mut lines, mut line) = (Vec::new(), String::new());
+    let mut lines = Vec::new();
+    let mut line = String::new();
     for word in text.split_inclusive(' ') {
         if !line.is_empty() && line.width() + word.trim_end().width() > width {
             lines.push(std::mem::take(&mut line));
@@ -87,10 +88,13 @@ fn table(indent: usize, rows: &[Vec<String>], mut line: impl FnMut(&str) -> io::
     let mut widths: Vec<_> = (0..rows.first().map_or(0, Vec::len)).map(widest).collect();
     let last = widths.pop().unwrap_or(0).min(LAST_COLUMN_MIN);
     while indent + widths.iter().map(|width| width + 2).sum::<usize>() + last > COLUMNS {
-        widths.iter_mut().max().into_iter().for_each(|width| *width -= 1);
+        if let Some(width) = widths.iter_mut().max() {
+            *width -= 1;
+        }
     }
     for row in &rows {
-        let (mut text, mut start) = (String::new(), indent);
+        let mut text = String::new();
+        let mut start = indent;
         for (cell, width) in row.iter().zip(widths.iter().chain([&0])) {
             for (number, part) in wrapped(cell, COLUMNS - start).iter().enumerate().filter(|(_, part)| !part.is_empty())
             {
@@ -218,7 +222,8 @@ pub(crate) fn age(since: SystemTime) -> String {
 
 /// Formats a time in UTC, with its date unless that is today.
 pub(crate) fn clock(time: SystemTime) -> String {
-    let (time, now) = (json::timestamp(time), json::timestamp(json::now()));
+    let time = json::timestamp(time);
+    let now = json::timestamp(json::now());
     if time[..10] == now[..10] { time[11..19].into() } else { format!("{} {}", &time[..10], &time[11..19]) }
 }
 

@@ -178,10 +178,15 @@ async fn activity(State(app): State<Arc<App>>, Query(query): Query<Parameters>) 
 
 async fn children(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let mut filter = ChildFilter::default();
-    (filter.text, filter.node, filter.conditions) = (query.text, query.node, Vec::from_iter(query.condition));
-    (filter.kind, filter.ignores_case) = (query.kind, query.ignore_case);
-    (filter.order, filter.is_reversed) = (query.order, query.reverse);
-    (filter.offset, filter.limit) = (query.offset as usize, Some(query.limit.unwrap_or(FOUND_MAX).min(FOUND_MAX)));
+    filter.text = query.text;
+    filter.node = query.node;
+    filter.conditions = Vec::from_iter(query.condition);
+    filter.kind = query.kind;
+    filter.ignores_case = query.ignore_case;
+    filter.order = query.order;
+    filter.is_reversed = query.reverse;
+    filter.offset = query.offset as usize;
+    filter.limit = Some(query.limit.unwrap_or(FOUND_MAX).min(FOUND_MAX));
     Ok(Json(app.scope(&query.scope)?.children(filter).await?))
 }
 
@@ -193,7 +198,8 @@ async fn child(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> 
 
 async fn stored(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let none = || Failure(StatusCode::NOT_FOUND, "this console has no store".into());
-    let (scope, database) = (app.scope(&query.scope)?, app.database.as_ref().ok_or_else(none)?);
+    let scope = app.scope(&query.scope)?;
+    let database = app.database.as_ref().ok_or_else(none)?;
     let id = resolve(scope, &query.id.unwrap_or_default()).await?;
     Ok(Json(scope.stored(database, &id).await?))
 }

@@ -51,8 +51,8 @@ fn counts(counts: &Counts) -> Value {
 }
 
 fn member(member: &MemberStatus) -> Value {
-    let (info, report) =
-        (&member.info, if let Report::Answered(report) = &member.report { Some(report) } else { None });
+    let info = &member.info;
+    let report = if let Report::Answered(report) = &member.report { Some(report) } else { None };
     json!({
         "name": info.name,
         "addr": info.addr,
@@ -247,7 +247,9 @@ pub fn exported_message(message: &PendingMessage) -> Value {
         "last_error": message.error(),
         "retry_at": message.retry_at().map(time),
     });
-    message.decode().into_iter().for_each(|Lenient(value)| all["value"] = value);
+    if let Some(Lenient(value)) = message.decode() {
+        all["value"] = value;
+    }
     all
 }
 

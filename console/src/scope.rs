@@ -103,7 +103,8 @@ impl Scope {
             let (activity, busiest, handlers) = with_handle!(self.source, |it| {
                 tokio::try_join!(it.activity(), it.busiest_children(BUSIEST_MAX), it.handlers())
             })?;
-            let (activity, busiest) = (json::activity(&activity), json::busiest(&busiest));
+            let activity = json::activity(&activity);
+            let busiest = json::busiest(&busiest);
             Ok(json!({"activity": activity, "busiest": busiest, "handlers": json::handlers(&handlers)}))
         };
         self.shared.answer(Question::Activity, self.fresh_for().max(FRESH_SLOW), ask).await

@@ -47,7 +47,8 @@ fn main() -> ExitCode {
 fn cycles(count: usize, nodes: usize) -> ExitCode {
     let mut cluster = cluster(nodes);
     println!("{HEAD}");
-    let (mut base, mut last) = (None, 0.0);
+    let mut base = None;
+    let mut last = 0.0;
     for row in 0..=ROWS {
         let from = count * row / ROWS;
         let node = NodeIdx(row % nodes);
@@ -182,12 +183,16 @@ fn measure(cluster: &mut Cluster, node: NodeIdx) -> Measured {
 fn differ(cluster: &mut Cluster) -> f64 {
     let nodes: Vec<NodeIdx> = cluster.nodes().collect();
     let pairs = || nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| (from, to))).filter(|(a, b)| a != b);
-    pairs().for_each(|(from, to)| cluster.cut_class(from, to, PacketClass::Datagrams));
+    for (from, to) in pairs() {
+        cluster.cut_class(from, to, PacketClass::Datagrams);
+    }
     let unwanted = ChildSpec::raw("unwanted", "of no node", Vec::new()).expect("a short id");
     let _ = cluster.start(NodeIdx(0), unwanted);
     // Longer than gossip is retransmitted, and shorter than it takes to declare a member down.
     cluster.run_for(Duration::from_millis(1_500));
-    pairs().for_each(|(from, to)| cluster.mend_class(from, to, PacketClass::Datagrams));
+    for (from, to) in pairs() {
+        cluster.mend_class(from, to, PacketClass::Datagrams);
+    }
     let scope = cluster.scope();
     let bytes = bytes_per_pull(cluster, |cluster| {
         let root = |cluster: &Cluster, node: NodeIdx| cluster.node(node).and_then(|node| node.root(scope));
@@ -201,7 +206,8 @@ fn differ(cluster: &mut Cluster) -> f64 {
 }
 
 fn bytes_per_pull(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster)) -> f64 {
-    let (bytes, pulls) = (cluster.traffic().frame_bytes, cluster.total_stats().pulls_completed);
+    let bytes = cluster.traffic().frame_bytes;
+    let pulls = cluster.total_stats().pulls_completed;
     run(cluster);
     let pulls = cluster.total_stats().pulls_completed - pulls;
     (cluster.traffic().frame_bytes - bytes) as f64 / pulls as f64

@@ -20,7 +20,8 @@ fn main() {
     println!("a service of 5 nodes and 50 sessions on a network that loses 2 %, {SEEDS} seeds each");
     for profile in [Profile::Local, Profile::Lan] {
         let config = Config { profile, ..Config::default() };
-        let (mut nowhere, mut twice) = (Vec::new(), Vec::new());
+        let mut nowhere = Vec::new();
+        let mut twice = Vec::new();
         for seed in 1..=SEEDS {
             let ran = bad_day(seed, &config).run();
             // All invariants must hold, whatever happened.

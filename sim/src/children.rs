@@ -79,7 +79,9 @@ pub(crate) const MISREAD_STATE: &str = "the state of another version does not de
 pub(crate) fn state(entry: usize, bytes: usize) -> Vec<u8> {
     let place = (entry as u64).to_le_bytes();
     let mut state = vec![0; bytes.max(place.len())];
-    state.chunks_mut(1_024).enumerate().for_each(|(at, part)| part.fill(((at + entry) % 251) as u8));
+    for (at, part) in state.chunks_mut(1_024).enumerate() {
+        part.fill(((at + entry) % 251) as u8);
+    }
     state[..place.len()].copy_from_slice(&place);
     state
 }
@@ -149,7 +151,8 @@ impl Children {
 
     /// Like [`hand_over`](Self::hand_over), with states of this size, at least 8 bytes.
     pub fn hand_over_bytes(&mut self, bytes: usize) {
-        (self.hand_over, self.state_bytes) = (true, Some(bytes));
+        self.hand_over = true;
+        self.state_bytes = Some(bytes);
     }
 
     /// Makes state undecodable on a node: an `init` that receives state fails there.
@@ -352,13 +355,15 @@ impl SimulatedRun {
     /// Ends the wait for the call. Returns when `init` finishes, unless the run was stopped or has failed.
     pub(crate) fn unblock(&mut self, now: Time) -> Option<Time> {
         let rest = self.blocked.take().filter(|_| matches!(self.phase, Phase::Starting(_)) && self.due.is_some())?;
-        (self.phase, self.due) = (Phase::Starting(ChildEvent::Started), Some(now + rest));
+        self.phase = Phase::Starting(ChildEvent::Started);
+        self.due = Some(now + rest);
         self.due
     }
 
     /// Makes a run that has started panic now.
     pub(crate) fn panic(&mut self, now: Time) {
-        (self.phase, self.due) = (Phase::Running(Outcome::Panic("panicked".into())), Some(now));
+        self.phase = Phase::Running(Outcome::Panic("panicked".into()));
+        self.due = Some(now);
     }
 
     /// Signals the run to stop. A second signal can only make it end earlier.

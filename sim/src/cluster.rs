@@ -386,7 +386,9 @@ impl Cluster {
     /// Returns the counters summed over all instances of all nodes.
     pub fn total_stats(&self) -> Stats {
         let mut total = self.finished;
-        self.nodes().for_each(|node| total.add(&self.stats(node)));
+        for node in self.nodes() {
+            total.add(&self.stats(node));
+        }
         total
     }
 
@@ -488,7 +490,8 @@ impl Cluster {
     /// Passes an input to a node and carries out the node's outputs.
     fn take(&mut self, at: NodeIdx, boot: u32, input: Input) {
         self.processor.count(self.now, at);
-        let (now, slot) = (self.now, &mut self.slots[at.0]);
+        let now = self.now;
+        let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut() else { return };
         process.guard(now, at, &slot.name, self.options.inputs_per_ms_max);
         let local = process.local(now);
@@ -584,7 +587,8 @@ impl Cluster {
             let mut idle = true;
             let mut datagrams = Vec::new();
             let Some(process) = self.slots[at.0].process.as_mut() else { return };
-            let (local, boot) = (process.local(self.now), process.boot);
+            let local = process.local(self.now);
+            let boot = process.boot;
             while let Some(transmit) = process.node.poll_transmit(local) {
                 datagrams.push((transmit.to, transmit.bytes.to_vec()));
             }
@@ -617,7 +621,8 @@ impl Cluster {
         match output {
             Output::Connect { conn, to } => {
                 self.trace.show(now, at, "connect", &(conn, to));
-                let (source, target) = (self.slots[at.0].addr, self.by_addr.get(&to).copied());
+                let source = self.slots[at.0].addr;
+                let target = self.by_addr.get(&to).copied();
                 let target = target.map(|target| self.recipient(target));
                 self.with_streams(|streams, world| streams.dial(world, end(conn), source, target));
             }
@@ -630,7 +635,8 @@ impl Cluster {
             }
             Output::StartChild(start) => {
                 self.trace.show(now, at, "start", &(&start.id, start.run, start.epoch));
-                let (simulated, token) = (self.begin_run(at, boot, &start), start.token);
+                let simulated = self.begin_run(at, boot, &start);
+                let token = start.token;
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.begin_child(now, at, start, simulated, &mut self.journal);
                     self.authorise(token);
@@ -688,7 +694,8 @@ impl Cluster {
         self.trace.show(now, at, "stop", &(run, shutdown));
         self.stops_replies(at, run, reason);
         self.note_stop((at, boot, run), shutdown, reason);
-        let (process, journal) = (self.slots[at.0].process.as_mut(), &mut self.journal);
+        let process = self.slots[at.0].process.as_mut();
+        let journal = &mut self.journal;
         let how = (shutdown, reason);
         if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {
             self.queue.push(due, Scheduled::Child(at, boot, run));
@@ -722,7 +729,8 @@ impl Cluster {
     }
 
     fn with_streams(&mut self, call: impl FnOnce(&mut Streams, &mut World<'_>) -> Later) {
-        let (slots, backlog) = (&self.slots, self.options.listen_backlog);
+        let slots = &self.slots;
+        let backlog = self.options.listen_backlog;
         let unaccepted = |node: NodeIdx| slots[node.0].process.as_ref().map_or(0, Process::unaccepted);
         let host = |node: NodeIdx| match slots[node.0].state {
             NodeState::Paused if unaccepted(node) >= backlog => Host::Silent,

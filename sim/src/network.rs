@@ -311,12 +311,14 @@ impl Network {
     }
 
     fn state(&mut self, from: NodeIdx, to: NodeIdx) -> &mut State {
-        let (from, to) = (self.machine(from), self.machine(to));
+        let from = self.machine(from);
+        let to = self.machine(to);
         state_in(&mut self.links, self.seed, from, to)
     }
 
     fn open(&mut self, from: NodeIdx, to: NodeIdx) -> Open<'_> {
-        let (from, to) = (self.machine(from), self.machine(to));
+        let from = self.machine(from);
+        let to = self.machine(to);
         let Network { seed, default, links, .. } = self;
         let State { random, cut, own, rare_faults, .. } = state_in(links, *seed, from, to);
         let link = own.as_deref().unwrap_or(default);

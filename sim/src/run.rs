@@ -374,7 +374,8 @@ impl<'a> Runner<'a> {
         }
         let before = self.snapshots(&children);
         for (scope, snapshot) in &before {
-            let (judged, all) = (snapshot.children.len(), children[scope].len());
+            let judged = snapshot.children.len();
+            let all = children[scope].len();
             self.cases.note("minimum-moves", Cases::judged(judged));
             self.cases.note("minimum-moves", Cases::excused(all - judged));
         }
@@ -387,7 +388,9 @@ impl<'a> Runner<'a> {
                 self.steps.version(),
             );
             let alone: Vec<NodeIdx> = end.cut_off.iter().filter_map(|name| self.cluster.named(name)).collect();
-            alone.into_iter().for_each(|alone| self.cluster.cut(alone, node));
+            for alone in alone {
+                self.cluster.cut(alone, node);
+            }
             self.core.push(node);
         }
         if let Some(node) = leaver {
@@ -432,7 +435,8 @@ impl<'a> Runner<'a> {
         let listing = self.converged.as_ref().and_then(|listings| listings.get(&self.cluster.scope()));
         let children = listing.map(Vec::as_slice).unwrap_or_default();
         let ids: BTreeSet<String> = children.iter().map(|child| child.id.to_string()).collect();
-        let (duplicate, orphan) = (duplicate_time(&self.cluster), orphan_time(&self.cluster));
+        let duplicate = duplicate_time(&self.cluster);
+        let orphan = orphan_time(&self.cluster);
         let longer = |limit: Option<Duration>, is: Duration| limit.is_some_and(|limit| is > limit);
         let unmet = if expect.children.as_ref().is_some_and(|wanted| ids != wanted.iter().cloned().collect()) {
             format!("{ids:?} run at the end instead of {:?}", expect.children.clone().unwrap_or_default())

@@ -302,7 +302,8 @@ impl Streams {
 
     /// Takes a step that is due. Returns the events at the ends in order, and the next steps.
     pub fn step(&mut self, world: &mut World<'_>, step: Step) -> (Vec<(End, Heard)>, Later) {
-        let (mut notices, mut later) = (Vec::new(), Later::new());
+        let mut notices = Vec::new();
+        let mut later = Later::new();
         match step.kind {
             StepKind::Syn => self.request_arrives(world, step.pipe, &mut notices, &mut later),
             StepKind::SynAck => self.acceptance_arrives(world, step.pipe, &mut notices, &mut later),

@@ -65,6 +65,7 @@ fn a_decoder_allocates_at_most_a_small_multiple_of_its_input() {
         }
     }
     assert!(greatest > 6_000, "the allocations of the decoder are counted: {greatest}");
-    let (codec, packet) = (Codec::plaintext("haulout"), packet());
+    let codec = Codec::plaintext("haulout");
+    let packet = packet();
     assert_eq!(peak_of(|| assert!(codec.open(&packet, Binding::Datagram, &mut Vec::new()).is_ok())), 0);
 }

@@ -34,7 +34,8 @@ impl ScopeBuilder {
     }
 
     fn register_actor(self, actor: &'static ActorType, options: ActorOptions) -> Self {
-        let (mut scope, spec) = (self, actor.spec);
+        let mut scope = self;
+        let spec = actor.spec;
         if let Some(missing) = actor.resources.iter().find(|resource| !options.has(resource)) {
             scope.fail(JoinScopeError::MissingResource { kind: actor.kind.into(), resource: (missing.name)().into() });
         }
@@ -98,7 +99,8 @@ impl Specs {
     fn new(actor: &ActorType, options: &ActorOptions) -> Result<Option<Specs>, SpecError> {
         let plain = (actor.spec)(actor.kind.as_bytes())?;
         let with_options = options.spec_changes.iter().try_fold(plain.clone(), |spec, change| change(spec))?;
-        let (plain, with_options) = (Arc::new(plain.into_on_demand()?), Arc::new(with_options.into_on_demand()?));
+        let plain = Arc::new(plain.into_on_demand()?);
+        let with_options = Arc::new(with_options.into_on_demand()?);
         Ok((plain != with_options).then_some(Specs { plain, with_options }))
     }
 }

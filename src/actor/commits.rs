@@ -93,7 +93,9 @@ impl Commits {
         let is_changed = !matches!(write, Write::Keep);
         match self.batches.back_mut() {
             None if !is_changed && !effects.need_commit() => {
-                effects.after_commit.into_iter().for_each(|act| act(&mut self.subscribers, None));
+                for act in effects.after_commit {
+                    act(&mut self.subscribers, None);
+                }
             }
             Some(last)
                 if last.commit.is_none()
@@ -300,7 +302,9 @@ impl Commits {
             if !effects.rows.is_empty() {
                 self.tables.confirm(effects.rows.len());
             }
-            effects.after_commit.drain(..).for_each(|act| act(&mut self.subscribers, None));
+            for act in effects.after_commit.drain(..) {
+                act(&mut self.subscribers, None);
+            }
             self.batches.pop_front();
             if self.batches.is_empty() {
                 // An actor with tasks or subscribers is not parked, and would keep the buffer while it is idle.

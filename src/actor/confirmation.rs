@@ -35,6 +35,8 @@ impl Confirmer {
 
 impl Drop for Confirmer {
     fn drop(&mut self) {
-        self.0.0.iter().for_each(|semaphore| semaphore.close());
+        for semaphore in self.0.0.iter() {
+            semaphore.close();
+        }
     }
 }

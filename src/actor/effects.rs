@@ -130,14 +130,17 @@ impl Effects {
 
     /// H7: whether later effects fit into the same commit. A delete would cancel their alarms.
     pub(super) fn can_take(&self, later: &Effects) -> bool {
-        let (writes, bytes) = (self.row_size.0 + later.row_size.0, self.row_size.1 + later.row_size.1);
+        let writes = self.row_size.0 + later.row_size.0;
+        let bytes = self.row_size.1 + later.row_size.1;
         let do_rows_fit = later.rows.is_empty() || writes <= COMMIT_WRITES_MAX && bytes <= COMMIT_ROW_BYTES_MAX;
         !self.deletes && do_rows_fit && fits(self.count + later.count, self.bytes + later.bytes)
     }
 
     /// H8: returns what is left of the effects of a handler that fails after it has returned.
     pub(super) fn undo(self, why: &str) -> Effects {
-        self.done.into_iter().for_each(|delivery| delivery.fail(why));
+        for delivery in self.done {
+            delivery.fail(why);
+        }
         let why = why.to_owned();
         let report: AfterCommit =
             Box::new(move |all, _| self.after_commit.into_iter().for_each(|act| act(all, Some(&why))));
@@ -162,7 +165,9 @@ impl Effects {
             [one] => commit.with_rows(one.clone()),
             several => {
                 let mut all = RowChanges::default();
-                several.iter().for_each(|later| all.extend(later));
+                for later in several.iter() {
+                    all.extend(later);
+                }
                 commit.with_rows(all.into())
             }
         };

@@ -177,7 +177,8 @@ const fn is_equal(mut one: &[u8], mut other: &[u8]) -> bool {
     while let ([a, rest @ ..], [b, other_rest @ ..]) = (one, other)
         && *a == *b
     {
-        (one, other) = (rest, other_rest);
+        one = rest;
+        other = other_rest;
     }
     one.is_empty() && other.is_empty()
 }

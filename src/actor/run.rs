@@ -175,7 +175,8 @@ impl Run {
             return Ok(());
         }
         let ctx = self.ctx.run();
-        (ctx.received, ctx.delivery) = (Some(received), delivery);
+        ctx.received = Some(received);
+        ctx.delivery = delivery;
         self.prepare()?;
         let result = self.handle(route, request, None).await?;
         let result = result.and_then(|value| self.record(route.name, call, &*value).map(|()| value));
@@ -256,7 +257,8 @@ impl Run {
         subscriber: Option<&mut dyn AnySubscriber>,
     ) -> Result<Handled, BoxError> {
         let ctx = self.ctx.run();
-        let (span, attempt) = (ctx.begin_span(route.name), ctx.delivery.as_ref().map(Delivery::attempt));
+        let span = ctx.begin_span(route.name);
+        let attempt = ctx.delivery.as_ref().map(Delivery::attempt);
         let handler =
             (route.start)(Arguments { state: &mut *self.state.value, ctx: &mut *self.ctx, request, subscriber });
         self.commits.during_handler(caught(self.monitor.run(route.name, attempt, handler), span)).await
@@ -327,7 +329,8 @@ impl Run {
 
     fn push(&mut self, effects: Effects) {
         let ctx = self.ctx.run();
-        (ctx.received, ctx.finished) = (None, None);
+        ctx.received = None;
+        ctx.finished = None;
         self.commits.push(std::mem::take(&mut self.write), effects);
     }
 }

@@ -77,7 +77,8 @@ impl RunContext {
 
     /// A message that has no room for the trace context goes without it.
     fn attach(&self, message: Result<Message, MessageError>) -> Result<Message, MessageError> {
-        let (message, attached) = (message?, self.attached());
+        let message = message?;
+        let attached = self.attached();
         if attached.iter().next().is_none() {
             return Ok(message);
         }

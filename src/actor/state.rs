@@ -45,7 +45,8 @@ pub(super) struct State {
 
 impl State {
     pub(super) async fn load(child: &ChildContext, kind: Arc<KindState>) -> Result<Self, BoxError> {
-        let (mut saved, actor) = (None, kind.actor);
+        let mut saved = None;
+        let actor = kind.actor;
         let value = child.load_as((actor.state_type)(), |state| actor.read(saved.insert(state.clone()))).await?;
         let value = value.unwrap_or_else(actor.default);
         let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
@@ -67,7 +68,8 @@ impl State {
 
     /// H9: finds out what reading the saved state has dropped, and whether it has added something that would differ in the next run.
     fn compare_with(&mut self, saved: &EncodedState) -> Result<(), BoxError> {
-        let (first, is_migrated) = (&self.last.encoded, saved.version() != self.actor.version);
+        let first = &self.last.encoded;
+        let is_migrated = saved.version() != self.actor.version;
         if !is_migrated && saved.is_like(first) {
             return Ok(());
         }
@@ -94,7 +96,9 @@ impl State {
     }
 
     fn report_dropped_fields(&mut self) {
-        self.unknown_fields.drain(..).for_each(|field| self.kind.report_dropped(&field));
+        for field in self.unknown_fields.drain(..) {
+            self.kind.report_dropped(&field);
+        }
     }
 
     pub(super) fn is_stored(&self) -> bool {
@@ -151,7 +155,8 @@ impl State {
     /// Undoes the changes of a handler that has failed, or of all since a snapshot. An error ends the run.
     pub(super) fn undo(&mut self, to: Option<Snapshot>) -> Result<(), BoxError> {
         if let Some(snapshot) = to {
-            (self.last, self.drawn) = (snapshot, None);
+            self.last = snapshot;
+            self.drawn = None;
             self.kind.note_unreadable();
         }
         self.value = (self.actor.decode)(&self.last.encoded)?;

@@ -161,7 +161,9 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
     where
         K: Borrow<Q>,
     {
-        let (tables, table, range) = (self.tables, self.table.name, Range::only(encode(key)));
+        let tables = self.tables;
+        let table = self.table.name;
+        let range = Range::only(encode(key));
         async move {
             tables.read(table, range, 1).await?.pop().map(|(key, value)| read_value(table, &key, &value)).transpose()
         }

@@ -103,8 +103,8 @@ impl HistoryEntry {
     pub fn predicate(&self) -> String {
         use HistoryEvent::*;
         let was = if self.child.is_none() && self.count > 1 { "were" } else { "was" };
-        let (member, detail) =
-            (self.member.as_deref().unwrap_or("a member"), self.detail.as_deref().unwrap_or_default());
+        let member = self.member.as_deref().unwrap_or("a member");
+        let detail = self.detail.as_deref().unwrap_or_default();
         let with =
             |text: String, separator| if detail.is_empty() { text } else { format!("{text}{separator}{detail}") };
         match self.event {

@@ -82,7 +82,8 @@ fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&s
         1 => format!("1 more {} is {what}", nouns[0]),
         more => format!("{more} more {} are {what}", nouns[1]),
     };
-    let (kind, is_effect) = (problems.first().map(|it| it.kind), problems.iter().any(|it| it.is_effect));
+    let kind = problems.first().map(|it| it.kind);
+    let is_effect = problems.iter().any(|it| it.is_effect);
     problems.push(Problem { is_effect, ..Problem::new(kind.unwrap_or_default(), text) });
     problems
 }
@@ -195,7 +196,8 @@ impl ScopeStatus {
 
     /// Of many children, it names one for each kind and reason.
     fn child_problems(&self, condition: Condition) -> Vec<Problem> {
-        let (mut causes, count) = (Vec::new(), self.children.get(&condition).copied().unwrap_or_default());
+        let mut causes = Vec::new();
+        let count = self.children.get(&condition).copied().unwrap_or_default();
         let named = self.examples.iter().filter(|child| child.condition == condition).filter_map(|child| {
             let cause = (&child.info.kind, child.reason()?);
             let problem = (count <= NAMED_MAX || !causes.contains(&cause)).then(|| self.child_problem(child, &cause.1));
@@ -227,7 +229,8 @@ impl ScopeStatus {
     fn state_problems(&self) -> Vec<Problem> {
         let kind = |id: &ChildId| id.as_bytes().split(|byte| *byte == b'/').next().map(<[u8]>::to_vec);
         let causes = Vec::from_iter(self.unloadable.iter().map(|(id, _, error)| (kind(id), error)));
-        let (failing, mut problems) = (self.child_problems(Condition::Failing), Vec::new());
+        let failing = self.child_problems(Condition::Failing);
+        let mut problems = Vec::new();
         for (at, (id, since, error)) in self.unloadable.iter().enumerate() {
             if causes[..at].contains(&causes[at]) || failing.iter().any(|it| it.child.as_ref() == Some(id)) {
                 continue;
@@ -311,7 +314,8 @@ impl ScopeStatus {
                 "{id} is behind: {inbox_len} requests wait for it on {node}, the first for {}s",
                 inbox_wait.as_secs()
             );
-            let (child, is_effect) = (Some(id.clone()), self.outage_on(node).is_some());
+            let child = Some(id.clone());
+            let is_effect = self.outage_on(node).is_some();
             Problem { child, is_effect, ..Problem::new(ProblemKind::Inbox, text) }
         };
         let count = self.observations().map(|it| it.behind_count).fold(0, usize::saturating_add);

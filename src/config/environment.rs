@@ -51,7 +51,10 @@ impl Config {
 
 /// Returns the configuration, and the unknown variables that have the prefix, each with a suggested name.
 fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Config, ConfigError>, Vec<String>) {
-    let (mut config, mut secured, mut reasons, mut unknown) = (Config::default(), Vec::new(), Vec::new(), Vec::new());
+    let mut config = Config::default();
+    let mut secured = Vec::new();
+    let mut reasons = Vec::new();
+    let mut unknown = Vec::new();
     // Sorted, because the order of the environment is arbitrary.
     let ours = all.filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), value)));
     let mut ours: Vec<(String, OsString)> = ours.collect();

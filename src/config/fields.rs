@@ -189,10 +189,13 @@ impl<'de> Deserialize<'de> for Config {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Config, A::Error> {
-                let (mut config, mut hidden, mut seen) = (Config::default(), Vec::new(), Vec::new());
+                let mut config = Config::default();
+                let mut hidden = Vec::new();
+                let mut seen = Vec::new();
                 while let Some(Name(name)) = map.next_key()? {
                     reject_duplicate(&mut seen, &name)?;
-                    let (target, hidden) = (&mut config, &mut hidden);
+                    let target = &mut config;
+                    let hidden = &mut hidden;
                     match name.as_str() {
                         "security" => target.security = map.next_value()?,
                         "limits" => map.next_value_seed(LimitsTable { limits: &mut target.limits, hidden })?,
@@ -249,7 +252,8 @@ impl<'de> Visitor<'de> for LimitsTable<'_> {
         let mut seen = Vec::new();
         while let Some(Name(name)) = map.next_key()? {
             reject_duplicate(&mut seen, &name)?;
-            let (target, hidden) = (&mut *self.limits, &mut *self.hidden);
+            let target = &mut *self.limits;
+            let hidden = &mut *self.hidden;
             map.next_value_seed(FieldSeed { table: "limits", fields: LIMITS, name: &name, target, hidden })?;
         }
         Ok(())
@@ -258,7 +262,8 @@ impl<'de> Visitor<'de> for LimitsTable<'_> {
 
 impl<'de> Deserialize<'de> for Limits {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (mut limits, mut hidden) = (Limits::default(), Vec::new());
+        let mut limits = Limits::default();
+        let mut hidden = Vec::new();
         LimitsTable { limits: &mut limits, hidden: &mut hidden }.deserialize(deserializer)?;
         if hidden.is_empty() { Ok(limits) } else { Err(D::Error::custom(hidden.join("; "))) }
     }

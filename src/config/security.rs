@@ -125,7 +125,8 @@ pub(super) fn read(value: Value, field_name: impl Fn(&str) -> String) -> Result<
         Value::Null => return Ok(Security::default()),
         other => return Err(vec![format!("security {other}: write [security], and mode = \"keyring\" below it")]),
     };
-    let (mut written, mut errors) = (RawSecurity::default(), Vec::new());
+    let mut written = RawSecurity::default();
+    let mut errors = Vec::new();
     for (name, value) in entries {
         let taken = if NAMES.contains(&name.as_str()) || name == "reasons" {
             written.take(&name, value).map_err(|reason| format!("{} {reason}", field_name(&name)))

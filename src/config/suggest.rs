@@ -5,7 +5,8 @@ pub(crate) fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str
     let written = normalized(written);
     let distances = names.into_iter().filter_map(|name| {
         let candidate = normalized(name);
-        let (shorter, longer) = (written.len().min(candidate.len()), written.len().max(candidate.len()));
+        let shorter = written.len().min(candidate.len());
+        let longer = written.len().max(candidate.len());
         // A prefix such as `children` for `children_max` has a large edit distance, but is a clear match.
         let is_part = shorter >= 4 && (candidate.starts_with(&written) || written.starts_with(&candidate));
         let distance = if is_part { 1 } else { distance(&written, &candidate) };
@@ -31,7 +32,8 @@ fn normalized(name: &str) -> Vec<char> {
 
 /// Returns the edit distance, counting insertions, deletions, substitutions and transpositions of adjacent characters.
 fn distance(from: &[char], to: &[char]) -> usize {
-    let (mut before, mut above) = (Vec::new(), (0..=to.len()).collect::<Vec<usize>>());
+    let mut before = Vec::new();
+    let mut above = (0..=to.len()).collect::<Vec<usize>>();
     for (row, a) in from.iter().enumerate() {
         let mut line = vec![row + 1];
         for (column, b) in to.iter().enumerate() {

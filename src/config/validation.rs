@@ -59,7 +59,9 @@ impl Config {
         ] {
             require((1..=max).contains(&value), format!("limits.{field} is {value}, it must be between 1 and {max}"));
         }
-        let (bytes, min, max) = (limits.datagram_buffer_bytes, 64 << 10, 1 << 30);
+        let bytes = limits.datagram_buffer_bytes;
+        let min = 64 << 10;
+        let max = 1 << 30;
         require(
             (min..=max).contains(&bytes),
             format!("limits.datagram_buffer_bytes is {bytes}, it must be between {min} and {max} bytes"),

@@ -34,7 +34,8 @@ impl Repeats {
             self.0.push(Burst { message, count: 1, first: None, last: None });
             return true;
         };
-        (burst.count, burst.last) = (burst.count + 1, None);
+        burst.count = burst.count + 1;
+        burst.last = None;
         burst.count <= WRITTEN_MAX
     }
 
@@ -68,7 +69,8 @@ mod tests {
 
     #[test]
     fn a_flood_is_summed_up_every_ten_seconds_and_at_the_exit() {
-        let (mut repeats, mut summaries) = (Repeats::default(), Vec::new());
+        let mut repeats = Repeats::default();
+        let mut summaries = Vec::new();
         for tenths in 0..150 {
             repeats.admit("many");
             summaries.extend(repeats.take_ended(Some(PAUSE / 10 * tenths)));

@@ -246,7 +246,8 @@ impl Admission {
 
     /// Restarts the timeouts after this process was paused.
     pub(crate) fn restart(&mut self, now: Time) {
-        (self.began, self.last_progress) = (now, now);
+        self.began = now;
+        self.last_progress = now;
         for visit in self.visits.values_mut() {
             visit.unheard_since = visit.unheard_since.map(|_| now);
         }
@@ -330,7 +331,8 @@ impl Admission {
             SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => {}
             SeedReply::Accepts { .. } => {
                 visit.unheard_since.get_or_insert(now);
-                (self.missed_from, self.last_progress) = (Some(now), now);
+                self.missed_from = Some(now);
+                self.last_progress = now;
             }
             SeedReply::Refuses { .. } => (visit.unheard_since, self.last_progress) = (None, now),
             SeedReply::Nothing | SeedReply::Myself => visit.unheard_since = None,
@@ -396,7 +398,9 @@ impl Admission {
     /// Notes that unsolicited datagrams arrive. From now on, an answer from a seed is enough.
     fn note_reached(&mut self, now: Time) {
         self.last_progress = now;
-        self.visits.values_mut().filter(|visit| visit.has_answered).for_each(|visit| visit.unheard_since = None);
+        for visit in self.visits.values_mut().filter(|visit| visit.has_answered) {
+            visit.unheard_since = None;
+        }
     }
 
     /// Returns the steps to take now. `is_member`: whether any other node is active.

@@ -73,7 +73,8 @@ impl Joiner {
 
     fn visit(&mut self, cx: &mut Context, addr: SocketAddr) {
         let conn = cx.connections().dial(addr, None, Purpose::Examine);
-        let (now, number) = (cx.now(), cx.random());
+        let now = cx.now();
+        let number = cx.random();
         cx.admission_mut().begin(now, addr, conn, number);
         cx.schedule_sweep();
         self.set_timer(cx);
@@ -98,16 +99,26 @@ impl Joiner {
         if cx.membership().has_left() {
             return;
         }
-        let (now, is_member, rules) = (cx.now(), cx.size() > 1, cx.rules());
+        let now = cx.now();
+        let is_member = cx.size() > 1;
+        let rules = cx.rules();
         let steps = cx.admission_mut().steps(now, is_member, rules);
-        steps.ask.into_iter().for_each(|(addr, number)| udp_check::ask(cx, addr, number));
+        for (addr, number) in steps.ask {
+            udp_check::ask(cx, addr, number);
+        }
         if let Some(gone) = steps.gone {
             // This node reported that identity as down to get a greeting, and needs a new one to join.
             cx.update_members(|members, now, stats| members.handle_you_are_down(now, gone, gone.bump, stats));
         }
-        steps.join.into_iter().for_each(|addr| cx.connections().join(addr));
-        steps.visit.into_iter().for_each(|addr| self.visit(cx, addr));
-        steps.present.into_iter().for_each(|host| greeting_packets::present_to(cx, host));
+        for addr in steps.join {
+            cx.connections().join(addr);
+        }
+        for addr in steps.visit {
+            self.visit(cx, addr);
+        }
+        for host in steps.present {
+            greeting_packets::present_to(cx, host);
+        }
         cx.schedule_sweep();
     }
 
@@ -119,9 +130,11 @@ impl Joiner {
         conn: ConnId,
         acceptance: Acceptance,
     ) {
-        let (me, who) = (cx.me(), acceptance.seed);
+        let me = cx.me();
+        let who = acceptance.seed;
         // Nodes of 0.1.0 do not say whether they have settled. They count as settled, and do not call back.
-        let (is_settled, calls_back) = (acceptance.is_settled.unwrap_or(true), acceptance.is_settled.is_some());
+        let is_settled = acceptance.is_settled.unwrap_or(true);
+        let calls_back = acceptance.is_settled.is_some();
         let reply = if who.instance == me.instance {
             SeedReply::Myself
         } else if who.addr == me.addr {

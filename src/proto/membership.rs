@@ -170,7 +170,8 @@ impl std::fmt::Debug for Membership {
 
 impl Membership {
     pub(crate) fn new(me: Identity, config: &Config, rules: Rules, seed: [u8; 32], now: Time) -> Self {
-        let (profile, settle_timeout) = (config.profile, config.settle_timeout);
+        let profile = config.profile;
+        let settle_timeout = config.settle_timeout;
         let capacity = Capacity::new(config.limits.members_max, now);
         let mut rng = ChaCha8Rng::from_seed(seed);
         let mut foca_seed = [0; 32];
@@ -621,7 +622,8 @@ impl Membership {
                     self.stretched(after).max(after * self.health.factor())
                 }
                 Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
-                    let (member, incarnation) = (*member_id, *incarnation);
+                    let member = *member_id;
+                    let incarnation = *incarnation;
                     self.suspects.push_back(Suspect { member, incarnation, is_mine: true, should_notify: true });
                     self.stretched(after)
                 }
@@ -720,7 +722,8 @@ impl Membership {
         let mut any = false;
         for suspect in suspects {
             any = true;
-            let (member, incarnation) = (*suspect.id(), suspect.incarnation());
+            let member = *suspect.id();
+            let incarnation = suspect.incarnation();
             let should_notify = self.rng.next_u64() % members < 16;
             self.suspects.push_back(Suspect { member, incarnation, is_mine: false, should_notify });
         }

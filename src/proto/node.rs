@@ -225,7 +225,8 @@ impl Node {
     }
 
     fn route_command(&mut self, request: RequestId, command: Command) {
-        let (cx, scopes) = (&mut self.cx, &mut self.scopes);
+        let cx = &mut self.cx;
+        let scopes = &mut self.scopes;
         let reply = match command {
             Command::JoinScope(setup) => Reply::Joined(scopes::join(cx, scopes, setup, None)),
             Command::JoinScopeWithStore(setup, store) => Reply::Joined(scopes::join(cx, scopes, setup, Some(store))),
@@ -261,7 +262,9 @@ impl Node {
     /// Notes that the user no longer waits for the reply to a command.
     pub fn cancel(&mut self, request: RequestId) {
         self.leave.cancel(request);
-        self.scopes.values_mut().for_each(|scope| scope.cancel(request));
+        for scope in self.scopes.values_mut() {
+            scope.cancel(request);
+        }
     }
 
     /// Like [`cancel`](Self::cancel), for a command whose timeout has expired. Returns its reply if it was waiting for the store.

@@ -70,7 +70,8 @@ pub fn owner<'a, T>(key: KeyHash, mut candidates: impl Iterator<Item = (&'a Cand
     for (candidate, value) in candidates {
         let rank = candidate.rank(key);
         if rank.order(&best_rank).is_lt() {
-            (best_rank, best) = (rank, value);
+            best_rank = rank;
+            best = value;
         }
     }
     Some(best)
@@ -251,13 +252,16 @@ mod tests {
 
     fn shares(members: &[Candidate], children: usize) -> Vec<usize> {
         let mut shares = vec![0; members.len()];
-        keys(children).for_each(|key| shares[owner_of(key, members)] += 1);
+        for key in keys(children) {
+            shares[owner_of(key, members)] += 1;
+        }
         shares
     }
 
     /// Returns the chi-square statistic of the shares. Its expected value is the number of members minus one.
     fn chi_square(shares: &[usize], weights: &[u16]) -> f64 {
-        let (children, weight): (usize, u64) = (shares.iter().sum(), weights.iter().map(|&w| u64::from(w)).sum());
+        let children: usize = shares.iter().sum();
+        let weight: u64 = weights.iter().map(|&w| u64::from(w)).sum();
         let deviation = |(&share, &w): (&usize, &u16)| {
             let expected = children as f64 * f64::from(w) / weight as f64;
             (share as f64 - expected).powi(2) / expected
@@ -467,7 +471,9 @@ mod tests {
     fn the_mixing_alone_spreads_sequential_hashes() {
         let members: Vec<_> = (0..10).map(|name_hash| Candidate { name_hash, ..Candidate::new("", 1) }).collect();
         let mut shares = [0; 10];
-        (0..100_000).for_each(|key| shares[owner_of(key << 8, &members)] += 1);
+        for key in 0..100_000 {
+            shares[owner_of(key << 8, &members)] += 1;
+        }
         assert!(chi_square(&shares, &[1; 10]) < 40.0, "{shares:?}");
     }
 

@@ -381,7 +381,8 @@ impl<C, W> Calls<C, W> {
             return None;
         };
         if connection.is_choked && connection.outgoing.waiting_bytes() < self.conns.choked_bytes / 2 {
-            (connection.is_choked, connection.excess_bytes) = (false, 0);
+            connection.is_choked = false;
+            connection.excess_bytes = 0;
             self.inboxes.release(&mut self.conns);
             self.resume_client(conn);
             self.calling().drained(now, conn);

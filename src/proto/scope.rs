@@ -183,13 +183,16 @@ impl Scope {
 
     pub(crate) fn durability(&mut self) -> Option<Durability<'_>> {
         let (state, store) = self.durability.as_deref_mut().zip(self.store.as_deref_mut())?;
-        let (runner, api) = (&mut self.runner, &mut self.api);
+        let runner = &mut self.runner;
+        let api = &mut self.api;
         Some(with_writer!(self, Durability { state: state, store: store, runner: runner, api: api }, mut roster))
     }
 
     /// Prolongs the wait for the leases of other nodes by a time in which this node did not run.
     pub(crate) fn skip_in_leases(&mut self, unwatched: Duration) {
-        self.store.iter_mut().for_each(|store| store.lease.skip(unwatched));
+        for store in self.store.iter_mut() {
+            store.lease.skip(unwatched);
+        }
     }
 
     pub(crate) fn store_status(&self) -> Option<&StoreStatus> {
@@ -200,7 +203,8 @@ impl Scope {
 // What involves several parts.
 impl Scope {
     pub(crate) fn new(cx: &mut Context, mut setup: ScopeSetup, store: Option<StoreSetup>) -> Self {
-        let (id, me) = (ScopeId::of(&setup.name), cx.me().instance);
+        let id = ScopeId::of(&setup.name);
+        let me = cx.me().instance;
         sort_by(&mut setup.kinds, Ord::cmp);
         let mut record = MemberRecord {
             name: cx.name().clone(),
@@ -280,12 +284,15 @@ impl Scope {
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
         self.roster.change_me(cx, &mut self.table, |record| {
-            (record.settled, record.joined) = (true, joined);
+            record.settled = true;
+            record.joined = joined;
             record.set_place(place.as_deref());
         });
         self.writer().start_listed(cx);
         cx.event(self.id(), Event::Settled);
-        self.durability().into_iter().for_each(|mut it| it.settled(cx));
+        if let Some(mut it) = self.durability() {
+            it.settled(cx);
+        }
         // Calls fail for a child without an owner, and this node may be the first that can own any.
         self.refresh_members(cx);
         self.placement.place_groups(&mut self.table, &self.roster);
@@ -332,7 +339,9 @@ impl Scope {
         cx.output(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.
         self.waiters.mark_all(&mut self.table);
-        self.durability().into_iter().for_each(|mut it| it.members_changed(cx));
+        if let Some(mut it) = self.durability() {
+            it.members_changed(cx);
+        }
     }
 
     /// Acts on what the last input means for the store, after reconciliation.
@@ -346,7 +355,9 @@ impl Scope {
     /// Drops the reply to a command.
     pub(crate) fn cancel(&mut self, request: RequestId) {
         self.api().cancel(request);
-        self.durability.iter_mut().for_each(|durability| durability.cancel(request));
+        for durability in self.durability.iter_mut() {
+            durability.cancel(request);
+        }
     }
 
     /// Handles what the runtime reports about a run.
@@ -359,7 +370,9 @@ impl Scope {
     pub(crate) fn flush(&mut self, cx: &mut Context) {
         self.delivery().send_removals(cx);
         self.runner().claims().begin_claim_delay(cx);
-        self.durability().into_iter().for_each(|mut it| it.flush(cx));
+        if let Some(mut it) = self.durability() {
+            it.flush(cx);
+        }
     }
 
     /// Introduces this node to a member that has become active.
@@ -583,6 +596,8 @@ impl Scope {
         self.roster.change_me(cx, &mut self.table, |record| record.left = true);
         self.reconcile_dirty(cx);
         self.api().close(cx);
-        self.durability().into_iter().for_each(|mut it| it.close(cx));
+        if let Some(mut it) = self.durability() {
+            it.close(cx);
+        }
     }
 }

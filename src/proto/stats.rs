@@ -629,7 +629,9 @@ mod tests {
     #[test]
     fn late_wakeups_are_counted_by_how_late_they_were() {
         let mut stats = Stats::default();
-        [0, 6, 60, 600, 1].into_iter().for_each(|millis| stats.note_wakeup(Duration::from_millis(millis)));
+        for millis in [0, 6, 60, 600, 1] {
+            stats.note_wakeup(Duration::from_millis(millis));
+        }
         let late = [stats.wakeups, stats.wakeups_late_5ms, stats.wakeups_late_50ms, stats.wakeups_late_500ms];
         assert_eq!(late, [5, 3, 2, 1]);
         assert_eq!((stats.wakeup_late_nanos, stats.wakeup_late_nanos_max), (1_000_000, 600_000_000));

@@ -83,7 +83,8 @@ impl<'a> Forms<'a> {
 
     /// Joins the forms into one byte string. [`of`](Self::of) reverses this if the result is within the size limit for arguments.
     pub(crate) fn joined(self) -> Vec<u8> {
-        let (mut args, plain) = (Vec::with_capacity(self.joined_len()), self.plain.unwrap_or_default());
+        let mut args = Vec::with_capacity(self.joined_len());
+        let plain = self.plain.unwrap_or_default();
         args.extend_from_slice(plain);
         let Some(named) = self.named else { return args };
         args.extend_from_slice(named);
@@ -211,7 +212,8 @@ impl ChildSpec {
             Encoding::Exact => [&self.spec.args, &*self.names].concat(),
             _ => self.forms().reduced(encoding).joined(),
         };
-        let (kind, node_selector) = (self.spec.kind.clone(), self.spec.node_selector.clone());
+        let kind = self.spec.kind.clone();
+        let node_selector = self.spec.node_selector.clone();
         Spec { kind, args: args.into(), node_selector, ..self.spec }
     }
 

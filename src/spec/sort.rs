@@ -22,7 +22,8 @@ pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u3
     let mut order: Vec<u128> = list.iter().zip(0..).map(|(one, index)| key(one) | index).collect();
     order.sort_unstable();
     let id_of = |entry: &u128| id(&list[*entry as u32 as usize]);
-    let (mut indices, mut repeated) = (Vec::with_capacity(list.len()), Vec::new());
+    let mut indices = Vec::with_capacity(list.len());
+    let mut repeated = Vec::new();
     for tied in order.chunk_by_mut(|one, other| one >> INDEX_BITS == other >> INDEX_BITS) {
         tied.sort_unstable_by(|one, other| id_of(one).cmp(id_of(other)).then(other.cmp(one)));
         for equal in tied.chunk_by(|one, other| id_of(one) == id_of(other)) {
@@ -59,7 +60,9 @@ fn swap_all<T>(list: &mut [T], swaps: &mut Vec<(usize, usize)>, id: impl Fn(&T) 
     for (_, from) in swaps.iter() {
         std::hint::black_box(id(&list[*from]).as_bytes().len());
     }
-    swaps.drain(..).for_each(|(to, from)| list.swap(to, from));
+    for (to, from) in swaps.drain(..) {
+        list.swap(to, from);
+    }
 }
 
 #[cfg(test)]

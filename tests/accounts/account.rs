@@ -59,7 +59,8 @@ impl Child for Account {
     }
 
     async fn run(mut self, ctx: ChildContext) -> Result<(), BoxError> {
-        let (run, mut inbox) = (run_of(&ctx), ctx.inbox());
+        let run = run_of(&ctx);
+        let mut inbox = ctx.inbox();
         while let Some(mut received) = inbox.next().await {
             if let Some((Deposit { number, amount }, reply)) = received.read() {
                 if !self.books.enter(&run, number, amount)? {

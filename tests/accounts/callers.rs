@@ -72,9 +72,12 @@ impl Callers {
     /// Starts making deposits from this node. `launch` is the number of this process.
     pub(crate) fn start(supervisor: &Supervisor, client: &Client, launch: u64, notes: &Path) -> Callers {
         let notes = Arc::new(File::options().create(true).append(true).open(notes).expect("notes"));
-        let (mut tasks, are_done) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
+        let mut tasks = JoinSet::new();
+        let are_done = Arc::new(AtomicBool::new(false));
         for number in launch * CALLERS..(launch + 1) * CALLERS {
-            let (supervisor, notes, are_done) = (supervisor.clone(), notes.clone(), are_done.clone());
+            let supervisor = supervisor.clone();
+            let notes = notes.clone();
+            let are_done = are_done.clone();
             let client = (number % CALLERS < CLIENTS).then(|| client.clone());
             tasks.spawn(async move {
                 let mut caller = Caller { rng: Rng(number), supervisor, client, notes };

@@ -48,7 +48,8 @@ impl Child for Clerk {
     const KIND: &'static str = "clerk";
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        let (mut inbox, mut numbers) = (ctx.inbox(), Vec::new());
+        let mut inbox = ctx.inbox();
+        let mut numbers = Vec::new();
         while let Some(mut received) = inbox.next().await {
             let Some((order, reply)) = received.read() else { continue };
             match order {
@@ -153,7 +154,8 @@ async fn a_call_that_is_abandoned_in_time_is_not_executed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn children_call_each_other() {
     let supervisor = office(&["a", "b"]).await;
-    let (a, b) = (supervisor.child("a"), supervisor.child("b"));
+    let a = supervisor.child("a");
+    let b = supervisor.child("b");
     b.call(Order::Note(7)).await.expect("it replies").expect("it can");
     let time = Duration::from_millis(200);
     assert_eq!(a.call(Order::Forward("b".into(), DEADLINE)).await, Ok(Ok(vec![7])));

@@ -114,7 +114,8 @@ async fn a_node_of_the_service() {
     supervisor.ready().await.expect("the node is admitted");
     let client = Client::connect(config, SCOPE).await.expect("the client is admitted");
     let notes = notes(&folder, launch);
-    let (mut callers, mut lines) = (None, BufReader::new(tokio::io::stdin()).lines());
+    let mut callers = None;
+    let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while lines.next_line().await.expect("stdin can be read").is_some() {
         match callers.take() {
             None => callers = Some(Callers::start(&supervisor, &client, launch, &notes)),

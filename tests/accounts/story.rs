@@ -46,9 +46,12 @@ impl Bank {
         let own = Config { name: Some("visitor".into()), bind: addrs[NODES], ..config.clone() };
         let node = Node::builder(own).start().await.expect("a node starts");
         let supervisor = node.scope(SCOPE).join().await.expect("the scope is joined");
-        let (processes, began) = (BTreeMap::new(), Instant::now());
+        let processes = BTreeMap::new();
+        let began = Instant::now();
         let mut bank = Bank { folder, config, addrs, supervisor, processes, launches: 0, began };
-        (0..NODES).for_each(|number| bank.start(number));
+        for number in 0..NODES {
+            bank.start(number);
+        }
         for number in 0..NODES {
             bank.is_in(number).await;
         }
@@ -72,9 +75,9 @@ impl Bank {
                 let spec = ChildSpec::new(account(number), &new).expect("a spec");
                 starting.spawn(self.supervisor.start_child(spec).running(DEADLINE).into_future());
             }
-            starting.join_all().await.into_iter().for_each(|started| {
+            for started in starting.join_all().await {
                 started.expect("it runs");
-            });
+            }
         }
     }
 
@@ -93,7 +96,8 @@ impl Bank {
     }
 
     async fn is_in(&self, number: usize) {
-        let (name, members) = (name(number), self.supervisor.members());
+        let name = name(number);
+        let members = self.supervisor.members();
         until(&format!("{name} is a member"), async || {
             let members = members.borrow().clone();
             let is_in = members.iter().any(|member| *member.name == *name && member.settled);
@@ -154,7 +158,11 @@ impl Bank {
     async fn inject_faults(&mut self, rng: &mut Rng) {
         let mut nodes: Vec<usize> = (0..NODES).collect();
         let mut next = || nodes.remove(rng.below(nodes.len()));
-        let (first, second, third, fourth, fifth) = (next(), next(), next(), next(), next());
+        let first = next();
+        let second = next();
+        let third = next();
+        let fourth = next();
+        let fifth = next();
         self.kill(first).await;
         self.start_again(first).await;
 
@@ -222,13 +230,16 @@ fn name(number: usize) -> String {
 
 fn all_notes(folder: &Path, launches: u64) -> Notes {
     let mut notes = Notes::new();
-    (0..launches).for_each(|launch| read_notes(&folder.join(format!("notes-{launch}")), &mut notes));
+    for launch in 0..launches {
+        read_notes(&folder.join(format!("notes-{launch}")), &mut notes);
+    }
     notes
 }
 
 /// Compares the books with the callers' notes. Returns the count of each outcome.
 fn compare(books: &BTreeMap<String, Vec<u64>>, notes: &Notes) -> BTreeMap<String, usize> {
-    let (mut wrong, mut counts) = (Vec::new(), BTreeMap::new());
+    let mut wrong = Vec::new();
+    let mut counts = BTreeMap::new();
     for ((id, number), known) in notes {
         let times = books[id].iter().filter(|other| *other == number).count();
         let is_right = match known.last().expect("it was asked for") {
@@ -258,7 +269,8 @@ fn compare(books: &BTreeMap<String, Vec<u64>>, notes: &Notes) -> BTreeMap<String
 async fn the_books_are_right_whatever_happens_to_the_nodes() {
     let seed = u64::from(std::process::id());
     println!("seed {seed}");
-    let (mut rng, mut bank) = (Rng(seed), Bank::open().await);
+    let mut rng = Rng(seed);
+    let mut bank = Bank::open().await;
     bank.inject_faults(&mut rng).await;
     bank.stop_callers().await;
     let books = bank.ask_all().await;

@@ -182,7 +182,8 @@ fn a_keyring_is_read_checked_and_not_shown() {
     let config: Config = toml::from_str(text).unwrap();
     config.check().unwrap();
     let key = Key::new(std::array::from_fn(|n| n as u8));
-    let (file, env) = (Some("/etc/haulout/keys".into()), Some("HAULOUT_KEYS".into()));
+    let file = Some("/etc/haulout/keys".into());
+    let env = Some("HAULOUT_KEYS".into());
     assert_eq!(config.security, Security::Keyring { keys: vec![key.clone()], file, env });
     assert!(!format!("{config:?}").contains("AAEC") && toml::to_string(&config).unwrap().contains("AAEC"));
 

@@ -245,7 +245,8 @@ async fn a_start_that_nobody_waits_for_is_carried_out_when_the_node_has_settled(
 async fn leave_stops_the_children_closes_the_port_and_ends_every_handle() {
     let node = start(config()).await;
     let supervisor = join(&node).await;
-    let (mut events, mut members) = (supervisor.events(), supervisor.members());
+    let mut events = supervisor.events();
+    let mut members = supervisor.members();
     supervisor.start_child(spec("seal", Act::Live)).running(SOON).await.unwrap();
     timeout(SOON, node.leave()).await.unwrap().unwrap();
     UdpSocket::bind(node.addr()).unwrap();

@@ -63,7 +63,8 @@ async fn reporting() -> (Node, Supervisor, mpsc::UnboundedReceiver<Vec<u8>>) {
 #[tokio::test]
 async fn start_or_update_starts_replaces_or_leaves_alone_and_says_which() {
     let (node, supervisor, mut reports) = reporting().await;
-    let (old, new) = (Copy::new("prod", "backup").spec(), Copy::new("prod", "archive").spec());
+    let old = Copy::new("prod", "backup").spec();
+    let new = Copy::new("prod", "archive").spec();
     let put = async |spec: &ChildSpec| supervisor.start_child(spec.clone()).or_update().running(SOON).await;
     assert_eq!(put(&old).await, Ok(StartedOrUpdated::New));
     assert_eq!(put(&old).await, Ok(StartedOrUpdated::Existing));
@@ -253,7 +254,8 @@ async fn specs_have_the_arguments_of_every_desired_child() {
     specs.sort_by(|one, other| one.id().cmp(other.id()));
     let listed = supervisor.specs(Which::Global).await.unwrap();
     assert_eq!(listed, specs);
-    let (last, first) = (listed.last().unwrap(), &listed[0]);
+    let last = listed.last().unwrap();
+    let first = &listed[0];
     assert_eq!(first.child::<Copy>(), Ok(copy(0)));
     assert!(matches!(last.child::<Copy>(), Err(SpecError::Deserialize(why)) if why.contains("\"unknown\"")));
 

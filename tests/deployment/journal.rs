@@ -48,7 +48,8 @@ impl Journal {
 }
 
 fn check(text: &str) -> (Places, Vec<String>) {
-    let (mut running, mut overlaps) = (Places::new(), Vec::new());
+    let mut running = Places::new();
+    let mut overlaps = Vec::new();
     // The last line may be half written.
     for line in text.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
         // The output of the test harness precedes it on the same line.

@@ -59,7 +59,9 @@ fn perform(folder: &Path, test: &str) {
     inside.arg(executable).args(["--exact", test, "--nocapture", "--test-threads=1"]).stdout(Stdio::piped());
     let mut inside = inside.spawn().expect("the probe of the same command succeeded");
     let output = BufReader::new(inside.stdout.take().expect("it is piped"));
-    output.lines().map_while(Result::ok).for_each(|line| println!("{line}"));
+    for line in output.lines().map_while(Result::ok) {
+        println!("{line}");
+    }
     let status = inside.wait().expect("it can be waited for");
     assert!(status.success(), "{status}; the logs of the pods are in {}", folder.display());
 }

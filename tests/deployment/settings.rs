@@ -75,8 +75,10 @@ fn members_min() -> usize {
 fn the_manifests_fit_the_library_and_each_other() {
     for file in [DEPLOYMENT, STATEFUL_SET] {
         let Manifests { service, budget, workload } = Manifests::with(file);
-        let (spec, pod) = (&workload.spec, &workload.spec.template.spec);
-        let (labels, container) = (&spec.template.metadata.labels, pod.container());
+        let spec = &workload.spec;
+        let pod = &workload.spec.template.spec;
+        let labels = &spec.template.metadata.labels;
+        let container = pod.container();
         for selector in [&service.spec.selector, &budget.spec.selector.match_labels, &spec.selector.match_labels] {
             assert_eq!(selector, labels, "{file}");
         }

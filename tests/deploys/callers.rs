@@ -36,7 +36,8 @@ impl Callers {
     pub(crate) fn start(&mut self, handle: impl Fn(usize) -> ChildRef) {
         for task in 0..TASKS {
             let rooms: Vec<_> = (task..ROOMS).step_by(TASKS).map(|room| (room, handle(room))).collect();
-            let (messages, is_over) = (self.messages.clone(), self.is_over.clone());
+            let messages = self.messages.clone();
+            let is_over = self.is_over.clone();
             self.tasks.spawn(async move {
                 let mut acknowledged = Vec::new();
                 let turns = rooms.iter().cycle().take(CALLS_PER_TASK_MAX);

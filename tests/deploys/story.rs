@@ -28,7 +28,8 @@ struct Service {
 
 impl Service {
     async fn start() -> Service {
-        let (own, addrs) = (free_addr(), (0..2 * NODES).map(|_| free_addr()).collect::<Vec<_>>());
+        let own = free_addr();
+        let addrs = (0..2 * NODES).map(|_| free_addr()).collect::<Vec<_>>();
         // Unoptimised nodes on a busy machine need longer than the default for 1,500 rooms.
         let config = Config { seeds: vec![own.to_string()], leave_timeout: DEADLINE / 2, ..Config::default() };
         let node = Node::builder(Config { name: Some("gateway".into()), bind: own, ..config.clone() }).start().await;
@@ -53,7 +54,8 @@ impl Service {
     /// Starts processes of a version, and waits until they are ready.
     async fn add(&mut self, count: usize, version: u32) {
         for _ in 0..count {
-            let (name, bind) = (format!("v{version}-{}", self.launches), self.addrs[self.launches % self.addrs.len()]);
+            let name = format!("v{version}-{}", self.launches);
+            let bind = self.addrs[self.launches % self.addrs.len()];
             self.processes
                 .push_back(Process::start(&Config { name: Some(name), bind, ..self.config.clone() }, version));
             self.launches += 1;
@@ -122,7 +124,8 @@ async fn rooms_keep_every_message_through_three_deploys_and_a_rollback() {
     callers.start(|room| client.child(room::id(room)));
     service.deploy(&callers).await;
 
-    let (acknowledged, histories) = (callers.finish().await, service.histories().await);
+    let acknowledged = callers.finish().await;
+    let histories = service.histories().await;
     for call in &acknowledged {
         assert_eq!(histories[call.room].messages.get(call.position), Some(&call.message), "room {}", call.room);
     }

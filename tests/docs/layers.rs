@@ -53,7 +53,8 @@ fn only_the_lowest_layer_of_the_runtime_knows_the_feature_of_the_test_kit() {
 
 /// `io` is the code of the module of that name, whose items are all exported.
 fn check_order(parent: &str, io: &str) {
-    let (root, path) = (source(parent), format!("crate::{parent}::"));
+    let root = source(parent);
+    let path = format!("crate::{parent}::");
     let index = read(&root.with_extension("rs"));
     let listed = index.split("only those before it:").nth(1).and_then(|rest| rest.split('.').next());
     let order: Vec<&str> = words(listed.expect("the order")).collect();

@@ -99,7 +99,9 @@ fn every_test_and_metric_that_the_security_page_names_exists() {
         return;
     }
     let mut files = Vec::new();
-    ["src", "tests", "sim/tests"].into_iter().for_each(|folder| sources(&root.join(folder), &mut files));
+    for folder in ["src", "tests", "sim/tests"] {
+        sources(&root.join(folder), &mut files);
+    }
     let page = std::fs::read_to_string(root.join("SECURITY.md")).expect("it is readable");
     let rows = page.lines().filter(|line| line.starts_with('|')).filter_map(|line| line.rsplit_once(" | "));
     let figures: Vec<_> = Stats::default().figures().map(|figure| figure.name).collect();

@@ -47,7 +47,8 @@ fn is_repository() -> bool {
 /// Every file below a folder with this ending, relative to the repository.
 fn files(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("a folder is readable").flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let is_skipped = name == "target" || name == "corpus" || name.as_encoded_bytes().starts_with(b".");
         if path.is_dir() && !is_skipped {
             files(&path, ending, found);
@@ -66,7 +67,9 @@ fn all_files(ending: &str) -> Vec<PathBuf> {
 
 /// Returns the paragraphs, headings and table rows of a page, each with its first line number. Code blocks are skipped.
 fn prose(page: &str) -> Vec<(usize, String)> {
-    let (mut prose, mut is_fenced, mut goes_on) = (Vec::<(usize, String)>::new(), false, false);
+    let mut prose = Vec::<(usize, String)>::new();
+    let mut is_fenced = false;
+    let mut goes_on = false;
     for (number, line) in (1..).zip(page.lines().map(str::trim)) {
         let is_fence = line.starts_with("```");
         is_fenced ^= is_fence;
@@ -158,7 +161,9 @@ fn rules() -> BTreeSet<String> {
 #[track_caller]
 fn assert_none(faults: &[String]) {
     let mut text = String::new();
-    faults.iter().for_each(|fault| writeln!(text, "{fault}").expect("writing to a string cannot fail"));
+    for fault in faults.iter() {
+        writeln!(text, "{fault}").expect("writing to a string cannot fail");
+    }
     assert!(faults.is_empty(), "{} to fix:\n{text}", faults.len());
 }
 
@@ -170,7 +175,8 @@ fn what_pages_name_is_defined_there() {
     }
     let read = |path: PathBuf| fs::read_to_string(root().join(&path)).ok().map(|code| (path, code));
     let sources: BTreeMap<PathBuf, String> = all_files("rs").into_iter().filter_map(read).collect();
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     for page in CHECKED {
         for (number, line) in prose(&self::read(page)) {
             for (path, items) in named(&line) {
@@ -191,8 +197,10 @@ fn every_rule_is_on_the_page_with_its_test() {
     if !is_repository() {
         return;
     }
-    let (page, rules) = (read(PROTOCOL), rules());
-    let (mut wrong, mut explained) = (Vec::new(), BTreeSet::new());
+    let page = read(PROTOCOL);
+    let rules = rules();
+    let mut wrong = Vec::new();
+    let mut explained = BTreeSet::new();
     let lines_of = |name| prose(&read(name)).into_iter().map(move |line| (name, line));
     for (name, (number, line)) in
         [PROTOCOL, PROTOCOL_OF_CALLS, PROTOCOL_OF_STORE, PROTOCOL_OF_MESSAGES, PROTOCOL_OF_TASKS, PROTOCOL_OF_TABLES]
@@ -266,7 +274,8 @@ fn no_link_is_broken() {
     if !is_repository() {
         return;
     }
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     for page in all_files("md") {
         let text = fs::read_to_string(root().join(&page)).expect("a page is readable");
         for (number, link) in
@@ -305,7 +314,8 @@ fn no_link_is_broken() {
 fn unportable_links(page: &str, comment: &[&str]) -> Vec<String> {
     let is_file = |link: &String| !link.starts_with('#') && !link.contains("://") && !link.contains("::");
     let has = |lines: &[&str], label: &str| lines.iter().filter_map(|line| definition(line)).any(|it| it.0 == label);
-    let (lines, mut wrong): (Vec<&str>, _) = (page.lines().collect(), Vec::new());
+    let lines: Vec<&str> = page.lines().collect();
+    let mut wrong = Vec::new();
     for (number, line) in prose(page) {
         for link in links(&line).into_iter().filter(is_file) {
             match definition(&line) {
@@ -326,7 +336,8 @@ fn unportable_links(page: &str, comment: &[&str]) -> Vec<String> {
 /// doc comment that includes the page. rustdoc checks that target, and [`no_link_is_broken`] the file.
 #[test]
 fn links_of_included_pages_work_in_rustdoc_too() {
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     for source in all_files("rs").into_iter().filter(|path| !path.starts_with("tests")) {
         let code = fs::read_to_string(root().join(&source)).expect("it is readable");
         let lines: Vec<&str> = code.lines().map(str::trim).collect();
@@ -373,10 +384,13 @@ fn names_and_links_are_recognised() {
 
 #[test]
 fn the_readme_is_short_and_shows_the_actor_of_the_example() {
-    let (readme, example) = (include_str!("../../README.md"), include_str!("../../examples/bank/account.rs"));
+    let readme = include_str!("../../README.md");
+    let example = include_str!("../../examples/bank/account.rs");
     assert!(readme.lines().count() < 200);
     let excerpt = readme.split("```rust,ignore\n").nth(1).and_then(|rest| rest.split("```").next()).expect("an actor");
-    excerpt.split("\n\n").for_each(|item| assert!(example.contains(item), "outdated:\n{item}"));
+    for item in excerpt.split("\n\n") {
+        assert!(example.contains(item), "outdated:\n{item}");
+    }
 }
 
 #[test]
@@ -402,7 +416,8 @@ fn the_path_from_the_readme_to_production_has_at_most_8000_words() {
 
 #[test]
 fn every_page_is_in_the_index_and_in_rustdoc() {
-    let (index, modules) = (read("docs/README.md"), read("src/manual.rs"));
+    let index = read("docs/README.md");
+    let modules = read("src/manual.rs");
     for page in
         all_files("md").iter().filter(|page| page.parent() == Some("docs".as_ref()) && !page.ends_with("README.md"))
     {

@@ -213,7 +213,8 @@ async fn two_doctors_check_both_directions() {
         let (addr, mut printed) = served(Config { security: security.clone(), ..config("there", &[]) }).await;
         let mine = Config { security, ..config("here", &[addr]) };
         let findings = findings_of(mine.clone()).await;
-        let (to, from) = (format!("to {addr}"), format!("from {addr}"));
+        let to = format!("to {addr}");
+        let from = format!("from {addr}");
         expect_all_well(&findings, &to);
         expect_all_well(&findings, &from);
         let there = timeout(DEADLINE, printed.recv()).await.expect("in time").expect("it prints");

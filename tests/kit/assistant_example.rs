@@ -26,7 +26,8 @@ enum Fate {
 }
 
 async fn converse(cluster: &Cluster, client: &Client, key: usize) -> Vec<Fate> {
-    let (conversation, mut fates) = (client.actor::<Conversation>(key), Vec::new());
+    let conversation = client.actor::<Conversation>(key);
+    let mut fates = Vec::new();
     for number in 0..8 {
         fates.push(match conversation.call(Command::Ask(number.to_string())).await {
             Ok(_) => Fate::Answered,
@@ -41,11 +42,15 @@ async fn converse(cluster: &Cluster, client: &Client, key: usize) -> Vec<Fate> {
                     let is_kept = |number: usize| transcript.iter().any(|(prompt, _)| *prompt == number.to_string());
                     let open =
                         fates.iter_mut().enumerate().filter(|(at, fate)| **fate == Fate::Answered && !is_kept(*at));
-                    open.for_each(|(_, fate)| *fate = Fate::Unanswered);
+                    for (_, fate) in open {
+                        *fate = Fate::Unanswered;
+                    }
                 }
                 Err(CallError::Undelivered(_)) => {}
                 Err(CallError::InDoubt(_)) => {
-                    fates.iter_mut().filter(|fate| **fate == Fate::Answered).for_each(|fate| *fate = Fate::InDoubt);
+                    for fate in fates.iter_mut().filter(|fate| **fate == Fate::Answered) {
+                        *fate = Fate::InDoubt;
+                    }
                     break;
                 }
             }
@@ -65,8 +70,8 @@ async fn conversations(cluster: Cluster) -> Result<(), BoxError> {
     let client = cluster.client("s").await?;
     let talk = |key| converse(&cluster, &client, key);
     let ((), a, b, c, d) = tokio::join!(cluster.chaos(secs(25)), talk(0), talk(1), talk(2), talk(3));
-    let (rows, fates): (_, [_; CONVERSATIONS]) =
-        (cluster.store().handle().messages(&cluster.config().cluster, "s"), [a, b, c, d]);
+    let rows = cluster.store().handle().messages(&cluster.config().cluster, "s");
+    let fates: [_; CONVERSATIONS] = [a, b, c, d];
     let deadline = cluster.elapsed() + secs(60);
     while !rows.page(None, None).await?.is_empty() {
         assert!(cluster.elapsed() < deadline, "tasks are left, and nobody calls their actors");

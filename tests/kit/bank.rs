@@ -36,7 +36,8 @@ async fn bank(cluster: Cluster) -> Result<(), BoxError> {
     cluster.start(cluster.random(2..5) as usize, move |host| service(host, shared.clone())).await?;
     let client = cluster.client("bank").await?;
     client.start_child(ChildSpec::raw("clerk", "clerk", "")?.exclusive()?).await?;
-    let (mut streamed, mut watched) = (Vec::new(), [None, None]);
+    let mut streamed = Vec::new();
+    let mut watched = [None, None];
     let observe = async {
         let [one, other] = &mut watched;
         let follower = follow(client.on_demand(account("a")), &mut streamed);
@@ -110,8 +111,10 @@ async fn check_idle(cluster: &Cluster, audit: &Audit) -> Result<(), BoxError> {
     let ticks = audit.records().ticks.len() - ticks;
     assert!((79..=81).contains(&ticks), "clerk has ticked {ticks} times in 8 s");
     for node in cluster.nodes() {
-        let (supervisor, name) = (node.supervisor(), node.name());
-        let (children, stats) = (supervisor.which_children(Which::Global).await?, supervisor.node().stats().await?);
+        let supervisor = node.supervisor();
+        let name = node.name();
+        let children = supervisor.which_children(Which::Global).await?;
+        let stats = supervisor.node().stats().await?;
         assert_eq!(Vec::from_iter(children.iter().map(|child| child.id.to_string())), ["clerk"], "on {name}");
         assert_eq!(supervisor.members().borrow().len(), cluster.nodes().len(), "the members of {name}");
         assert_eq!((stats.calls_in_flight, stats.audit_repairs), (0, 0), "on {name}");

@@ -27,7 +27,8 @@ async fn service(host: Host, idle_timeout: Duration) -> Result<Supervisor, BoxEr
 type Made = (usize, usize, Result<Account, CallError>);
 
 async fn make_transfers(cluster: &Cluster, client: &Client) -> Result<Vec<Made>, BoxError> {
-    let (mut calls, mut made) = (Vec::new(), Vec::new());
+    let mut calls = Vec::new();
+    let mut made = Vec::new();
     for number in 0..TRANSFERS {
         let from = cluster.random(0..ACCOUNTS as u64) as usize;
         let to = (from + cluster.random(1..ACCOUNTS as u64) as usize) % ACCOUNTS;

@@ -131,7 +131,8 @@ fn a_deploy_replaces_every_node_and_hands_state_over() {
     let version = |version: u8| {
         async move |host: Host| {
             let run = move |ctx: ChildContext, _| async move {
-                let (mut versions, mut inbox) = (ctx.inherited::<Vec<u8>>()?.unwrap_or_default(), ctx.inbox());
+                let mut versions = ctx.inherited::<Vec<u8>>()?.unwrap_or_default();
+                let mut inbox = ctx.inbox();
                 versions.push(version);
                 versions.dedup();
                 while let Some((_, reply)) = inbox.next().await.and_then(|received| received.into_raw()) {
@@ -176,7 +177,8 @@ fn saved_state_survives_both_kinds_of_full_stop() {
 fn the_handles_of_a_crashed_node_fail() {
     seeds(1, async |cluster| {
         let node = &cluster.start(1, accounts).await?[0];
-        let (supervisor, account) = (node.supervisor(), node.supervisor().on_demand(account("a")));
+        let supervisor = node.supervisor();
+        let account = node.supervisor().on_demand(account("a"));
         let mut stream = account.subscribe(Follow { from: 0 }).await?;
         cluster.store().crash_after_next_save("a");
         assert!(matches!(account.call(Deposit { key: 1 }).await, Err(CallError::InDoubt(_))));
@@ -199,8 +201,8 @@ fn a_request_that_exceeds_the_window_waits_for_a_paused_reader() {
         let nodes = cluster
             .start(1, async move |host| Ok(host.scope("jobs").await?.kind_fn("echo", echo).join().await?))
             .await?;
-        let (child, body) =
-            (cluster.client("jobs").await?.on_demand(ChildSpec::raw("e", "echo", "")?), b"walrus ".repeat(400_000));
+        let child = cluster.client("jobs").await?.on_demand(ChildSpec::raw("e", "echo", "")?);
+        let body = b"walrus ".repeat(400_000);
         nodes[0].pause();
         let resume = async {
             cluster.advance(secs(1)).await;

@@ -27,7 +27,8 @@ impl Request for Garbled {
 
 /// Saves the texts that it gets. An empty one ends its run.
 async fn collector(ctx: ChildContext) -> Result<(), BoxError> {
-    let (mut texts, mut inbox) = (ctx.load::<String>().await?.unwrap_or_default(), ctx.inbox());
+    let mut texts = ctx.load::<String>().await?.unwrap_or_default();
+    let mut inbox = ctx.inbox();
     while let Some((Text(text), delivery)) = inbox.next().await.and_then(|mut it| it.read_durable()) {
         texts.push(text.chars().next().ok_or("an empty text")?);
         ctx.commit(&texts).done(delivery).await?;
@@ -62,7 +63,8 @@ async fn next_text(inbox: &mut Inbox) -> Result<(Text, Delivery), BoxError> {
 }
 
 async fn exceed_limits(ctx: ChildContext) -> Result<(), BoxError> {
-    let (to, later) = (ctx.child("nobody"), ctx.now() + secs(60));
+    let to = ctx.child("nobody");
+    let later = ctx.now() + secs(60);
     // The encoding adds 3 bytes.
     let commit = |count, bytes: usize| {
         (0..count).fold(ctx.commit(&1), |it, _| it.send_at(&to, later, Text("x".repeat(bytes - 3))))

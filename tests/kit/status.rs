@@ -15,7 +15,9 @@ async fn echo(ctx: ChildContext, args: Vec<u8>) -> Result<(), BoxError> {
     let mut inbox = ctx.inbox();
     while let Some(received) = inbox.next().await {
         tokio::time::sleep(millis(args[0].into())).await;
-        received.into_raw().into_iter().for_each(|(body, reply)| reply.send_raw(body));
+        if let Some((body, reply)) = received.into_raw() {
+            reply.send_raw(body);
+        }
     }
     Ok(())
 }
@@ -110,7 +112,8 @@ fn planned_changes_need_no_attention() {
 fn a_member_that_leaves_while_it_is_asked_is_not_silent() {
     seeds(3, async |cluster| {
         let nodes = cluster.start(3, service).await?;
-        let (client, mut polls) = (cluster.client("s").await?, JoinSet::new());
+        let client = cluster.client("s").await?;
+        let mut polls = JoinSet::new();
         client.drain("node-3").await?;
         for delay in 0..100 {
             let supervisor = nodes[0].supervisor();
@@ -132,7 +135,8 @@ fn a_member_whose_leave_waits_for_its_calls_is_leaving() {
         cluster.advance(secs(3)).await;
         let host = cluster.node_of("s", "stuck");
         let caller = cluster.nodes().into_iter().find(|it| it.name() != host.name()).ok_or("no other node")?;
-        let (child, supervisor) = (caller.supervisor().child("stuck"), host.supervisor());
+        let child = caller.supervisor().child("stuck");
+        let supervisor = host.supervisor();
         let later = async {
             tokio::time::sleep(secs(3)).await;
             supervisor.status().await
@@ -281,7 +285,8 @@ fn children_are_sorted_paged_and_found_in_any_case() {
         cluster.advance(secs(1)).await;
         let find = async |change: fn(&mut ChildFilter)| {
             let mut filter = ChildFilter::default();
-            (filter.order, filter.limit) = (ChildOrder::Condition, Some(2));
+            filter.order = ChildOrder::Condition;
+            filter.limit = Some(2);
             change(&mut filter);
             let found = client.find_children(filter).await.unwrap();
             format!(

@@ -10,7 +10,8 @@ use crate::{millis, secs};
 fn a_fault_at_a_save_hits_its_side_of_the_commit() {
     seeds(2, async |cluster| {
         cluster.start(3, accounts).await?;
-        let (store, account) = (cluster.store(), cluster.client("bank").await?.on_demand(account("a")));
+        let store = cluster.store();
+        let account = cluster.client("bank").await?.on_demand(account("a"));
         let running = || cluster.nodes().iter().filter(|node| node.is_running()).count();
         store.lose_answer_to_next_save("a");
         assert_eq!((account.call(Fee { key: 1 }).await?, running()), (1, 3));
@@ -28,7 +29,8 @@ fn a_fault_at_a_save_hits_its_side_of_the_commit() {
 #[test]
 fn a_store_is_slow_down_or_cut_off_until_it_is_up() {
     seeds(1, async |cluster| {
-        let (nodes, store) = (cluster.start(2, accounts).await?, cluster.store());
+        let nodes = cluster.start(2, accounts).await?;
+        let store = cluster.store();
         let account = cluster.client("bank").await?.on_demand(account("a"));
         let statuses = async || {
             cluster.advance(secs(8)).await;

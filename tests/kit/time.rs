@@ -10,7 +10,8 @@ use crate::{millis, secs};
 #[test]
 fn sleeps_and_intervals_are_exact_on_the_clock_of_their_node() {
     let timers = |_, _| async {
-        let (began, mut interval) = (Instant::now(), interval(millis(7)));
+        let began = Instant::now();
+        let mut interval = interval(millis(7));
         for tick in 0..100 {
             interval.tick().await;
             assert_eq!(began.elapsed(), millis(7 * tick));
@@ -23,7 +24,8 @@ fn sleeps_and_intervals_are_exact_on_the_clock_of_their_node() {
         cluster
             .start(1, async move |host| Ok(host.scope("jobs").await?.kind_fn("timers", timers).join().await?))
             .await?;
-        let (client, began) = (cluster.client("jobs").await?, cluster.elapsed());
+        let client = cluster.client("jobs").await?;
+        let began = cluster.elapsed();
         client.start_child(ChildSpec::raw("t", "timers", "")?.restart(Restart::Temporary)).await?;
         assert_eq!(client.child("t").ended().await?, Some(Outcome::Success));
         assert!((millis(20_693)..millis(20_800)).contains(&(cluster.elapsed() - began)));

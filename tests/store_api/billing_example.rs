@@ -43,7 +43,8 @@ impl Billers {
             .spawn()
             .expect("the example is built: cargo build --features sqlite --example billing");
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let (process, sender) = (self.processes.len(), self.printed.0.clone());
+        let process = self.processes.len();
+        let sender = self.printed.0.clone();
         tokio::spawn(async move {
             while let Ok(Some(line)) = lines.next_line().await {
                 let _ = parse(process, &line).map(|bill| sender.send(bill));
@@ -68,7 +69,8 @@ impl Billers {
 #[tokio::test]
 #[ignore = "slow, and needs the example to be built"]
 async fn each_period_is_billed_once_through_a_crash_and_a_full_stop() {
-    let (database, printed) = (Database::new().await, mpsc::unbounded_channel());
+    let database = Database::new().await;
+    let printed = mpsc::unbounded_channel();
     let mut billers = Billers { database, processes: Vec::new(), printed, bills: Vec::new() };
     billers.start_one(&[]);
     billers.start_one(&[]);
@@ -96,7 +98,8 @@ async fn each_period_is_billed_once_through_a_crash_and_a_full_stop() {
 #[tokio::test]
 #[ignore = "slow, and needs the example to be built"]
 async fn missed_periods_can_be_skipped() {
-    let (database, printed) = (Database::new().await, mpsc::unbounded_channel());
+    let database = Database::new().await;
+    let printed = mpsc::unbounded_channel();
     let mut billers = Billers { database, processes: Vec::new(), printed, bills: Vec::new() };
     billers.start_one(&["--missed", "skip"]);
     let before = billers.next_bill().await;

@@ -90,7 +90,8 @@ async fn the_last_node_stores_existing_children_before_it_leaves() {
 /// Goal: a node with the wrong database runs nothing and says why. Method: it is given a member as its seed.
 #[tokio::test]
 async fn a_node_with_another_store_does_not_settle() {
-    let (right, wrong) = (Database::new().await, Database::new().await);
+    let right = Database::new().await;
+    let wrong = Database::new().await;
     let mut first = right.member().await;
     first.run(spec("a")).await;
     let seeds = vec![first.supervisor.node().addr().to_string()];

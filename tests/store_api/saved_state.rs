@@ -95,7 +95,8 @@ async fn saves_of_many_children_share_requests() {
         runs.last().unwrap().load::<u64>().await.unwrap();
     }
     let stats = async || member.supervisor.node().stats().await.unwrap();
-    let (before, lock) = (stats().await, database.block_writes());
+    let before = stats().await;
+    let lock = database.block_writes();
     let saves: tokio::task::JoinSet<_> = runs.into_iter().map(|run| async move { run.save(&1_u64).await }).collect();
     until("a request is blocked", async || stats().await.store_requests > before.store_requests).await;
     drop(lock);

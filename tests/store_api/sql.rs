@@ -55,8 +55,10 @@ async fn start(store: Store) -> Supervisor {
 
 /// `send` executes a message in a transaction, and commits that or not. `count` returns the number of rows in the view with this actor.
 async fn check(store: Store, send: impl AsyncFn(SqlMessage<Order>, bool), count: impl AsyncFn(&str) -> i64) {
-    let (shop, later) = (start(store.clone()).await, UNIX_EPOCH + Duration::from_secs(4_000_000_000));
-    let (order, message) = (shop.actor::<Order>(KEY), |cents| SqlMessage::<Order>::new("shop", KEY, paid(cents)));
+    let shop = start(store.clone()).await;
+    let later = UNIX_EPOCH + Duration::from_secs(4_000_000_000);
+    let order = shop.actor::<Order>(KEY);
+    let message = |cents| SqlMessage::<Order>::new("shop", KEY, paid(cents));
     send(message(1), false).await;
     send(message(2).at(later), true).await;
     send(message(3).key(KEY), true).await;
@@ -85,7 +87,8 @@ async fn check(store: Store, send: impl AsyncFn(SqlMessage<Order>, bool), count:
 async fn rusqlite_sends_and_reads() {
     let database = Database::new().await;
     let send = async |message: SqlMessage<Order>, commits: bool| {
-        let ((sql, parameter), connection) = (message.to_sqlite().unwrap(), database.block_writes());
+        let (sql, parameter) = message.to_sqlite().unwrap();
+        let connection = database.block_writes();
         connection.execute(&sql, [parameter]).unwrap();
         connection.execute_batch(if commits { "COMMIT" } else { "ROLLBACK" }).unwrap();
     };

@@ -19,7 +19,8 @@ async fn counting(
 ) -> (Member, u64) {
     let (sender, mut loaded) = mpsc::unbounded_channel();
     let count = move |ctx: ChildContext, _| {
-        let (sender, on_signal) = (sender.clone(), on_signal.clone());
+        let sender = sender.clone();
+        let on_signal = on_signal.clone();
         async move {
             let count: u64 = ctx.load().await?.unwrap_or_default();
             sender.send(count)?;

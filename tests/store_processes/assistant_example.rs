@@ -36,7 +36,9 @@ async fn await_answers(client: &Client, prompts: &[&str]) {
     until("all prompts are answered", async || {
         let (open, done): (Vec<_>, Vec<_>) =
             call_all(client, || Command::Status).await.into_iter().partition(|it| it.open.is_some());
-        done.iter().for_each(|conversation| assert_eq!(conversation.transcript, expected));
+        for conversation in done.iter() {
+            assert_eq!(conversation.transcript, expected);
+        }
         tokio::time::sleep(Duration::from_millis(200)).await;
         if open.is_empty() { Ok(()) } else { Err(format!("{} are open", open.len())) }
     })

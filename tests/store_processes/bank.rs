@@ -92,7 +92,8 @@ impl Bank {
     }
 
     async fn load(&mut self, name: &str) {
-        let (process, (sender, lifetime)) = (&self.processes[name], watch::channel(()));
+        let process = &self.processes[name];
+        let (sender, lifetime) = watch::channel(());
         let client = process.client().await;
         self.deposits.start(&client, self.accounts, &lifetime);
         self.commands.start(name, process.control, &client, &lifetime);
@@ -101,7 +102,9 @@ impl Bank {
 
     /// Sends SIGKILL to these processes at the same time.
     pub(crate) async fn kill(&mut self, names: &[String]) {
-        names.iter().for_each(|name| self.processes[name].signal(Signal::KILL));
+        for name in names.iter() {
+            self.processes[name].signal(Signal::KILL);
+        }
         for name in names {
             self.processes.remove(name).expect("it runs").exit().await;
             self.loads.remove(name);

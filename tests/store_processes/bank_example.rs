@@ -42,7 +42,8 @@ impl Bank<'_> {
     async fn start_one(&mut self) {
         let addr = self.unused.pop().expect("an address");
         let path = self.folder.file(&format!("{}.log", addr.port()));
-        let (log, program) = (File::create(&path).unwrap(), std::env::current_exe().unwrap());
+        let log = File::create(&path).unwrap();
+        let program = std::env::current_exe().unwrap();
         let mut command = Command::new(program.ancestors().nth(2).unwrap().join("examples/bank"));
         command
             .args(["--store", &self.url, "--month", &MONTH.as_secs().to_string()])
@@ -90,7 +91,9 @@ impl Bank<'_> {
         database.crash_primary().await;
         database.start_primary().await;
         self.await_progress().await;
-        self.processes.drain(..).for_each(|process| signal(&process, Signal::KILL));
+        for process in self.processes.drain(..) {
+            signal(&process, Signal::KILL);
+        }
         self.start_one().await;
         self.await_progress().await;
     }
@@ -134,7 +137,8 @@ async fn settled(client: &Client, messages: &PendingMessages, key: usize) -> (Ac
 async fn the_books_of_actors_are_right_to_the_cent() {
     let folder = Folder::new("bank-example");
     let mut database = Database::start(&folder).await;
-    let (url, unused) = (database::url(&database.servers()), Vec::from_iter((0..8).map(|_| free_addr())));
+    let url = database::url(&database.servers());
+    let unused = Vec::from_iter((0..8).map(|_| free_addr()));
     let config = Config { seeds: unused.iter().map(SocketAddr::to_string).collect(), ..Config::default() };
     let mut bank =
         Bank { folder: &folder, url: url.clone(), unused, processes: VecDeque::new(), counts: Counts::default() };
@@ -142,7 +146,8 @@ async fn the_books_of_actors_are_right_to_the_cent() {
         bank.start_one().await;
     }
     let connect = async || Store::connect(&url).await.unwrap().messages(&config.cluster, "bank");
-    let (client, messages) = (Client::connect(config.clone(), "bank").await.unwrap(), connect().await);
+    let client = Client::connect(config.clone(), "bank").await.unwrap();
+    let messages = connect().await;
     let mut first_dues = Vec::new();
     for key in 0..2 * PAYERS {
         first_dues.push(settled(&client, &messages, key).await.1);
@@ -152,7 +157,8 @@ async fn the_books_of_actors_are_right_to_the_cent() {
     bank.go_through_faults(&mut database).await;
     payers.shutdown().await;
 
-    let (messages, mut gains) = (connect().await, Vec::new());
+    let messages = connect().await;
+    let mut gains = Vec::new();
     for (key, first_due) in first_dues.into_iter().enumerate() {
         let (account, due) = settled(&client, &messages, key).await;
         assert!(account.months > 0 && due == first_due, "account {key}: {account:?}");

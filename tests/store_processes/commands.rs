@@ -141,7 +141,9 @@ pub(crate) struct Commands {
 impl Commands {
     /// Gives commands to one node, until the sender of `lifetime` is dropped.
     pub(crate) fn start(&mut self, node: &str, control: SocketAddr, client: &Client, lifetime: &watch::Receiver<()>) {
-        let (node, client, lifetime) = (node.to_owned(), client.clone(), lifetime.clone());
+        let node = node.to_owned();
+        let client = client.clone();
+        let lifetime = lifetime.clone();
         let histories = self.histories.clone();
         let all =
             [Change::Start(Customer { revision: 1 }), Change::Update(Customer { revision: 2 }), Change::Terminate];

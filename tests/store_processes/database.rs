@@ -125,7 +125,9 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         // `.ci/postgres` removes the data.
-        self.process.iter().for_each(|process| signal(process, Signal::QUIT));
+        for process in self.process.iter() {
+            signal(process, Signal::QUIT);
+        }
     }
 }
 

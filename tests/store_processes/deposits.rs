@@ -44,7 +44,9 @@ impl Deposits {
     /// Makes deposits through this client, until the sender of `lifetime` is dropped.
     pub(crate) fn start(&mut self, client: &Client, accounts: usize, lifetime: &watch::Receiver<()>) {
         for _ in 0..CALLERS {
-            let (client, shared, lifetime) = (client.clone(), self.shared.clone(), lifetime.clone());
+            let client = client.clone();
+            let shared = self.shared.clone();
+            let lifetime = lifetime.clone();
             self.tasks.spawn(async move {
                 for _ in (0..CALLS_MAX).take_while(|_| lifetime.has_changed().is_ok()) {
                     let number = shared.next_number.fetch_add(1, Ordering::Relaxed);
@@ -80,14 +82,17 @@ impl Deposits {
             }
             assert_eq!(books.balance, balance, "account {account}");
         }
-        let (mut in_doubt, mut in_doubt_booked, mut undelivered) = (0, 0, 0);
+        let mut in_doubt = 0;
+        let mut in_doubt_booked = 0;
+        let mut undelivered = 0;
         for Call { account, deposit, result } in self.shared.calls.lock().unwrap().iter() {
             let entry = booked.remove(&deposit.number);
             match result {
                 Ok(balance) => assert_eq!(entry, Some((*account, *deposit, *balance)), "an acknowledged deposit"),
                 Err(CallError::InDoubt(_)) => {
                     assert!(entry.is_none_or(|it| (it.0, it.1) == (*account, *deposit)), "{deposit:?} as {entry:?}");
-                    (in_doubt, in_doubt_booked) = (in_doubt + 1, in_doubt_booked + usize::from(entry.is_some()));
+                    in_doubt = in_doubt + 1;
+                    in_doubt_booked = in_doubt_booked + usize::from(entry.is_some());
                 }
                 Err(CallError::Undelivered(why)) => {
                     assert_eq!(entry, None, "it was reported as undelivered: {why}");

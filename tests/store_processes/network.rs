@@ -48,7 +48,8 @@ impl Network {
 
     /// Returns the relay whose address the node that binds `node` advertises.
     pub(crate) async fn relay_to_node(&self, node: SocketAddr) -> Relay {
-        let (addr, mut tasks) = (free_addr(), JoinSet::new());
+        let addr = free_addr();
+        let mut tasks = JoinSet::new();
         let socket = Arc::new(UdpSocket::bind(addr).await.expect("the port is free"));
         socket2::SockRef::from(&*socket).set_recv_buffer_size(2 << 20).expect("a buffer");
         self.sockets.lock().unwrap().insert(node, Arc::downgrade(&socket));
@@ -62,7 +63,8 @@ impl Network {
 
     /// Returns a relay for the node that binds `node` alone.
     pub(crate) async fn relay_to_database(&self, node: SocketAddr, server: SocketAddr) -> Relay {
-        let (addr, mut tasks) = (free_addr(), JoinSet::new());
+        let addr = free_addr();
+        let mut tasks = JoinSet::new();
         let listener = TcpListener::bind(addr).await.expect("the port is free");
         let is_cut = move |cut, _| matches!(cut, Cut::FromDatabase(host) if host.bind == node);
         tasks.spawn(self.clone().pass_connections(listener, server, is_cut));

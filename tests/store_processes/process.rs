@@ -38,7 +38,9 @@ pub(crate) struct Process {
 impl Process {
     /// Starts a node whose store is on these PostgreSQL servers or, without any, in an SQLite file in the folder.
     pub(crate) async fn start(name: String, network: &Network, servers: &[SocketAddr], folder: &Folder) -> Process {
-        let (bind, control, mut relays) = (free_addr(), free_addr(), Vec::new());
+        let bind = free_addr();
+        let control = free_addr();
+        let mut relays = Vec::new();
         for server in servers {
             relays.push(network.relay_to_database(bind, *server).await);
         }

@@ -25,7 +25,8 @@ async fn fails_over(bank: &Bank, victim: &str, since: Duration, fault: &str) {
 }
 
 async fn crash(bank: &mut Bank) {
-    let (victim, since) = (bank.job_node().await, now());
+    let victim = bank.job_node().await;
+    let since = now();
     bank.kill(std::slice::from_ref(&victim)).await;
     fails_over(bank, &victim, since, "kill -9").await;
     bank.add().await;
@@ -34,7 +35,8 @@ async fn crash(bank: &mut Bank) {
 
 /// The pause lasts until the job runs elsewhere, which is longer than the lease.
 async fn pause(bank: &Bank) {
-    let (victim, since) = (bank.job_node().await, now());
+    let victim = bank.job_node().await;
+    let since = now();
     bank.processes[&victim].signal(Signal::STOP);
     fails_over(bank, &victim, since, "SIGSTOP").await;
     bank.serves().await;
@@ -45,7 +47,8 @@ async fn pause(bank: &Bank) {
 /// Both sides reach the store and have callers. Both want to run the job, and their runs of each account keep superseding each other. So
 /// at any moment some accounts are waiting to restart.
 async fn partition(bank: &Bank) {
-    let (victim, mut superseded) = (bank.job_node().await, Vec::new());
+    let victim = bank.job_node().await;
+    let mut superseded = Vec::new();
     for process in bank.processes.values() {
         superseded.push(process.report().await.expect("it answers").superseded);
     }
@@ -72,7 +75,8 @@ async fn partition(bank: &Bank) {
 
 /// The node stays a member, so only the job moves.
 async fn cut_from_database(bank: &Bank) {
-    let (victim, since) = (bank.job_node().await, now());
+    let victim = bank.job_node().await;
+    let since = now();
     bank.network.cut(Cut::FromDatabase(bank.processes[&victim].host));
     let job = bank.billed(since, |entry| entry.node != victim).await.at - since;
     bank.say(&format!("{victim} is cut off from the database: the job fails over in {job:.2?}"));

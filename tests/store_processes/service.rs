@@ -57,7 +57,8 @@ pub(crate) struct Report {
 
 /// Sends a query to the control port of a process.
 pub(crate) async fn ask<T: DeserializeOwned>(control: SocketAddr, query: &Query) -> Result<T, BoxError> {
-    let (mut connection, mut answer) = (TcpStream::connect(control).await?, Vec::new());
+    let mut connection = TcpStream::connect(control).await?;
+    let mut answer = Vec::new();
     connection.write_all(&serde_json::to_vec(query)?).await?;
     connection.shutdown().await?;
     connection.read_to_end(&mut answer).await?;

@@ -35,7 +35,8 @@ impl Child for Visitor {
             if let Some((Payload(text), reply)) = received.read() {
                 reply.send(text);
             } else if let Some((Items(count), reply)) = received.read() {
-                let (mut stream, item) = (reply.stream(), "7".repeat(PAYLOAD_BYTES));
+                let mut stream = reply.stream();
+                let item = "7".repeat(PAYLOAD_BYTES);
                 for _ in 0..count {
                     stream.send(&item).await?;
                 }
@@ -69,7 +70,8 @@ pub(crate) async fn begin(
 ) -> Result<Vec<u64>, BoxError> {
     let mut took = Vec::with_capacity(count);
     for _ in 0..count {
-        let (spec, began) = (new_visitor(idle)?, clock::now());
+        let spec = new_visitor(idle)?;
+        let began = clock::now();
         match how {
             Begin::Start => drop(children.start_child(spec).running(TIMEOUT).await?),
             Begin::StartThenCall => {

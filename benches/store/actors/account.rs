@@ -102,7 +102,8 @@ impl Handle<Credit> for Account {
 }
 
 async fn by_hand(ctx: ChildContext, _: Bytes) -> Result<(), BoxError> {
-    let (mut account, mut inbox) = (ctx.load::<Account>().await?.unwrap_or_default(), ctx.inbox());
+    let mut account = ctx.load::<Account>().await?.unwrap_or_default();
+    let mut inbox = ctx.inbox();
     while let Some(mut received) = inbox.next().await {
         if let Some((Write, reply)) = received.read() {
             account.write();
@@ -155,7 +156,8 @@ pub(crate) struct Bank {
 
 impl Bank {
     pub(crate) async fn start(store: Store) -> Result<Bank, BoxError> {
-        let (credits, (fired, alarms)) = (Times::new(), unbounded_channel());
+        let credits = Times::new();
+        let (fired, alarms) = unbounded_channel();
         let scope = nodes::scope("bank", None, Some(store)).await?.kind_fn(BY_HAND, by_hand);
         let scope = scope.actor_with::<Account>(ActorOptions::default().resource(credits.sender.clone()));
         let scope = scope.actor_with::<Ticker>(ActorOptions::default().resource(fired).idle_timeout(PERIOD / 10));

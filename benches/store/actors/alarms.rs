@@ -40,7 +40,8 @@ async fn collect(bank: &mut Bank, count: usize) -> Result<Vec<Fired>, BoxError> 
 }
 
 pub(crate) async fn lateness(database: &Database, passes: usize) -> Result<Vec<Row>, BoxError> {
-    let (mut bank, update) = (Bank::start(database.store().await?).await?, median(database.updates(300).await?));
+    let mut bank = Bank::start(database.store().await?).await?;
+    let update = median(database.updates(300).await?);
     start_tickers(&bank).await?;
     let alarms = collect(&mut bank, 2 * passes * TICKERS).await?;
     bank.scope.node().leave().await?;
@@ -74,7 +75,8 @@ pub(crate) async fn pending(database: &Database) -> Result<Vec<Row>, BoxError> {
     let bank = Bank::start(relays[0].store.clone()).await?;
     let plain = nodes::join(nodes::scope("plain", None, Some(relays[1].store.clone())).await?).await?;
     bank.scope.actor::<Ticker>(0).call(Tick { next_in: DAY }).await?;
-    let (before, target) = (resident_kib(), format!("target || ({PENDING} + n)::text::bytea"));
+    let before = resident_kib();
+    let target = format!("target || ({PENDING} + n)::text::bytea");
     let wakes = format!(
         "INSERT INTO @wakes SELECT scope, {target}, at + n, 0, spec FROM @wakes, generate_series(1, {PENDING}) n"
     );
@@ -96,7 +98,8 @@ pub(crate) async fn pending(database: &Database) -> Result<Vec<Row>, BoxError> {
 }
 
 pub(crate) async fn beside_backlog(database: &Database) -> Result<Vec<Row>, BoxError> {
-    let (mut bank, update) = (Bank::start(database.store().await?).await?, median(database.updates(300).await?));
+    let mut bank = Bank::start(database.store().await?).await?;
+    let update = median(database.updates(300).await?);
     bank.scope.actor::<Account>(0).call(Transfer { to: 1, delay: Some(DAY) }).await?;
     start_tickers(&bank).await?;
     let messages = copies("Credit", BACKLOG, "target", &format!("due - {}", 2 * DAY.as_micros()));

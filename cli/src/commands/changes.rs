@@ -11,7 +11,8 @@ use crate::failure::{Exit, Failure, Result};
 use crate::values::{from_message_pack, to_message_pack};
 
 fn report(context: &Context, id: &ChildId, result: &str, text: &str) -> Result {
-    let (in_json, id) = (id_json(id), id_text(id));
+    let in_json = id_json(id);
+    let id = id_text(id);
     context.out.either(&json!({"id": in_json, "result": result}), format_args!("{id} {text}."))?;
     Ok(Exit::Fine)
 }
@@ -55,7 +56,8 @@ async fn spec_of(client: &Client, id: &ChildId, start: &Start) -> Result<ChildSp
 
 /// Names what an update changes. An option that the command line leaves out is easily overlooked.
 fn changes(old: &Spec, new: &Spec) -> String {
-    let (before, after) = (haulout_console::json::spec(old), haulout_console::json::spec(new));
+    let before = haulout_console::json::spec(old);
+    let after = haulout_console::json::spec(new);
     let differing = ["kind", "restart", "shutdown", "options"].into_iter().filter(|name| before[name] != after[name]);
     let mut changes: Vec<_> =
         differing.map(|name| format!("{name}: {} becomes {}", before[name], after[name])).collect();
@@ -64,7 +66,8 @@ fn changes(old: &Spec, new: &Spec) -> String {
 }
 
 pub(super) async fn start(context: &Context, start: Start) -> Result {
-    let (id, client) = (context.id(&start.id)?, context.client().await?);
+    let id = context.id(&start.id)?;
+    let client = context.client().await?;
     let spec = spec_of(&client, &id, &start).await?;
     match client.start_child(spec.clone()).await {
         Ok(Started::New) => report(context, &id, "started", "is started")?,
@@ -121,7 +124,8 @@ fn actor_spec(id: &ChildId) -> Option<ChildSpec> {
 }
 
 pub(super) async fn call(context: &Context, Call { id, request, body, actor, key, timeout }: Call) -> Result {
-    let (id, out) = (context.id(&id)?, &context.out);
+    let id = context.id(&id)?;
+    let out = &context.out;
     let bytes = if body.raw { body.bytes()? } else { to_message_pack(&body.json()?) };
     let child = match actor_spec(&id) {
         _ if !actor => context.client().await?.child(&id),

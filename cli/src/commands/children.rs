@@ -24,11 +24,16 @@ pub(super) async fn list(
     context: &Context,
     Children { text, ignore_case, kind, node, condition, sort, reverse, limit, quiet }: Children,
 ) -> Result {
-    let (mut filter, out) = (ChildFilter::default(), &context.out);
+    let mut filter = ChildFilter::default();
+    let out = &context.out;
     // The nodes search an id as the library shows it.
     let text = text.map(|text| json::parse_id(&text).map_or(text, |id| id.to_string()));
-    (filter.text, filter.kind, filter.node, filter.limit) = (text, kind, node.clone(), limit);
-    (filter.ignores_case, filter.is_reversed) = (ignore_case, reverse);
+    filter.text = text;
+    filter.kind = kind;
+    filter.node = node.clone();
+    filter.limit = limit;
+    filter.ignores_case = ignore_case;
+    filter.is_reversed = reverse;
     filter.order = match sort {
         Sort::Id => ChildOrder::Id,
         Sort::Condition => ChildOrder::Condition,
@@ -96,7 +101,8 @@ fn print_summary(out: &Output, Explanation { child, summary, since, .. }: &Expla
 }
 
 pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
-    let (explanation, out) = (context.client().await?.explain(&id).await?, &context.out);
+    let explanation = context.client().await?.explain(&id).await?;
+    let out = &context.out;
     if out.is_json {
         out.json(&json::explanation(&explanation))?;
     } else {
@@ -111,7 +117,8 @@ pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
 }
 
 pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
-    let (description, out) = (context.client().await?.describe(&id).await?, &context.out);
+    let description = context.client().await?.describe(&id).await?;
+    let out = &context.out;
     if out.is_json {
         // Not in the shared JSON, because the console shows the contents of messages only if it is told to.
         let mut all = json::description(&id, &description);
@@ -165,15 +172,16 @@ fn print_messages(
 
 fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     let info = description.explanation.as_ref().map(|it| &it.child.info);
-    let (run, spec) =
-        (info.filter(|info| info.node.is_some()), description.spec.as_ref().map(haulout::ChildSpec::spec));
+    let run = info.filter(|info| info.node.is_some());
+    let spec = description.spec.as_ref().map(haulout::ChildSpec::spec);
     let arguments = |spec: &haulout::Spec| match description.arguments::<json::Lenient>() {
         Ok(json::Lenient(value)) => value.to_string(),
         Err(_) if spec.args.is_empty() => "none".into(),
         Err(why) => format!("{} bytes ({why})", spec.args.len()),
     };
     let policy = |spec| {
-        let (value, options) = (json::spec(spec), json::options(spec));
+        let value = json::spec(spec);
+        let options = json::options(spec);
         let [restart, shutdown] =
             ["restart", "shutdown"].map(|name| value[name].as_str().unwrap_or_default().to_owned());
         [restart, format!("shutdown {shutdown}")].into_iter().chain(options).collect::<Vec<_>>().join(", ")

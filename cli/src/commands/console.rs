@@ -28,7 +28,8 @@ pub(super) async fn serve(
     let token_if = |is_needed: bool| is_needed.then(Token::random).transpose().map_err(Failure::usage);
     // A host name means that a proxy brings others here.
     let is_private = addr.ip().to_canonical().is_loopback() && allow_host.is_empty();
-    let (read, change) = (token_if(!is_private)?, token_if(allow_changes)?);
+    let read = token_if(!is_private)?;
+    let change = token_if(allow_changes)?;
 
     let mut console = read.clone().map_or_else(Console::on_loopback, Console::new);
     console = change.iter().cloned().fold(console, Console::allow_changes);
@@ -48,7 +49,8 @@ pub(super) async fn serve(
     let url = |token: Option<&Token>| {
         format!("http://{addr}/{}", token.map_or(String::new(), |it| format!("#token={}", it.expose())))
     };
-    let (read, change) = (url(read.as_ref()), change.as_ref().map(|token| url(Some(token))));
+    let read = url(read.as_ref());
+    let change = change.as_ref().map(|token| url(Some(token)));
     if context.out.is_json {
         context.out.json(&json!({"url": read, "url_for_changes": change}))?;
     } else {

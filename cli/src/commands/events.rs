@@ -29,7 +29,8 @@ pub(super) fn note_missing(out: &Output, members: &[Arc<str>]) {
 
 pub(super) async fn events(context: &Context, options: Events) -> Result {
     let child = options.child.as_deref().map(|id| context.id(id)).transpose()?;
-    let (clients, (sender, receiver)) = (context.clients("command line").await?, mpsc::channel());
+    let clients = context.clients("command line").await?;
+    let (sender, receiver) = mpsc::channel();
     let known = clients.iter().map(|client| client.scope().to_owned()).collect();
     // The receiver lives as long as this closure.
     let add = |client| drop(sender.send(client));
@@ -43,11 +44,16 @@ pub(super) async fn events(context: &Context, options: Events) -> Result {
 }
 
 async fn read(clients: &mpsc::Receiver<Client>, mut printer: Printer<'_>) -> Result {
-    let (out, follows) = (printer.out, printer.options.follow);
-    let (mut histories, mut missing, mut is_lost) = (Vec::new(), Vec::new(), false);
+    let out = printer.out;
+    let follows = printer.options.follow;
+    let mut histories = Vec::new();
+    let mut missing = Vec::new();
+    let mut is_lost = false;
     loop {
         histories.extend(clients.try_iter().map(|client| (client.clone(), client.history())));
-        let (mut entries, mut error, names_scopes) = (Vec::new(), None, histories.len() > 1);
+        let mut entries = Vec::new();
+        let mut error = None;
+        let names_scopes = histories.len() > 1;
         for (client, history) in &mut histories {
             let scope = client.scope();
             match history.read().await {

@@ -12,7 +12,9 @@ use crate::failure::{Exit, Result};
 use crate::output::{Output, moment, row};
 
 pub(super) async fn handlers(context: &Context) -> Result {
-    let (out, mut scopes, mut any_hangs) = (&context.out, Vec::<Value>::new(), false);
+    let out = &context.out;
+    let mut scopes = Vec::<Value>::new();
+    let mut any_hangs = false;
     for (number, client) in context.clients("command line").await?.iter().enumerate() {
         let handlers = client.handlers().await?;
         any_hangs |= handlers.hung_count > 0;

@@ -35,7 +35,9 @@ async fn choose_client(clients: Vec<Client>, node: &str) -> Result<Client> {
 }
 
 pub(super) async fn plan(context: &Context, arguments::Plan { without, with, like }: arguments::Plan) -> Result {
-    let (clients, mut rosters, mut plans) = (context.clients("command line").await?, Vec::new(), Vec::new());
+    let clients = context.clients("command line").await?;
+    let mut rosters = Vec::new();
+    let mut plans = Vec::new();
     let mut standbys = BTreeSet::new();
     for client in &clients {
         let members = client.members().await?;
@@ -87,7 +89,9 @@ fn print_moves(out: &Output, moves: &[PlannedMove]) -> io::Result<()> {
 fn print_summary(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result<()> {
     let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|it| it.to.is_some());
     let mut shares = BTreeMap::<_, usize>::new();
-    moving.iter().filter_map(|it| it.to.as_ref()).for_each(|to| *shares.entry(to).or_default() += 1);
+    for to in moving.iter().filter_map(|it| it.to.as_ref()) {
+        *shares.entry(to).or_default() += 1;
+    }
     let shares = shares.iter().map(|(node, count)| format!("{count} to {node}")).collect::<Vec<_>>().join(", ");
     out.text(format_args!(
         "In {scope}, {} would move{}{shares}.",
@@ -119,12 +123,14 @@ fn warn_if_last(out: &Output, scope: &str, members: &[MemberInfo], node: &str) {
 }
 
 pub(super) async fn drain(context: &Context, node: &str, timeout: Duration) -> Result {
-    let (clients, out) = (context.clients("command line").await?, &context.out);
+    let clients = context.clients("command line").await?;
+    let out = &context.out;
     for client in &clients {
         warn_if_last(out, client.scope(), &client.members().await?, node);
     }
     let client = choose_client(clients, node).await?;
-    let (mut progress, began) = (client.drain(node).await?, Instant::now());
+    let mut progress = client.drain(node).await?;
+    let began = Instant::now();
     let mut reported = None;
     while progress.is_drained && progress.moving > 0 && began.elapsed() < timeout {
         if reported.is_none_or(|(at, left): (Instant, _)| at.elapsed() >= REPORT_INTERVAL && left != progress.moving) {

@@ -15,14 +15,16 @@ use crate::output::{Output, age, children, row, span};
 const RECENT: Duration = Duration::from_secs(15 * 60);
 
 pub(super) async fn status(context: &Context) -> Result {
-    let (mut scopes, mut losses) = (Vec::new(), Vec::new());
+    let mut scopes = Vec::new();
+    let mut losses = Vec::new();
     for client in context.clients("command line").await? {
         let mut history = client.history();
         let (status, entries) = tokio::join!(client.status(), history.read());
         scopes.push(status?);
         losses.push(recent_losses(entries?));
     }
-    let (problems, out) = (attention::merged(scopes.iter().map(|it| (&*it.scope, it.problems()))), &context.out);
+    let problems = attention::merged(scopes.iter().map(|it| (&*it.scope, it.problems())));
+    let out = &context.out;
     if out.is_json {
         let scope = |(status, losses): (_, &Vec<_>)| {
             let mut value = json::status(status);

@@ -97,7 +97,8 @@ async fn pending_messages(context: &Context, database: Database) -> Result<Pendi
 }
 
 pub(super) async fn state(context: &Context, command: State) -> Result {
-    let (out, none) = (&context.out, || Failure::new(Exit::NotFound, "this child has no saved state"));
+    let out = &context.out;
+    let none = || Failure::new(Exit::NotFound, "this child has no saved state");
     match command {
         State::Get { id, raw, database } => {
             let state = states(context, database).await?.get(context.id(&id)?.as_bytes()).await?.ok_or_else(none)?;

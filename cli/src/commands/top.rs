@@ -11,7 +11,8 @@ use crate::failure::{Exit, Result};
 use crate::output::{Output, row, span};
 
 pub(super) async fn top(context: &Context, limit: usize) -> Result {
-    let (out, mut scopes) = (&context.out, Vec::<Value>::new());
+    let out = &context.out;
+    let mut scopes = Vec::<Value>::new();
     for (number, client) in context.clients("command line").await?.iter().enumerate() {
         let busiest = client.busiest_children(limit).await?;
         if out.is_json {

@@ -163,7 +163,8 @@ impl Encoder {
         let added = Vec::from_iter(edited.iter().filter(|(key, _)| !shown.contains_key(key)));
         self.header((0x80, 0xde), kept.len() + added.len());
         for &at in &kept {
-            let ((key, value), text) = (entries[at], &keys[at]);
+            let (key, value) = entries[at];
+            let text = &keys[at];
             self.put(key);
             if shown[text] == at {
                 self.inside(format!(".{text}"), &edited[text], model.part(value));
@@ -175,7 +176,8 @@ impl Encoder {
             return;
         }
         let values = |all: &[usize]| Vec::from_iter(all.iter().map(|at| show(entries[*at].1).unwrap_or_default()));
-        let (gone, others) = (values(&removed), values(&kept[..kept.len().min(CANDIDATES_MAX)]));
+        let gone = values(&removed);
+        let others = values(&kept[..kept.len().min(CANDIDATES_MAX)]);
         let new = Vec::from_iter(added.iter().map(|(_, value)| (*value).clone()));
         for ((key, value), renamed) in added.into_iter().zip(find_untouched(&gone, &new).0) {
             self.key(key, entries.first().map(|(key, _)| *key));
@@ -242,7 +244,9 @@ fn find_untouched(stored: &[Value], edited: &[Value]) -> (Vec<Option<usize>>, BT
         origins[to] = unused.take(&from);
     }
     let mut moved = BTreeMap::<_, VecDeque<_>>::new();
-    unused.iter().for_each(|at| moved.entry(rounded(&stored[*at]).to_string()).or_default().push_back(*at));
+    for at in unused.iter() {
+        moved.entry(rounded(&stored[*at]).to_string()).or_default().push_back(*at);
+    }
     for (edited, origin) in edited.iter().zip(&mut origins).filter(|(_, origin)| origin.is_none()) {
         let Some(alike) = moved.get_mut(&rounded(edited).to_string()) else { continue };
         let found = alike.iter().position(|at| is_untouched(&stored[*at], edited));

@@ -67,18 +67,23 @@ impl Handle<Credit> for Account {
 
 impl Handle<Open> for Account {
     async fn handle(&mut self, Open(alarms): Open, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        let (now, credit) = (ctx.now(), |cents| Credit { cents, note: "\x1b[31m".into() });
+        let now = ctx.now();
+        let credit = |cents| Credit { cents, note: "\x1b[31m".into() };
         self.cents += 100;
         ctx.alarm("interest\n", now - 3 * HOUR, credit(1));
         ctx.actor::<Account>("bob").send_at(now - 2 * HOUR, credit(30));
-        (0..alarms).for_each(|number| ctx.alarm(&format!("bonus-{number}"), now + 24 * HOUR, credit(5)));
+        for number in 0..alarms {
+            ctx.alarm(&format!("bonus-{number}"), now + 24 * HOUR, credit(5));
+        }
         Ok(())
     }
 }
 
 impl Handle<Charge> for Account {
     async fn handle(&mut self, Charge(count): Charge, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        (0..count).for_each(|number| ctx.actor::<Account>("bob").send(Fee(number)));
+        for number in 0..count {
+            ctx.actor::<Account>("bob").send(Fee(number));
+        }
         Ok(())
     }
 }

@@ -52,7 +52,9 @@ impl Printed {
     #[track_caller]
     pub(crate) fn expect(&self, code: i32, phrases: &[&str]) {
         assert_eq!(self.code, code, "{}", self.text);
-        phrases.iter().for_each(|phrase| has(&self.text, phrase).unwrap_or_else(|why| panic!("{why}")));
+        for phrase in phrases.iter() {
+            has(&self.text, phrase).unwrap_or_else(|why| panic!("{why}"));
+        }
     }
 }
 

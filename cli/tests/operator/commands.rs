@@ -50,7 +50,8 @@ async fn mistakes_get_an_exit_code_and_the_remedy() {
 #[tokio::test]
 async fn odd_text_is_shown_whole_and_stays_text() {
     let cluster = one_node().await;
-    let (id, long) = (r#""$(printf 'a\033[2J\nb')""#, "x".repeat(255));
+    let id = r#""$(printf 'a\033[2J\nb')""#;
+    let long = "x".repeat(255);
     cluster
         .run(&format!(r#"haulout start {id} job '{{"target": "", "error": "red \u001b[31m"}}'"#))
         .await

@@ -70,7 +70,8 @@ async fn it_is_read_only_and_private_unless_told_otherwise() {
     assert_eq!(status(local, READ, &format!("host: {}\r\norigin: http://other.example", local.0)).await, 403);
 
     let (_console, urls) = start(&cluster, "--allow-changes --allow-host ops.example --store mistyped").await;
-    let (reader, changer) = (parts(&urls["url"]), parts(&urls["url_for_changes"]));
+    let reader = parts(&urls["url"]);
+    let changer = parts(&urls["url_for_changes"]);
     for (who, expected) in [((reader.0, ""), [200, 401, 401]), (reader, [200, 200, 401]), (changer, [200, 200, 200])] {
         let ask = async |request| status(who, request, "host: ops.example").await;
         assert_eq!([ask("GET /").await, ask(READ).await, ask(CHANGE).await], expected);
@@ -83,8 +84,8 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
     let mut cluster = Cluster::three().await;
     guide::find_out_why_a_child_is_unplaced(&cluster).await;
     guide::plan_and_drain(&cluster).await;
-    let ((_console, urls), mut browser) =
-        (start(&cluster, "--allow-changes").await, Browser::start(&cluster.folder).await);
+    let (_console, urls) = start(&cluster, "--allow-changes").await;
+    let mut browser = Browser::start(&cluster.folder).await;
     browser.open(urls["url_for_changes"].as_str().unwrap()).await;
     browser.shows("report is unplaced").await;
     browser.shows("node-c").await;
@@ -128,8 +129,8 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
 async fn overdue_messages_need_attention_once() {
     const PROBLEM: &str = "2 durable messages are overdue, the oldest by 3h: see haulout messages list --overdue";
     let cluster = bank::start(&["node-a", "node-b"], 1).await;
-    let ((_console, urls), mut browser) =
-        (start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
+    let (_console, urls) = start(&cluster, "--show-state").await;
+    let mut browser = Browser::start(&cluster.folder).await;
     browser.open(urls["url"].as_str().unwrap()).await;
     browser.shows(PROBLEM).await;
     for node in ["node-a", "node-b"] {

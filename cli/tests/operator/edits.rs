@@ -136,7 +136,8 @@ async fn the_edit_of_the_guide_changes_only_the_bytes_of_its_field() {
 /// Method: the kept export has `{"cents": 100, "by_day": {1: 2}}` with version 2.
 #[tokio::test]
 async fn a_version_is_shown_and_survives_an_edit() {
-    let (cluster, file) = (Cluster::without_nodes(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports/3.jsonl"));
+    let cluster = Cluster::without_nodes();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports/3.jsonl");
     cluster.run(&format!("haulout store import {file} && haulout store export > backup.jsonl")).await.expect(0, &[]);
     let [kept, exported] =
         [file.into(), cluster.folder.join("backup.jsonl")].map(|it| std::fs::read_to_string(it).unwrap());

@@ -11,7 +11,8 @@ const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports");
 /// children, so its messages must start the actors.
 #[tokio::test]
 async fn imported_messages_are_delivered_once() {
-    let (mut cluster, file) = (Cluster::without_nodes(), format!("{FILES}/2.jsonl"));
+    let mut cluster = Cluster::without_nodes();
+    let file = format!("{FILES}/2.jsonl");
     let import = |flags| format!("haulout store import {file} {flags}");
     cluster.run(&format!("sed s/:30,/:31,/ {file} | haulout store import -")).await.expect(2, &["can't be edited"]);
     cluster.run(&format!("cat {file} {file} | haulout store import -")).await.expect(5, &["at one moment"]);
@@ -35,7 +36,8 @@ async fn imported_messages_are_delivered_once() {
 
 #[tokio::test]
 async fn a_missing_or_repeated_line_is_refused_before_anything_is_written() {
-    let (cluster, import) = (Cluster::without_nodes(), "haulout store import - --store sqlite:copy.db");
+    let cluster = Cluster::without_nodes();
+    let import = "haulout store import - --store sqlite:copy.db";
     cluster.run(&format!("haulout store import {FILES}/1.jsonl && haulout store export > file")).await.expect(0, &[]);
     for (edit, phrase) in [
         ("sed 3d", "counts 3 entries in line 4, but has 2"),
@@ -57,7 +59,8 @@ async fn a_missing_or_repeated_line_is_refused_before_anything_is_written() {
 #[tokio::test]
 async fn an_export_has_no_change_that_was_made_while_it_ran() {
     let cluster = bank::start(&["node-a"], 1_100).await;
-    let ((mut export, mut lines), mut text) = (cluster.spawn("haulout store export"), String::new());
+    let (mut export, mut lines) = cluster.spawn("haulout store export");
+    let mut text = String::new();
     while let Some(line) = soon("a line", lines.next_line()).await.unwrap() {
         if line.contains(r#""type":"begin""#) {
             let changes = "haulout call --actor account/carol open 9 && haulout messages delete --child account/alice";
@@ -96,7 +99,8 @@ async fn an_import_keeps_and_reports_the_messages_of_the_store() {
 async fn an_export_needs_no_new_tables_and_omits_nothing_silently() {
     let [url, bin] = ["HAULOUT_TEST_POSTGRES", "HAULOUT_TEST_POSTGRES_BIN"]
         .map(|name| std::env::var_os(name).expect("it is run by .ci/postgres"));
-    let (cluster, owner) = (Cluster::without_nodes(), url.to_str().unwrap());
+    let cluster = Cluster::without_nodes();
+    let owner = url.to_str().unwrap();
     let user = format!("postgres://exporter:secret@{}", owner.split_once('@').unwrap().1);
     let sql = async |flags: &str| {
         let psql = format!("{}/psql -q -v ON_ERROR_STOP=1 -o /dev/null {owner}", bin.display());

@@ -30,7 +30,8 @@ pub(crate) async fn find_out_why_a_child_is_unplaced(cluster: &Cluster) {
 pub(crate) async fn plan_and_drain(cluster: &Cluster) {
     cluster.run("haulout start pinned echo --raw --label host=node-b").await.expect(0, &[]);
     cluster.settle(JOBS + 1).await;
-    let (before, plan) = (cluster.places().await, cluster.json("haulout plan --without node-b").await);
+    let before = cluster.places().await;
+    let plan = cluster.json("haulout plan --without node-b").await;
     let mut expected = before.clone();
     for planned in plan["scopes"][0]["moves"].as_array().unwrap().iter().filter(|it| !it["to"].is_null()) {
         expected.insert(planned["id"].as_str().unwrap().into(), planned["to"].as_str().unwrap().into());

@@ -42,7 +42,8 @@ impl Child for Job {
         if let Some(error) = self.error {
             return Err(error.into());
         }
-        let (mut counted, mut inbox) = (ctx.load::<Counted>().await?.unwrap_or_default(), ctx.inbox());
+        let mut counted = ctx.load::<Counted>().await?.unwrap_or_default();
+        let mut inbox = ctx.inbox();
         while let Some(mut received) = inbox.next().await {
             if let Some((Count { by }, reply)) = received.read() {
                 counted.total += by;
@@ -68,7 +69,9 @@ async fn echo(ctx: ChildContext, args: Vec<u8>) -> Result<(), BoxError> {
         _ => {}
     }
     while let Some(received) = inbox.next().await {
-        received.into_raw().into_iter().for_each(|(body, reply)| reply.send_raw(body));
+        if let Some((body, reply)) = received.into_raw() {
+            reply.send_raw(body);
+        }
     }
     Ok(())
 }
@@ -77,7 +80,8 @@ async fn echo(ctx: ChildContext, args: Vec<u8>) -> Result<(), BoxError> {
 async fn node() -> Result<(), BoxError> {
     let Some(scopes) = std::env::var_os(SCOPES) else { return Ok(()) };
     tracing_subscriber::fmt().with_ansi(false).with_writer(std::io::stderr).init();
-    let (store, mut terminate) = (Store::from_env().await?, signal(SignalKind::terminate())?);
+    let store = Store::from_env().await?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let node = Node::builder(Config::from_env()?).start().await?;
     if scopes.is_empty() {
         return Ok(tokio::time::timeout(Duration::from_secs(600), terminate.recv()).await.map(drop)?);

@@ -163,8 +163,8 @@ async fn an_operator_sees_what_a_task_waits_for_and_retries_or_cancels_it() {
 #[ignore = "needs chromium"]
 async fn the_console_lists_the_tasks_of_an_actor() {
     let cluster = start(&["a"]).await;
-    let ((_console, urls), mut browser) =
-        (crate::console::start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
+    let (_console, urls) = crate::console::start(&cluster, "--show-state").await;
+    let mut browser = Browser::start(&cluster.folder).await;
     browser.open(&format!("{}#/child?id=report/a", urls["url"].as_str().unwrap())).await;
     browser.shows("<b>slow render running 1").await;
     browser.shows("no ink").await;

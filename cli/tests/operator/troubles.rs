@@ -30,7 +30,8 @@ fn start_with_wrong_key(cluster: &Cluster) -> Child {
 async fn each_trouble_is_in_the_status_the_page_and_the_metrics() {
     let mut cluster = Cluster::three().await;
     cluster.run("haulout status").await.expect(0, &["Nothing needs attention"]);
-    let (client, _refused) = (cluster.client("jobs").await, start_with_wrong_key(&cluster));
+    let client = cluster.client("jobs").await;
+    let _refused = start_with_wrong_key(&cluster);
     for id in ["stuck", "flaky"] {
         // With this window, it never backs off and each run counts as stable at once.
         let spec = ChildSpec::raw(id, "echo", id).unwrap().max_restarts(3, Duration::from_millis(1));

@@ -45,7 +45,10 @@ pub fn each<T: Send>(
     let (send, receive) = mpsc::sync_channel(jobs * 4);
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
-            let (send, next, enough, work) = (send.clone(), &next, &enough, &work);
+            let send = send.clone();
+            let next = &next;
+            let enough = &enough;
+            let work = &work;
             scope.spawn(move || {
                 while !enough.load(Ordering::Relaxed) {
                     let number = next.fetch_add(1, Ordering::Relaxed);

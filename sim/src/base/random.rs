@@ -169,7 +169,9 @@ mod tests {
     fn draws_stay_in_their_range_and_reach_its_ends() {
         let mut random = Random::stream(1, "range");
         let mut seen = [0u32; 4];
-        (0..400).for_each(|_| seen[random.below(4)] += 1);
+        for _ in 0..400 {
+            seen[random.below(4)] += 1;
+        }
         assert!(seen.iter().all(|&count| count > 60), "{seen:?}");
         assert_eq!(random.below(0), 0);
 

@@ -14,7 +14,8 @@ pub fn duplicates(journal: &Journal, history: &History, now: Time) -> Vec<Durati
     let paused: Vec<_> =
         history.faults.iter().filter(|fault| matches!(fault.kind, FaultKind::Paused(_))).copied().collect();
     let pauses = |overlap: &Overlap| -> Duration {
-        let (from, to) = (overlap.from, overlap.to.unwrap_or(now));
+        let from = overlap.from;
+        let to = overlap.to.unwrap_or(now);
         let nodes = [overlap.earlier, overlap.later].map(FaultKind::Paused);
         let during = paused.iter().filter(|fault| nodes.contains(&fault.kind));
         during.map(|fault| fault.to.unwrap_or(now).min(to).since(fault.from.max(from))).sum()

@@ -109,7 +109,8 @@ impl Cluster {
     /// Returns what was still pending.
     pub fn converge_core(&mut self, core: &[NodeIdx], bounds: &Bounds) -> Result<Listings, Pending> {
         let from = self.now();
-        let (mut best, mut progressed) = (None, from);
+        let mut best = None;
+        let mut progressed = from;
         loop {
             let staying: Vec<NodeIdx> =
                 core.iter().copied().filter(|&node| self.state(node) == NodeState::Up).collect();
@@ -231,7 +232,8 @@ impl Cluster {
     pub(crate) fn members_agree(&self, core: &[NodeIdx], scope: ScopeId) -> Result<(), Pending> {
         let expected: BTreeSet<(&str, InstanceId)> =
             core.iter().filter_map(|&node| Some((self.name(node), self.instance(node)?))).collect();
-        let (mut wrong, mut what) = (0, None);
+        let mut wrong = 0;
+        let mut what = None;
         for &node in core {
             // Both are ordered by name and nearly always equal. Build sets only to report a difference.
             let listed = self.members_in(node, scope).iter().map(|member| (&*member.name, member.instance));
@@ -277,13 +279,16 @@ impl Cluster {
         for run in self.journal().alive().filter(|run| run.scope == scope && core.contains(&run.node)) {
             alive.entry(&run.id).or_default().push(run);
         }
-        let (mut wrong, mut what) = (0, None);
+        let mut wrong = 0;
+        let mut what = None;
         for child in children {
             let runs = alive.remove(&child.id).unwrap_or_default();
             if !self.is_right(child, &runs) {
                 wrong += 1;
                 let places: Vec<&str> = runs.iter().map(|run| self.name(run.node)).collect();
-                let (id, state, node) = (&child.id, &child.state, &child.node);
+                let id = &child.id;
+                let state = &child.state;
+                let node = &child.node;
                 what.get_or_insert_with(|| format!("{id} is {state} on {node:?}, and runs on {places:?}"));
             }
         }
@@ -315,7 +320,8 @@ fn same_listing(one: &str, expected: &[ChildInfo], other: &str, children: &[Chil
     }
     // Both are ordered by id, so the first mismatch is a child that only one of them lists, or that they list differently.
     let at = expected.iter().zip(children).take_while(|(left, right)| left == right).count();
-    let (left, right) = (expected.get(at), children.get(at));
+    let left = expected.get(at);
+    let right = children.get(at);
     let first = left.into_iter().chain(right).map(|child| &child.id).min();
     let [left, right] = [left, right].map(|child| child.filter(|child| Some(&child.id) == first));
     Err(format!("{one} lists {left:?}, {other} lists {right:?}"))

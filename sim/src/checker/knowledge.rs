@@ -54,7 +54,8 @@ struct Span {
 impl<'a> Knowledge<'a> {
     /// Analyses the history up to `now`. Two connected nodes are assumed to exchange everything within `window`.
     pub fn new(history: &'a History, now: Time, window: Duration) -> Self {
-        let (mut pauses, mut cuts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut pauses = BTreeMap::<_, Vec<_>>::new();
+        let mut cuts = BTreeMap::<_, Vec<_>>::new();
         let mut weather = Vec::new();
         for fault in &history.faults {
             let span = Span { from: fault.from, to: fault.to };
@@ -76,14 +77,18 @@ impl<'a> Knowledge<'a> {
                 FaultKind::Twin(one, other) => {
                     // A node that finds another process at its address stays silent for this long.
                     let span = Span { to: span.to.map(|to| to + CONFLICT_PAUSE), ..span };
-                    [one, other].into_iter().for_each(|node| pauses.entry(node).or_default().push(span));
+                    for node in [one, other] {
+                        pauses.entry(node).or_default().push(span);
+                    }
                 }
                 FaultKind::Weather(severity) if severity.is_heavy() => weather.push(span),
                 FaultKind::Weather(_) | FaultKind::Loss(_) | FaultKind::Nameless(_) => {}
             }
         }
         let mut pulls: BTreeMap<InstanceId, Vec<Pull>> = BTreeMap::new();
-        history.pulls.iter().for_each(|pull| pulls.entry(pull.from).or_default().push(*pull));
+        for pull in history.pulls.iter() {
+            pulls.entry(pull.from).or_default().push(*pull);
+        }
         let places = history.lives.iter().enumerate().map(|(place, life)| (life.instance, place)).collect();
         Knowledge {
             lives: &history.lives,
@@ -277,7 +282,8 @@ mod tests {
 
     #[test]
     fn a_fault_on_either_node_delays_the_write() {
-        let (a, b) = (NodeIdx(0), NodeIdx(1));
+        let a = NodeIdx(0);
+        let b = NodeIdx(1);
         let link = Link { delay: Range::millis(1, 60), ..Link::default() };
         for (kind, expected) in [
             (FaultKind::Cut(a, b, Class::Streams), 17),

@@ -25,9 +25,9 @@ impl Scenario {
     /// Removes a scope from all nodes.
     fn leave_out(&mut self, scope: &str) {
         self.cluster.scopes.retain(|name| name != scope);
-        self.cluster.nodes.iter_mut().filter_map(|node| node.scopes.as_mut()).for_each(|scopes| {
+        for scopes in self.cluster.nodes.iter_mut().filter_map(|node| node.scopes.as_mut()) {
             scopes.remove(scope);
-        });
+        }
     }
 }
 
@@ -111,7 +111,9 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
                 scenario.leave_out(&scope);
             });
             self.try_change(|scenario| {
-                scenario.events.iter_mut().filter(|timed| timed.scope == scope).for_each(|timed| timed.scope.clear());
+                for timed in scenario.events.iter_mut().filter(|timed| timed.scope == scope) {
+                    timed.scope.clear();
+                }
                 scenario.leave_out(&scope);
             });
         }

@@ -26,7 +26,8 @@ pub struct View<'a> {
 impl<'a> View<'a> {
     /// Returns the view of one scope.
     pub fn of(cluster: &'a Cluster, scope: ScopeId) -> Self {
-        let (journal, history) = (cluster.journal(), cluster.history());
+        let journal = cluster.journal();
+        let history = cluster.history();
         let takes_part = |node| cluster.takes_part(node, scope);
         let is_only_one = journal.runs().iter().all(|run| run.scope == scope)
             && history.calls.iter().all(|call| scope_of(&call.command).is_none_or(|of| of == scope))

@@ -57,7 +57,8 @@ impl Cluster {
         if !matches!(event, Event::Standing(standing) if standing.is_let_in()) {
             return;
         }
-        let (now, instance) = (self.now, self.instance(node));
+        let now = self.now;
+        let instance = self.instance(node);
         let life = self.history.lives.iter_mut().rev().find(|life| Some(life.instance) == instance);
         if let Some(life) = life {
             life.entered.get_or_insert(now);

@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn contacts_are_found_in_their_direction_from_a_time_on() {
         let at = |millis: u64| Time::ZERO + Duration::from_millis(millis);
-        let (a, b) = (NodeIdx(0), NodeIdx(3));
+        let a = NodeIdx(0);
+        let b = NodeIdx(3);
         let mut contacts = Contacts::default();
         for millis in [5, 50, 104, 105, 300] {
             contacts.note(a, b, at(millis));

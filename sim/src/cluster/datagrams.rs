@@ -40,7 +40,9 @@ impl Cluster {
                 self.travel(from, to, origin, Duration::ZERO, bytes);
             }
             Treatment::Duplicate(copies) => {
-                (0..copies).for_each(|_| self.travel(from, to, origin, Duration::ZERO, bytes.clone()));
+                for _ in 0..copies {
+                    self.travel(from, to, origin, Duration::ZERO, bytes.clone());
+                }
                 self.travel(from, to, origin, Duration::ZERO, bytes);
             }
         }
@@ -96,7 +98,9 @@ impl Cluster {
         let later = self.history.lives.iter().rev().take_while(|life| life.from > sent);
         let restarted: BTreeSet<NodeIdx> =
             later.map(|life| life.node).filter(|node| self.slots[node.0].boots > 1).collect();
-        restarted.into_iter().for_each(|node| self.history.note_moment(FaultKind::Ghost(node), self.now));
+        for node in restarted {
+            self.history.note_moment(FaultKind::Ghost(node), self.now);
+        }
     }
 
     pub(super) fn deliver(&mut self, from: SocketAddr, to: NodeIdx, bytes: Vec<u8>) {

@@ -305,7 +305,8 @@ impl Cluster {
         self.trace.show(self.now, node, "resumed", &());
         self.history.end_faults(self.now, |kind| kind == FaultKind::Paused(node));
         let Some(process) = slot.process.as_mut() else { return };
-        let (boot, waiting) = (process.boot, process.take_inbox());
+        let boot = process.boot;
+        let waiting = process.take_inbox();
         // Inputs that are still delayed for a slow process are newer than those queued during the pause.
         let has_later = process.late > 0 || self.processor.owes(node);
         if resume == Resume::TimersFirst {

@@ -140,7 +140,8 @@ impl Process {
     }
 
     pub(super) fn take_inbox(&mut self) -> VecDeque<Input> {
-        (self.inbox_bytes, self.inbox_streams) = (0, 0);
+        self.inbox_bytes = 0;
+        self.inbox_streams = 0;
         std::mem::take(&mut self.inbox)
     }
 
@@ -241,7 +242,8 @@ impl Process {
             return event;
         }
         let (entry, simulated) = self.runs.get_mut(&run)?;
-        let (entry, event) = (*entry, simulated.step(now)?);
+        let entry = *entry;
+        let event = simulated.step(now)?;
         let Run { scope, id, .. } = &journal.runs()[entry];
         journal.note_version(entry, self.node.own_run(*scope, id).map(|own| own.version));
         let ending = match &event {

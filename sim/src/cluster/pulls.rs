@@ -51,7 +51,8 @@ impl Cluster {
 fn scopes_with(codec: &Codec, frame: &[u8], is_wanted: impl Fn(&Exchange) -> bool) -> BTreeSet<ScopeId> {
     let mut opened = Vec::new();
     let mut rest = codec.peek(frame, &mut opened).map_or(&[][..], |packet| packet.messages);
-    let (mut scopes, mut scope) = (BTreeSet::new(), None);
+    let mut scopes = BTreeSet::new();
+    let mut scope = None;
     while let Ok((message, after)) = postcard::take_from_bytes(rest) {
         match &message {
             Message::Scope(named) => scope = Some(*named),

@@ -150,8 +150,12 @@ impl Given {
         add("profile", self.profile.map(Mix::name));
         add("timings", self.timings.map(|timings| format!("{timings:?}").to_lowercase()));
         add("sync-interval", self.sync_interval.map(span::format));
-        self.fault.iter().for_each(|(name, number)| add("fault", Some(format!("{name}={number}"))));
-        self.without.iter().for_each(|rule| add("without", Some(format!("{rule:?}"))));
+        for (name, number) in self.fault.iter() {
+            add("fault", Some(format!("{name}={number}")));
+        }
+        for rule in self.without.iter() {
+            add("without", Some(format!("{rule:?}")));
+        }
         options
     }
 }

@@ -59,7 +59,8 @@ impl Batch {
         let jobs = self.jobs.unwrap_or_else(crew::cores);
         // Panics of nodes are caught and counted. Hundreds of backtraces would hide the report.
         std::panic::set_hook(Box::new(|_| {}));
-        let ((begins, begun), mut running) = (mpsc::channel(), BTreeMap::new());
+        let (begins, begun) = mpsc::channel();
+        let mut running = BTreeMap::new();
         let scenario = |seed| {
             let _ = begins.send((seed, Stopwatch::start()));
             self.given.scenario(Some(seed)).map_err(|error| error.to_string())
@@ -91,7 +92,9 @@ impl Batch {
             Verdict::Failed(violation) => println!("{} seed={seed}: {}", ended.headline, violation.detail),
             Verdict::Inconclusive(_) => println!("{} seed={seed}", ended.headline),
         }
-        undecided.iter().for_each(|line| println!("{line} seed={seed}"));
+        for line in undecided.iter() {
+            println!("{line} seed={seed}");
+        }
         println!("reproduce: {}", reproduce("run", seed, &self.given));
     }
 

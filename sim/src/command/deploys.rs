@@ -41,7 +41,8 @@ impl Deploys {
         let rows = [(false, true, false), (false, false, false), (true, true, false), (true, false, false)];
         for (keeps_names, has_version, waits) in rows.into_iter().chain([(true, true, true), (true, false, true)]) {
             for &at_once in &self.at_once {
-                let (nodes, at_once) = (self.nodes.into(), usize::from(at_once));
+                let nodes = self.nodes.into();
+                let at_once = usize::from(at_once);
                 let deploy = Deploy { nodes, at_once, keeps_names, has_version };
                 let jobs = self.jobs.unwrap_or_else(crew::cores);
                 let moves = match waits {

@@ -34,7 +34,8 @@ impl Minimise {
         println!("violates {invariant} with {} events; shrinking", scenario.events.len());
         // Shrinking a run that panics causes many panics.
         std::panic::set_hook(Box::new(|_| {}));
-        let (began, mut runs) = (Stopwatch::start(), 0);
+        let began = Stopwatch::start();
+        let mut runs = 0;
         let fails = |smaller: &_| {
             runs += 1;
             run(smaller, Settings::default()).verdict.broken() == Some(invariant)

@@ -59,10 +59,12 @@ impl Mutants {
         // Panics of mutants are counted. Hundreds of backtraces would hide the table.
         std::panic::set_hook(Box::new(|_| {}));
         println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  violated", "disabled", "found", "tried", "first", "wall");
-        let (mut missed, mut failing) = (Vec::new(), 0);
+        let mut missed = Vec::new();
+        let mut failing = 0;
         for (profile, rules) in PROFILES {
             let mutants: Vec<_> = self.mutants().into_iter().filter(|mutant| rules.contains(&mutant[0])).collect();
-            let (name, runs) = (format!("nothing, in {}", profile.name()), self.given.or_profile(profile));
+            let name = format!("nothing, in {}", profile.name());
+            let runs = self.given.or_profile(profile);
             if !mutants.is_empty() {
                 let clean = self.findings(&runs, &[], &Findings::default())?;
                 println!("{name:<34}  {clean}");

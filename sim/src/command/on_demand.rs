@@ -32,7 +32,8 @@ impl OnDemand {
         let trace = if self.trace { TraceText::Print } else { TraceText::Off };
         let work = |seed| {
             let ran = run(seed, without, trace);
-            let (cluster, stats) = (&ran.cluster, ran.cluster.total_stats());
+            let cluster = &ran.cluster;
+            let stats = ran.cluster.total_stats();
             let counts = [
                 cluster.asks().len(),
                 cluster.subscriptions().len(),
@@ -41,7 +42,8 @@ impl OnDemand {
             ];
             (ran.setup, ran.violations, counts)
         };
-        let (mut failed, mut total) = (0, [0; 4]);
+        let mut failed = 0;
+        let mut total = [0; 4];
         crew::each(
             crew::cores(),
             self.from..self.from.saturating_add(self.seeds),

@@ -24,7 +24,9 @@ pub(crate) struct Plans {
 impl Plans {
     pub(crate) fn execute(&self) -> u8 {
         let without = self.without.iter().fold(Rules::default(), |rules, rule| rules.and(*rule));
-        let (seeds, mut failed, mut moves) = (self.from..self.from.saturating_add(self.seeds), 0, 0);
+        let seeds = self.from..self.from.saturating_add(self.seeds);
+        let mut failed = 0;
+        let mut moves = 0;
         crew::each(
             crew::cores(),
             seeds,

@@ -90,7 +90,9 @@ fn show(scenario: &Scenario, show: &Show, options: Vec<(String, String)>, again:
     } else {
         println!("{}", text::timeline(&recording, text::WIDTH));
         println!("{}", text::table(&recording));
-        undecided(&cases).iter().for_each(|line| println!("{line}"));
+        for line in undecided(&cases).iter() {
+            println!("{line}");
+        }
         print_verdict(&ran, again);
     }
     Ok(ran.verdict.exit_code())

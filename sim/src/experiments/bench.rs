@@ -75,7 +75,8 @@ impl Pace {
 
 impl fmt::Display for Pace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (wall, simulated) = (self.wall.as_secs_f64(), self.simulated.as_secs_f64());
+        let wall = self.wall.as_secs_f64();
+        let simulated = self.simulated.as_secs_f64();
         write!(f, "{:>9.1} simulated s/s", self.speed())?;
         if let Some(cpu) = self.cpu {
             write!(f, " ({:>9.1} per s of CPU)", simulated / cpu.as_secs_f64())?;
@@ -154,7 +155,9 @@ pub fn measure(case: Case, mut report: impl FnMut(&str, &Pace)) -> Figures {
         judge(cluster)
     });
     let loss = measured("loss", |cluster, case| {
-        (0..case.nodes).step_by(10).for_each(|node| cluster.crash(NodeIdx(node)));
+        for node in (0..case.nodes).step_by(10) {
+            cluster.crash(NodeIdx(node));
+        }
         judge(cluster)
     });
     let peak_rss_bytes = peak_rss_bytes();
@@ -192,7 +195,9 @@ fn cpu_time() -> Option<Duration> {
 
 /// Measures one phase. `run` returns the time that it spent checking invariants.
 fn pace(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster) -> Duration) -> Pace {
-    let (now, events, datagrams) = (cluster.now(), cluster.trace().events(), cluster.traffic().datagrams);
+    let now = cluster.now();
+    let events = cluster.trace().events();
+    let datagrams = cluster.traffic().datagrams;
     let watch = Stopwatch::start();
     let judging = run(cluster);
     let (wall, cpu) = watch.read();

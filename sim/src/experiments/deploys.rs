@@ -104,9 +104,13 @@ fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) ->
             cluster.run_for(STOPS_AFTER);
         }
         let leaves: Vec<_> = old.iter().map(|&old| cluster.leave(NodeIdx(old))).collect();
-        leaves.into_iter().for_each(|leave| drop(cluster.wait(leave)));
+        for leave in leaves {
+            drop(cluster.wait(leave));
+        }
         if deploy.keeps_names {
-            old.iter().for_each(|&old| cluster.restart(NodeIdx(old)));
+            for &old in old.iter() {
+                cluster.restart(NodeIdx(old));
+            }
             cluster.converge(REST);
             cluster.run_for(STOPS_AFTER);
         }
@@ -114,6 +118,8 @@ fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) ->
     // Outlast the time that a new node waits.
     cluster.run_for(REST);
     let mut runs: BTreeMap<_, usize> = BTreeMap::new();
-    cluster.journal().runs().iter().for_each(|run| *runs.entry(run.id.clone()).or_default() += 1);
+    for run in cluster.journal().runs().iter() {
+        *runs.entry(run.id.clone()).or_default() += 1;
+    }
     runs.into_values().map(|runs| runs - 1).collect()
 }

@@ -247,7 +247,8 @@ impl Trial {
     fn watch(&mut self, watched: Duration) {
         let downs = |cluster: &Cluster| cluster.total_stats().members_down;
         let sent = |cluster: &Cluster| cluster.traffic().datagram_bytes + cluster.traffic().frame_bytes;
-        let (downs_before, sent_before) = (downs(&self.cluster), sent(&self.cluster));
+        let downs_before = downs(&self.cluster);
+        let sent_before = sent(&self.cluster);
         self.go_on(watched, |_| false);
         self.sample.false_downs = downs(&self.cluster) - downs_before;
         self.sample.bytes = sent(&self.cluster) - sent_before;
@@ -309,7 +310,8 @@ impl Trial {
 
     /// Runs until the condition holds, and returns how long that took.
     fn go_on(&mut self, within: Duration, holds: impl Fn(&Cluster) -> bool) -> Option<Duration> {
-        let (from, until) = (self.cluster.now(), self.cluster.now() + within);
+        let from = self.cluster.now();
+        let until = self.cluster.now() + within;
         let is_timed = self.victim.is_some();
         while self.cluster.now() < until {
             if is_timed && holds(&self.cluster) {

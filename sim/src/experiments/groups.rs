@@ -70,7 +70,9 @@ fn sample(seed: u64, children: usize, nodes: usize) -> Sample {
     let start = |cluster: &mut Cluster, number: usize| {
         let spec = ChildSpec::raw(format!("consumer-{number}"), "kind", Vec::new());
         let start = spec.and_then(|spec| spec.in_group("consumers")).map(|spec| cluster.start(NodeIdx(0), spec));
-        start.into_iter().for_each(|start| drop(cluster.wait(start)));
+        if let Ok(start) = start {
+            drop(cluster.wait(start));
+        }
     };
     runs_begun(&mut cluster, |cluster| (single..children).for_each(|number| start(cluster, number)));
     let started = (0..single).map(|number| runs_begun(&mut cluster, |cluster| start(cluster, number)) - 1).collect();

@@ -194,7 +194,8 @@ impl Trial {
         self.loses_node(POWER, |cluster, node| cluster.lose_power(node))?;
         self.leaves()?;
         self.splits(case)?;
-        let (journal, history) = (self.cluster.journal(), self.cluster.history());
+        let journal = self.cluster.journal();
+        let history = self.cluster.history();
         let sum = |times: Vec<Duration>| Some(times.iter().sum::<Duration>().as_secs_f64());
         self.sample[TWICE] = sum(availability::duplicates(journal, history, self.cluster.now()));
         self.sample[NOWHERE] = sum(availability::orphans(journal, history));
@@ -203,7 +204,8 @@ impl Trial {
 
     fn rest(&mut self, case: &Case) {
         let sent = |cluster: &Cluster| cluster.traffic().datagram_bytes + cluster.traffic().frame_bytes;
-        let (before, rest) = (sent(&self.cluster), REST_MIN.max(case.sync_interval * 2));
+        let before = sent(&self.cluster);
+        let rest = REST_MIN.max(case.sync_interval * 2);
         self.cluster.run_for(rest);
         let bytes = (sent(&self.cluster) - before) as f64;
         self.sample[TRAFFIC] = Some(bytes / case.nodes as f64 / rest.as_secs_f64());

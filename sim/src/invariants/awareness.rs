@@ -64,7 +64,8 @@ impl<'a> Awareness<'a> {
         let lists = |set: &ChildSet| set.children().iter().any(|it| *it.id() == later.id && *it.spec() == *later.spec);
         let Some(stopped) = earlier.signalled else { return false };
         let were_apart = |one: &Call, other: &Call| {
-            let (from, to) = (one.called.min(other.called), one.called.max(other.called));
+            let from = one.called.min(other.called);
+            let to = one.called.max(other.called);
             one.node != other.node && self.facts.kept_apart([one.node, other.node], from, to)
         };
         applied(self.facts.history).values().any(|applies| {
@@ -113,7 +114,8 @@ impl<'a> Awareness<'a> {
     /// only if the two had not met, because they then depend on others to introduce them.
     fn were_separated(&self, earlier: &Run, later: &Run) -> bool {
         let facts = self.facts;
-        let (nodes, instances) = ([earlier.node, later.node], [earlier.instance, later.instance]);
+        let nodes = [earlier.node, later.node];
+        let instances = [earlier.instance, later.instance];
         // After they meet, the two need some time to compare their states.
         let before = earlier.began - facts.bounds.reach;
         let knows = |by, of| {
@@ -181,7 +183,8 @@ impl<'a> Awareness<'a> {
     /// Whether at some moment no process was alive to remember anything. Epochs restart after that, and start-up children get their old
     /// version again. A process that has not settled has learnt nothing yet.
     fn nobody_remembered_between(&self, from: Time, to: Time) -> bool {
-        let (lives, settling) = (&self.facts.history.lives, self.facts.bounds.settling);
+        let lives = &self.facts.history.lives;
+        let settling = self.facts.bounds.settling;
         let remembers = |life: &Life, at: Time| {
             let has_settled = self.settled.get(&life.instance).is_none_or(|settled| *settled <= at);
             life.from + settling <= at && life.to.is_none_or(|end| end > at) && has_settled

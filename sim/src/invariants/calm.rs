@@ -12,7 +12,8 @@ const MILD_LOSS: f64 = 0.02;
 /// Returns when the first fault of the network, a process or the store began. Mild loss, joins, leaves and crashes do not count. Fault
 /// sites, nodes of 0.1.0 and a store that not all nodes have count from the start.
 pub(super) fn first_fault(cluster: &Cluster) -> Time {
-    let (history, store) = (cluster.history(), cluster.store_log());
+    let history = cluster.history();
+    let store = cluster.store_log();
     let has_outsider =
         cluster.has_store() && history.lives.iter().any(|life| cluster.lease_of(life.instance).is_none());
     let options = cluster.options();

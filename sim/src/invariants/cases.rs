@@ -80,7 +80,9 @@ impl CaseCounts {
 
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &CaseCounts) {
-        other.0.iter().for_each(|(name, cases)| self.note(name, *cases));
+        for (name, cases) in other.0.iter() {
+            self.note(name, *cases);
+        }
     }
 
     pub(crate) fn note(&mut self, invariant: &'static str, cases: Cases) {

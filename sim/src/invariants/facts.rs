@@ -89,7 +89,8 @@ impl<'a> Facts<'a> {
     /// Returns by how much the saves that a stop waits for have prolonged its timeout. The node computes the rest on its own clock.
     pub(super) fn timeout_extension(&self, run: &Run, timeout: Duration) -> Duration {
         let Some(cluster) = self.cluster else { return Duration::ZERO };
-        let (log, runs) = (cluster.store_log(), cluster.journal().runs());
+        let log = cluster.store_log();
+        let runs = cluster.journal().runs();
         let key = |run: &Run| (run.instance, run.scope, run.id.clone(), run.began);
         let Some(entry) = log.own_stops.keys().find(|it| key(&runs[**it]) == key(run)) else { return Duration::ZERO };
         let slowness = f64::from(-cluster.drift_ppm(run.node).min(0)) / 1e6;
@@ -115,7 +116,8 @@ impl<'a> Facts<'a> {
     /// Whether the node of `later` may know its version only from the store, which does not count runs.
     pub(super) fn may_know_from_store(&self, earlier: &Run, later: &Run) -> bool {
         let Some(cluster) = self.cluster.filter(|cluster| cluster.has_store()) else { return false };
-        let (from, to) = (earlier.began, later.began);
+        let from = earlier.began;
+        let to = later.began;
         let was_apart = earlier.instance != later.instance
             && !self.counts_throughout(later.instance, earlier.instance, from, from)
             && self.disturbed(from - self.bounds.reach, to);
@@ -178,7 +180,9 @@ impl<'a> Facts<'a> {
         now: Time,
     ) -> Self {
         let mut by_node: BTreeMap<NodeIdx, Vec<&Life>> = BTreeMap::new();
-        history.lives.iter().for_each(|life| by_node.entry(life.node).or_default().push(life));
+        for life in history.lives.iter() {
+            by_node.entry(life.node).or_default().push(life);
+        }
         let reporter = |node: NodeIdx, before: usize, at: Time| {
             let lives = by_node.get(&node).map_or(&[][..], Vec::as_slice);
             lives.iter().rev().find(|life| life.from <= at && life.told_before <= before).map(|life| life.instance)
@@ -330,7 +334,8 @@ impl<'a> Facts<'a> {
     /// `other`.
     pub(super) fn is_lost_to(&self, observer: NodeIdx, other: NodeIdx, from: Time, to: Time) -> bool {
         let faults = || self.history.faults_between(from, to).map(|fault| fault.kind);
-        let (here, there) = (self.machine(observer), self.machine(other));
+        let here = self.machine(observer);
+        let there = self.machine(other);
         let is_refused = faults().any(|kind| kind == FaultKind::Rejects(here, there));
         let between = |a: NodeIdx, b: NodeIdx| [a, b].contains(&here) && [a, b].contains(&there);
         let is_deaf = faults().any(|kind| match kind {
@@ -654,7 +659,8 @@ mod tests {
         cluster.run_for(Duration::from_secs(1));
         let view = View::of(&cluster, cluster.scope());
         let bounds = Bounds::new(&cluster.options().config, 2, cluster.options().link);
-        let (facts, instance) = (Facts::of(&view, &bounds), cluster.instance(seed).expect("it is up"));
+        let facts = Facts::of(&view, &bounds);
+        let instance = cluster.instance(seed).expect("it is up");
         assert!(facts.is_still_alone(instance, apart) && !facts.is_still_alone(instance, cluster.now()));
     }
 

@@ -70,7 +70,8 @@ pub(super) fn money_is_conserved(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
-    let ((log, store, mut cases), mut stored) = (logs(evidence), BTreeMap::new());
+    let (log, store, mut cases) = logs(evidence);
+    let mut stored = BTreeMap::new();
     for transaction @ Transaction { at, pending: [before, after], released, .. } in &log.transactions {
         let broken = |index, what| violation("messages-count-once", *at, log, index, what);
         let mut removed = difference(before, after);
@@ -293,10 +294,12 @@ pub(super) fn carried_are_new(evidence: &Evidence<'_>) -> Checked {
 
 /// Checks the first message to each on-demand receiver whose kind answers its wake calls.
 pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
-    let ((log, store, mut cases), calm_until) = (logs(evidence), first_fault(evidence.view.cluster));
+    let (log, store, mut cases) = logs(evidence);
+    let calm_until = first_fault(evidence.view.cluster);
     let failing: BTreeSet<_> = log.wake_calls.iter().filter(|it| it.has_failed).map(|it| it.kind.as_ref()).collect();
     let woken: BTreeMap<_, _> = log.wake_calls.iter().rev().map(|wake_call| (&wake_call.to, wake_call.at)).collect();
-    let (lives, mut receivers) = (&evidence.view.cluster.history().lives, BTreeSet::new());
+    let lives = &evidence.view.cluster.history().lives;
+    let mut receivers = BTreeSet::new();
     for (index, sent) in log.sent.iter().enumerate().filter(|(_, sent)| receivers.insert(&sent.to)) {
         let (Some(spec), Some(fetch)) = (&sent.spec, sent.fate.fetches.first()) else { continue };
         let woken = woken.get(&sent.to).map_or(fetch.at, |at| fetch.at.min(*at));
@@ -347,8 +350,10 @@ pub(super) fn kinds_move_apart(evidence: &Evidence<'_>) -> Checked {
 
 /// Checks the first run of each child that is called, against the runs of its kind and node that only messages have started.
 pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
-    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
-    let (calm_until, runs) = (first_fault(cluster), cluster.journal().runs());
+    let cluster = evidence.view.cluster;
+    let mut cases = Cases::default();
+    let calm_until = first_fault(cluster);
+    let runs = cluster.journal().runs();
     let called: BTreeMap<_, _> = cluster.asks().iter().rev().map(|ask| (&ask.to.1, ask)).collect();
     for (id, ask) in called.iter().filter(|_| !cluster.messages.sent.is_empty()) {
         let Some(own) = cluster.journal().of(id).next().filter(|run| run.spec.is_on_demand()) else { continue };

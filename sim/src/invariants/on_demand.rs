@@ -39,7 +39,8 @@ fn check<'a>(
     evidence: &Evidence<'a>,
     check: impl FnOnce(&Demands<'a>, &mut Cases) -> Result<(), Violation>,
 ) -> Checked {
-    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let cluster = evidence.view.cluster;
+    let mut cases = Cases::default();
     if evidence.view.scope == cluster.scope() && !(cluster.demands().is_empty() && cluster.messages.sent.is_empty()) {
         check(&Demands::of(cluster), &mut cases)?;
     }
@@ -50,7 +51,8 @@ impl<'a> Demands<'a> {
     fn of(cluster: &'a Cluster) -> Self {
         let history = cluster.history();
         let crashes = history.lives.iter().filter(|life| life.end != Some(LifeEnd::Left)).filter_map(|life| life.to);
-        let (mut leaves, mut ends) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        let mut leaves = BTreeMap::new();
+        let mut ends = BTreeMap::<_, Vec<_>>::new();
         for (call, instance) in history.calls.iter().filter_map(|call| Some((call, call.instance?))) {
             match &call.command {
                 Command::Leave { .. } => _ = leaves.entry(instance).or_insert(call.called),
@@ -58,7 +60,9 @@ impl<'a> Demands<'a> {
                 _ => {}
             }
         }
-        let (mut kinds, mut ambiguous, mut failing) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+        let mut kinds = BTreeMap::new();
+        let mut ambiguous = BTreeSet::new();
+        let mut failing = BTreeSet::new();
         for (number, demand) in cluster.demands() {
             let id = &cluster.asks()[*number].to.1;
             ambiguous.extend((*kinds.entry(id).or_insert(&demand.spec.kind) != &demand.spec.kind).then_some(id));

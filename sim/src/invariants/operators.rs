@@ -114,7 +114,8 @@ impl<'a> Steps<'a> {
             }
             (Change::With { name, like }, _) => (name, like.is_none() && step == Step::Drain(false)),
         };
-        let (due, is_alone) = (at + step.takes(), self.all.iter().filter(|(other, ..)| *other == at).count() == 1);
+        let due = at + step.takes();
+        let is_alone = self.all.iter().filter(|(other, ..)| *other == at).count() == 1;
         let is_made = is_planned && is_alone && self.view.cluster.name(node) == name;
         (is_made && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
     }
@@ -151,7 +152,8 @@ pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
-    let (plans, mut cases) = (&evidence.view.cluster.operator.plans, Cases::default());
+    let plans = &evidence.view.cluster.operator.plans;
+    let mut cases = Cases::default();
     let Some(steps) = plans.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
     for plan in plans {
         let due = steps.due(plan);
@@ -160,7 +162,8 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
         let violation = |detail| Violation::safety("plans-come-true", due, detail).on(plan.node);
         let moves = plan.moves.as_ref().ok_or_else(|| violation(format!("it refused to plan {:?}", plan.change)))?;
         let nodes = |at| -> BTreeMap<_, _> { steps.places(at).into_iter().map(|(id, (node, _))| (id, node)).collect() };
-        let (mut expected, after) = (nodes(plan.at), nodes(due));
+        let mut expected = nodes(plan.at);
+        let after = nodes(due);
         for planned in moves {
             match &planned.to {
                 Some(to) => _ = expected.insert(&planned.id, to),
@@ -169,7 +172,8 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
             }
         }
         if let Some(id) = expected.keys().chain(after.keys()).find(|id| expected.get(*id) != after.get(*id)) {
-            let (is, said) = (after.get(id), expected.get(id));
+            let is = after.get(id);
+            let said = expected.get(id);
             return Err(violation(format!("{id} runs on {is:?}, but the plan {:?} said {said:?}", plan.change)).of(id));
         }
     }
@@ -177,7 +181,8 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
-    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let cluster = evidence.view.cluster;
+    let mut cases = Cases::default();
     let Some(steps) = cluster.operator.inspections.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
     for inspection in steps.inspections(&mut cases) {
         for (&node, stuck) in &inspection.drained {
@@ -194,7 +199,8 @@ pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn explanations_are_true(evidence: &Evidence<'_>) -> Checked {
-    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
+    let cluster = evidence.view.cluster;
+    let mut cases = Cases::default();
     let Some(steps) = cluster.operator.inspections.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
     for Inspection { at, node, explained, drained } in steps.inspections(&mut cases) {
         let places = steps.places(*at);
@@ -216,11 +222,13 @@ pub(super) fn explanations_are_true(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn restarts_run_again(evidence: &Evidence<'_>) -> Checked {
-    let (mut steps, mut cases) = (None, Cases::default());
+    let mut steps = None;
+    let mut cases = Cases::default();
     for call in &evidence.view.history.calls {
         let Command::Restart { id, .. } = &call.command else { continue };
         let Some(steps) = steps.get_or_insert_with(|| Steps::of(evidence)) else { break };
-        let (called, due) = (call.called, call.called + SOON);
+        let called = call.called;
+        let due = call.called + SOON;
         let Some(&(_, epoch)) = steps.places(called).get(id) else { continue };
         let is_near = |at: Time| at + SOON > called && at <= due;
         let is_once = steps.all.iter().filter(|(at, _, step)| is_near(*at) && *step == Step::Restart(id)).count() == 1;

@@ -54,7 +54,9 @@ pub const ALL: &[Invariant] = &{
 
 /// Returns the names and statements of `N` consecutive invariants, beginning with this one.
 pub(crate) const fn statements_from<const N: usize>(first: &str) -> [(&'static str, &'static str); N] {
-    let (mut statements, mut start, mut place) = ([("", ""); N], 0, 0);
+    let mut statements = [("", ""); N];
+    let mut start = 0;
+    let mut place = 0;
     while !is_same(ALL[start].name.as_bytes(), first.as_bytes()) {
         start += 1;
     }

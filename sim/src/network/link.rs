@@ -141,7 +141,8 @@ impl Severity {
     pub fn is_worse_than(&self, other: &Severity) -> bool {
         // `None` means unlimited.
         let room = |severity: &Severity| (severity.bandwidth.unwrap_or(u64::MAX), severity.mtu.unwrap_or(usize::MAX));
-        let ((bandwidth, mtu), (other_bandwidth, other_mtu)) = (room(self), room(other));
+        let (bandwidth, mtu) = room(self);
+        let (other_bandwidth, other_mtu) = room(other);
         self.loss > other.loss
             || self.burst_loss > other.burst_loss
             || self.damage > other.damage

@@ -97,7 +97,8 @@ fn late(random: &mut Random, probability: f64, range: Range) -> Option<Duration>
     if probability == 0.0 {
         return None;
     }
-    let (happens, duration) = (random.chance(probability), random.duration(range));
+    let happens = random.chance(probability);
+    let duration = random.duration(range);
     happens.then_some(duration)
 }
 
@@ -105,7 +106,8 @@ fn fork(random: &mut Random, probability: f64) -> Option<Random> {
     if probability == 0.0 {
         return None;
     }
-    let (happens, fork) = (random.chance(probability), random.fork());
+    let happens = random.chance(probability);
+    let fork = random.fork();
     happens.then_some(fork)
 }
 

@@ -153,7 +153,8 @@ fn periods_without_length_do_not_stop_time() {
 fn damage_flips_up_to_three_bits_or_takes_the_end_away() {
     let link = Link { corrupt: 0.3, truncate: 0.3, ..Link::default() };
     let fates = fates_on(link, 5_000);
-    let (mut flipped, mut shortened) = ([0; 4], 0);
+    let mut flipped = [0; 4];
+    let mut shortened = 0;
     for damage in arrivals(&fates).filter_map(|arrival| arrival.damage.as_ref()) {
         let mut bytes = vec![0; BYTES];
         damage.apply(&mut bytes);

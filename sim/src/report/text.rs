@@ -39,7 +39,9 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     let mut cells: Vec<Vec<Cell>> = recording.nodes.iter().map(|lane| alive(&grid, lane)).collect();
     let mut nowhere = vec![Cell::default(); grid.columns];
     for run in &recording.runs {
-        grid.span(run.began, run.ended).for_each(|column| cells[run.node][column].running += 1);
+        for column in grid.span(run.began, run.ended) {
+            cells[run.node][column].running += 1;
+        }
     }
     for overlap in &recording.overlaps {
         for column in grid.span(overlap.from, overlap.to) {
@@ -49,11 +51,15 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     }
     for cut in recording.faults.iter().filter(|fault| fault.kind == "cut") {
         for column in grid.span(cut.from, cut.to) {
-            cut.nodes.iter().for_each(|&node| cells[node][column].cut = true);
+            for &node in cut.nodes.iter() {
+                cells[node][column].cut = true;
+            }
         }
     }
     for orphan in recording.orphans.iter().filter(|orphan| orphan.after.is_some()) {
-        grid.span(orphan.from, orphan.to).for_each(|column| nowhere[column].running += 1);
+        for column in grid.span(orphan.from, orphan.to) {
+            nowhere[column].running += 1;
+        }
     }
     let scale = Scale::of(cells.iter().flatten());
     let lost = Scale::of(&nowhere);
@@ -67,7 +73,9 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     let _ = writeln!(text, "{:names$} {row}", "nowhere");
     if !recording.violations.is_empty() {
         let mut marks = vec![' '; grid.columns];
-        recording.violations.iter().for_each(|violation| marks[grid.column(violation.at)] = 'V');
+        for violation in recording.violations.iter() {
+            marks[grid.column(violation.at)] = 'V';
+        }
         let _ = writeln!(text, "{:names$} {}", "failure", marks.into_iter().collect::<String>().trim_end());
     }
     let _ = writeln!(
@@ -105,7 +113,9 @@ impl Grid {
             let label = format!("{at}s");
             let column = self.column(at * 1_000_000);
             if column + label.len() <= self.columns {
-                label.chars().enumerate().for_each(|(place, c)| axis[column + place] = c);
+                for (place, c) in label.chars().enumerate() {
+                    axis[column + place] = c;
+                }
             }
         }
         axis.into_iter().collect::<String>().trim_end().to_owned()
@@ -142,11 +152,17 @@ impl Cell {
 fn alive(grid: &Grid, lane: &Lane) -> Vec<Cell> {
     let mut cells = vec![Cell { down: true, ..Cell::default() }; grid.columns];
     for life in &lane.lives {
-        grid.span(life.from, life.to).for_each(|column| cells[column].down = false);
+        for column in grid.span(life.from, life.to) {
+            cells[column].down = false;
+        }
     }
-    cells.iter_mut().take_while(|cell| cell.down).for_each(|cell| cell.absent = true);
+    for cell in cells.iter_mut().take_while(|cell| cell.down) {
+        cell.absent = true;
+    }
     for &(from, to) in &lane.pauses {
-        grid.span(from, to).for_each(|column| cells[column].paused = true);
+        for column in grid.span(from, to) {
+            cells[column].paused = true;
+        }
     }
     cells
 }

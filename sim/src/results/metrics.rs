@@ -149,7 +149,9 @@ fn fault_counts(history: &History) -> BTreeMap<&'static str, u64> {
         LifeEnd::Left => "leaves",
     });
     let joins = history.lives.iter().filter(|life| life.from > Time::ZERO).map(|_| "joins");
-    faults.chain(long).chain(ends).chain(joins).for_each(|name| *fault_counts.entry(name).or_default() += 1);
+    for name in faults.chain(long).chain(ends).chain(joins) {
+        *fault_counts.entry(name).or_default() += 1;
+    }
     fault_counts
 }
 
@@ -181,7 +183,9 @@ fn in_two_scopes(cluster: &Cluster) -> [(&'static str, u64); 4] {
 
 impl Tally {
     pub(crate) fn of(cluster: &Cluster, bounds: &Bounds, converged_in: Option<Duration>, wall: Duration) -> Self {
-        let (now, journal, history) = (cluster.now(), cluster.journal(), cluster.history());
+        let now = cluster.now();
+        let journal = cluster.journal();
+        let history = cluster.history();
         let traffic = cluster.traffic();
         let lives = history.lives.iter();
         let mut coverage = Coverage(cluster.total_stats().counters().collect());

@@ -252,7 +252,8 @@ impl Recording {
     /// Records everything that the reports show.
     pub fn of(cluster: &Cluster, violations: &[Violation], summary: &Summary<'_>) -> Self {
         let children = Children::of(cluster, violations);
-        let (journal, history) = (cluster.journal(), cluster.history());
+        let journal = cluster.journal();
+        let history = cluster.history();
         let absences: Vec<Absence> = absences(cluster);
         let moves = spans::moves(journal.runs());
         let faults = fault_bands::bands(cluster);

@@ -80,7 +80,9 @@ impl Actions {
 
     /// Ends every drain.
     pub(super) fn end_all(&mut self, cluster: &mut Cluster) {
-        std::mem::take(&mut self.drains).into_values().for_each(|drained| end_drain(cluster, drained));
+        for drained in std::mem::take(&mut self.drains).into_values() {
+            end_drain(cluster, drained);
+        }
     }
 }
 

@@ -139,16 +139,24 @@ pub(super) fn add(
     if !plan.kinds.is_empty() {
         options.kinds.clone_from(&plan.kinds);
     }
-    options.scopes.values_mut().for_each(|weight| *weight = plan.weight);
-    plan.scopes.iter().for_each(|scopes| options.scopes.clone_from(scopes));
+    for weight in options.scopes.values_mut() {
+        *weight = plan.weight;
+    }
+    for scopes in plan.scopes.iter() {
+        options.scopes.clone_from(scopes);
+    }
     options.labels.clone_from(&plan.labels);
     if let Some(seeds) = options.labels.remove(SEEDS_LABEL) {
         options.config.seeds = seeds.split_whitespace().map(String::from).collect();
     }
     if let Some(store) = scenario.store() {
         options.labels.retain(|label, _| !NodePlan::is_store_label(label));
-        scenario.messages_since(plan).into_iter().for_each(|since| cluster.use_messages_on(&plan.name, since));
-        scenario.outside_on(plan).into_iter().for_each(|outside| cluster.use_outside_on(&plan.name, outside));
+        if let Some(since) = scenario.messages_since(plan) {
+            cluster.use_messages_on(&plan.name, since);
+        }
+        if let Some(outside) = scenario.outside_on(plan) {
+            cluster.use_outside_on(&plan.name, outside);
+        }
         if cluster.now() >= Time::ZERO + scenario.store_host().map_or(Duration::ZERO, |host| host.at) {
             cluster.use_store_on(&plan.name, plan.store(store).unwrap_or_default());
         }
@@ -164,7 +172,9 @@ pub(super) fn add(
 impl Steps {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let mut queue = Queue::default();
-        scenario.store_host().into_iter().for_each(|store| queue.push(Time::ZERO + store.at, Step::AddStore));
+        if let Some(store) = scenario.store_host() {
+            queue.push(Time::ZERO + store.at, Step::AddStore);
+        }
         for (number, node) in scenario.nodes().iter().enumerate() {
             queue.push(Time::ZERO + node.at, Step::Add(number));
         }
@@ -240,7 +250,8 @@ impl Steps {
     fn add_store(&self, cluster: &mut Cluster) {
         cluster.use_store(self.scenario.store());
         for node in cluster.nodes() {
-            let (name, store) = (cluster.name(node).to_owned(), self.store_of(cluster, node));
+            let name = cluster.name(node).to_owned();
+            let store = self.store_of(cluster, node);
             cluster.use_store_on(&name, store);
         }
     }
@@ -296,13 +307,17 @@ impl Steps {
             Act::Errands { users: 0, .. } => self.act(cluster, number, 0),
             Act::Errands { users, .. } => (0..*users).for_each(|user| self.poll_session(cluster, number, user)),
             Act::Ask { count, every, .. } => {
-                (0..*count as u32).for_each(|ask| self.after(cluster, *every * ask, Step::Ask(number)));
+                for ask in 0..*count as u32 {
+                    self.after(cluster, *every * ask, Step::Ask(number));
+                }
             }
             _ if act.is_call() => call(cluster, scope_of(cluster, &scope), &act),
             Act::Reset { links } => {
                 let ends: BTreeSet<_> =
                     named(cluster, links).into_iter().map(|(one, other)| (one.min(other), one.max(other))).collect();
-                ends.into_iter().for_each(|(one, other)| cluster.reset_streams(one, other));
+                for (one, other) in ends {
+                    cluster.reset_streams(one, other);
+                }
             }
             Act::SetWallClock { by_ms, .. } if is_of_database(&act) => cluster.step_store_clock(*by_ms),
             Act::Deploy {} => cluster.deploy(self.scenario.sabotage()),
@@ -311,7 +326,9 @@ impl Steps {
                 self.version = *version;
                 cluster.set_version(&(version + 1).to_string());
                 let list: Vec<_> = startup(&self.scenario, *version).collect();
-                cluster.nodes().collect::<Vec<_>>().into_iter().for_each(|node| cluster.relist(node, list.clone()));
+                for node in cluster.nodes().collect::<Vec<_>>() {
+                    cluster.relist(node, list.clone());
+                }
             }
             Act::Rotate { to, .. } => {
                 let [new, old] = [vec![to.clone()], std::mem::replace(&mut self.ring, vec![to.clone()])];
@@ -577,10 +594,18 @@ impl Steps {
         for (&(from, to), class) in wanted.cut.iter().filter(|(link, class)| is.cut.get(link) != Some(*class)) {
             cluster.cut_class(from, to, *class);
         }
-        is.clogged.difference(&wanted.clogged).for_each(|&(from, to)| cluster.unclog(from, to));
-        wanted.clogged.difference(&is.clogged).for_each(|&(from, to)| cluster.clog(from, to));
-        is.rejected.difference(&wanted.rejected).for_each(|&(from, to)| cluster.admit(from, to));
-        wanted.rejected.difference(&is.rejected).for_each(|&(from, to)| cluster.reject(from, to));
+        for &(from, to) in is.clogged.difference(&wanted.clogged) {
+            cluster.unclog(from, to);
+        }
+        for &(from, to) in wanted.clogged.difference(&is.clogged) {
+            cluster.clog(from, to);
+        }
+        for &(from, to) in is.rejected.difference(&wanted.rejected) {
+            cluster.admit(from, to);
+        }
+        for &(from, to) in wanted.rejected.difference(&is.rejected) {
+            cluster.reject(from, to);
+        }
         for &(from, to) in is.degraded.keys().filter(|link| !wanted.degraded.contains_key(link)) {
             cluster.set_link_between(from, to, None);
         }
@@ -645,7 +670,8 @@ impl Steps {
                     let [from, to] = [from, to].map(|name| (!name.is_empty()).then(|| cluster.named(name)));
                     // A node that does not exist yet has no traffic.
                     if from != Some(None) && to != Some(None) {
-                        let (from, to) = (from.flatten(), to.flatten());
+                        let from = from.flatten();
+                        let to = to.flatten();
                         wanted.sieves.push(Sieve { from, to, topics: what.clone(), does: *how, by: *by });
                     }
                 }

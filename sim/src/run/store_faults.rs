@@ -27,7 +27,9 @@ impl StoreFaults {
         let of_database = || active.iter().filter(|(_, act)| is_of_database(act));
         let has_ended = |number: &usize| active.iter().all(|(other, _)| other != number);
         let ended: Vec<usize> = self.backups.keys().copied().filter(has_ended).collect();
-        ended.iter().filter_map(|number| self.backups.remove(number)).for_each(|backup| cluster.restore_store(backup));
+        for backup in ended.iter().filter_map(|number| self.backups.remove(number)) {
+            cluster.restore_store(backup);
+        }
         for (number, _) in of_database().filter(|(_, act)| matches!(act, Act::Twin { .. })) {
             self.backups.entry(*number).or_insert_with(|| cluster.back_up_store());
         }

@@ -163,8 +163,11 @@ impl From<Action> for Act {
         let (id, on, spec) = action.parts();
         let text = toml::to_string(&action).expect("an action is a table");
         let mut carrier = SpecPlan { node_selector: [(CARRIER.into(), text)].into(), ..SpecPlan::default() };
-        spec.into_iter().for_each(|spec| carrier.kind.clone_from(&spec.kind));
-        let (id, on) = (id.cloned().unwrap_or_default(), on.into_iter().cloned().collect());
+        if let Some(spec) = spec {
+            carrier.kind.clone_from(&spec.kind);
+        }
+        let id = id.cloned().unwrap_or_default();
+        let on = on.into_iter().cloned().collect();
         Act::Errands { id, on, users: 0, count: 0, spec: carrier }
     }
 }

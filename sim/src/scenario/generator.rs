@@ -164,7 +164,8 @@ impl Draw {
         let mut faults = BTreeMap::new();
         for fault in faults::ALL {
             let mut random = self.stream(&format!("whether {}", fault.name));
-            let (chance, strength) = (random.chance(self.odds(fault.name, fault.family)), random.bits());
+            let chance = random.chance(self.odds(fault.name, fault.family));
+            let strength = random.bits();
             if chance {
                 faults.insert(fault.name.to_owned(), number(fault.name, fault.family, strength, self.profile));
             }
@@ -194,8 +195,8 @@ impl Draw {
     /// admitted untested.
     fn upgrade(&self, names: &[String], faults: &BTreeMap<String, f64>) -> Vec<Timed> {
         let mut random = self.stream("upgrade");
-        let (is_reached, at) =
-            (random.chance(0.5), round(random.duration(Range::new(Duration::ZERO, self.duration / 2))));
+        let is_reached = random.chance(0.5);
+        let at = round(random.duration(Range::new(Duration::ZERO, self.duration / 2)));
         let is_lossy = ["burst-loss", "weather", "scarce"].iter().any(|name| faults.contains_key(*name));
         let like = names.first().filter(|_| !is_reached && !is_lossy).cloned();
         let stranger = |node| Act::Stranger { node, wrong: Wrong::TranslatedDatagrams, lasting: None };
@@ -415,8 +416,10 @@ impl Draw {
         let names = nodes.names();
         let stay_down = names[2.min(names.len())..].iter().filter(|_| random.chance(0.2)).cloned().collect();
         // The seeds stay in the core, so that returning nodes can find it.
-        let (alone, who) = (random.chance(0.15) && self.profile != Profile::Gentle, random.below(names.len()));
-        let (joins, leaves) = (random.chance(0.5), random.chance(0.5));
+        let alone = random.chance(0.15) && self.profile != Profile::Gentle;
+        let who = random.below(names.len());
+        let joins = random.chance(0.5);
+        let leaves = random.chance(0.5);
         let leaver = names.get(2 + random.below(names.len().saturating_sub(2))).cloned();
         if self.profile == Profile::Rest {
             return EndPlan::default();
@@ -504,7 +507,8 @@ impl Draw {
     }
 
     fn options_of(scenario: &Scenario, profile: &str, faults: &BTreeMap<String, f64>) -> Vec<(String, String)> {
-        let (nodes, config) = (scenario.nodes(), &scenario.config);
+        let nodes = scenario.nodes();
+        let config = &scenario.config;
         let newcomers = nodes.iter().filter(|node| node.name.starts_with("newcomer")).count();
         let optional = |duration: Option<Duration>| duration.map_or("never".into(), span::format);
         let list = |names: &[String]| if names.is_empty() { "nobody".into() } else { names.join("+") };
@@ -553,7 +557,8 @@ mod tests {
     fn every_swarm_seed_spends_a_minute_under_at_least_three_kinds_of_fault() {
         for seed in 0..1_000 {
             let draw = Draw::seeded(seed);
-            let (faults, scenario) = (draw.faults(), draw.scenario());
+            let faults = draw.faults();
+            let scenario = draw.scenario();
             assert!(scenario.duration >= Duration::from_secs(60));
             let of = |family| faults.keys().filter(move |name| faults::named(name).is_some_and(|f| f.family == family));
             let struck = super::network::events(&draw, &faults, &["a".into(), "b".into()], &scenario.config).len();

@@ -14,7 +14,8 @@ pub fn format(duration: Duration) -> String {
         1_000.. => ("us", 1_000),
         _ => ("ns", 1),
     };
-    let (whole, rest) = (nanos / size, nanos % size);
+    let whole = nanos / size;
+    let rest = nanos % size;
     if rest == 0 {
         return format!("{whole}{unit}");
     }

@@ -35,7 +35,9 @@ impl Pair {
         let host = |node: NodeIdx| hosts[node.0];
         let mut world = World { now: self.now, network: &mut self.network, host: &host };
         let later = call(&mut self.streams, &mut world);
-        later.into_iter().for_each(|(at, step)| self.queue.push(at, step));
+        for (at, step) in later {
+            self.queue.push(at, step);
+        }
     }
 
     fn dial(&mut self) {
@@ -96,7 +98,9 @@ fn frames_arrive_in_order_however_unequal_their_delays_and_the_end_comes_last() 
     let link = Link { delay: Range::millis(1, 50), loss: 0.2, duplicate: 0.5, ..Link::default() };
     let mut pair = Pair::new(link);
     let accepted = pair.open();
-    (0..100).for_each(|byte| pair.send(DIALLED, &[byte]));
+    for byte in 0..100 {
+        pair.send(DIALLED, &[byte]);
+    }
     pair.send(accepted, b"x");
     pair.with(|streams, world| streams.close(world, DIALLED));
     pair.run(Duration::from_secs(60));
@@ -140,7 +144,9 @@ fn a_short_cut_stalls_a_stream_and_a_long_one_breaks_it_at_both_ends() {
     let mut pair = Pair::new(Link::default());
     let accepted = pair.open();
     pair.cut(A, B, true);
-    (0..3).for_each(|byte| pair.send(DIALLED, &[byte]));
+    for byte in 0..3 {
+        pair.send(DIALLED, &[byte]);
+    }
     pair.run(Duration::from_secs(5));
     assert!(pair.heard.is_empty());
     pair.cut(A, B, false);
@@ -246,7 +252,9 @@ fn a_clogged_link_holds_frames_back_and_then_lets_them_through_at_once() {
     let mut pair = Pair::new(Link::default());
     let accepted = pair.open();
     pair.network.set_clogged(A, B, true);
-    (0..3).for_each(|byte| pair.send(DIALLED, &[byte]));
+    for byte in 0..3 {
+        pair.send(DIALLED, &[byte]);
+    }
     pair.run(Duration::from_secs(3));
     assert!(pair.heard.is_empty());
     pair.network.set_clogged(A, B, false);

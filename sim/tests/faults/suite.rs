@@ -136,7 +136,8 @@ async fn suite(options: Options) -> Result<ExitCode, BoxError> {
     let turns = Arc::new(Semaphore::new(CLUSTERS_AT_ONCE));
     let mut tasks = JoinSet::new();
     for ((name, scenario), number) in scenarios(&options.only)?.into_iter().zip(1..) {
-        let (turns, dir) = (turns.clone(), dir.join(&name));
+        let turns = turns.clone();
+        let dir = dir.join(&name);
         tasks.spawn(async move {
             let _turn = turns.acquire_owned().await;
             let result = try_out(&name, scenario, number, &dir).await;
@@ -145,7 +146,8 @@ async fn suite(options: Options) -> Result<ExitCode, BoxError> {
     }
     let mut results = tasks.join_all().await;
     results.sort_by_key(|(number, ..)| *number);
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     for (_, name, result) in results {
         match result {
             Ok((row, broken)) => {
@@ -160,7 +162,9 @@ async fn suite(options: Options) -> Result<ExitCode, BoxError> {
         std::fs::remove_dir_all(&dir)?;
         return Ok(ExitCode::SUCCESS);
     }
-    failures.iter().for_each(|failure| println!("FAILED {failure}"));
+    for failure in failures.iter() {
+        println!("FAILED {failure}");
+    }
     println!("journals and logs are in {}", dir.display());
     Ok(ExitCode::FAILURE)
 }
@@ -199,7 +203,8 @@ async fn try_out(name: &str, scenario: Scenario, number: u8, dir: &Path) -> Resu
 }
 
 fn simulate(scenario: &Scenario) -> (Measurements, Vec<String>) {
-    let (mut measurements, mut broken) = (Vec::new(), Vec::new());
+    let mut measurements = Vec::new();
+    let mut broken = Vec::new();
     for seed in SEEDS {
         let ran = Scenario { seed, ..scenario.clone() }.run();
         if !matches!(ran.verdict, Verdict::Passed) {

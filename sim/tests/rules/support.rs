@@ -190,7 +190,8 @@ pub(crate) fn no_overlap(cluster: &Cluster) -> Guarantee {
 
 /// Decodes the messages of a packet.
 pub(crate) fn messages(packet: Packet<'_>) -> Vec<Message> {
-    let (codec, mut opened) = (Codec::plaintext(&Config::default().cluster), Vec::new());
+    let codec = Codec::plaintext(&Config::default().cluster);
+    let mut opened = Vec::new();
     let mut rest = codec.peek(packet.bytes, &mut opened).map_or(&[][..], |opened| opened.messages);
     let mut messages = Vec::new();
     while let Ok((message, after)) = postcard::take_from_bytes(rest) {
@@ -207,7 +208,8 @@ pub(crate) fn has_message(packet: Packet<'_>, what: impl Fn(&ScopeMessage) -> bo
 
 /// The SWIM part of a datagram.
 pub(crate) fn swim(packet: Packet<'_>) -> Vec<u8> {
-    let (codec, mut opened) = (Codec::plaintext(&Config::default().cluster), Vec::new());
+    let codec = Codec::plaintext(&Config::default().cluster);
+    let mut opened = Vec::new();
     let swim = codec.peek(packet.bytes, &mut opened).map_or(&[][..], |opened| opened.swim);
     if packet.is_stream { Vec::new() } else { swim.to_vec() }
 }

@@ -172,7 +172,8 @@ const KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 /// Returns a datagram with roots, encrypted with these keys.
 fn datagram(keys: &[Key]) -> Vec<u8> {
     let sender = Sender { instance: identity(2).instance, salt: [9; 8] };
-    let (mut codec, mut packet) = (Codec::keyed("haulout", keys, sender), Vec::new());
+    let mut codec = Codec::keyed("haulout", keys, sender);
+    let mut packet = Vec::new();
     codec.begin(&mut packet, &[]);
     packet = postcard::to_extend(&identity(2), packet).expect("an identity can be written");
     packet.extend(encoded(&Message::Roots([(scope(), 7)].into_iter().collect())));

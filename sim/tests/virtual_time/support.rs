@@ -109,7 +109,8 @@ pub(crate) fn start(cluster: &mut Cluster, node: NodeIdx, spec: ChildSpec) -> bo
 /// Starts `count` children through all nodes in turn and waits until they run.
 #[track_caller]
 pub(crate) fn start_many(cluster: &mut Cluster, count: usize) -> Vec<String> {
-    let (nodes, ids) = (cluster.up(), ids(count));
+    let nodes = cluster.up();
+    let ids = ids(count);
     for (number, id) in ids.iter().enumerate() {
         assert!(start(cluster, nodes[number % nodes.len()], spec(id)));
     }

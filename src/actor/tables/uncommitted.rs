@@ -215,7 +215,9 @@ impl Tables {
             if layer.drops_all {
                 all = TableChanges { clears: true, ..TableChanges::default() };
             }
-            layer.tables.get(table).into_iter().for_each(|later| all.extend(later, range));
+            if let Some(later) = layer.tables.get(table) {
+                all.extend(later, range);
+            }
         }
         all
     }

@@ -163,7 +163,8 @@ mod tests {
     /// Goal: while a seed answers, no other is asked. One that does not answer does not block the join.
     #[test]
     fn seeds_are_asked_one_after_the_other() {
-        let (mut greeting, [one, other]) = (Greeting::default(), [member(1).addr, member(2).addr]);
+        let mut greeting = Greeting::default();
+        let [one, other] = [member(1).addr, member(2).addr];
         assert!(greeting.may_ask(at(0), one) && !greeting.may_ask(at(0), other));
         greeting.note_answer(at(1_500));
         assert!(!greeting.may_ask(at(3_499), other) && greeting.may_ask(at(3_499), one));

@@ -121,7 +121,9 @@ fn a_node_is_alone_when_all_seeds_were_tried_in_vain() {
     admission.note_lookup(1, Lookup::Missing);
     assert_eq!(admission.standing(at(2_000), false), Standing::Looking, "the name may still appear");
     let mut local = Admission::new(at(0), &config("127.0.0.1:7946"));
-    [0, 1].into_iter().for_each(|seed| local.note_lookup(seed, Lookup::Missing));
+    for seed in [0, 1] {
+        local.note_lookup(seed, Lookup::Missing);
+    }
     assert_eq!(local.standing(at(1_999), false), Standing::Looking);
     assert_eq!(local.standing(at(2_000), false), Standing::Alone);
     assert_eq!(local.standing(at(1), true), Standing::Member);

@@ -123,7 +123,8 @@ impl<K, V> OrdMap<K, V> {
             }
             self.chunks.insert(chunk + 1, rest);
             if index >= kept {
-                (chunk, index) = (chunk + 1, index - kept);
+                chunk = chunk + 1;
+                index = index - kept;
             }
         }
         self.len += 1;

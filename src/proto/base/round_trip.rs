@@ -57,8 +57,11 @@ mod tests {
     #[test]
     fn an_overload_is_forgotten_and_a_slow_link_is_not() {
         let waits = |millis| {
-            let (mut trip, now) = (RoundTrip::default(), Time::ZERO + Duration::from_millis(millis));
-            (0..200).for_each(|_| trip.note(now, Time::ZERO));
+            let mut trip = RoundTrip::default();
+            let now = Time::ZERO + Duration::from_millis(millis);
+            for _ in 0..200 {
+                trip.note(now, Time::ZERO);
+            }
             [now, now + Duration::from_secs(3_600)]
                 .map(|at| trip.retry(at, 1, Duration::ZERO).as_micros().div_ceil(1_000))
         };

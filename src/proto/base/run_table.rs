@@ -94,7 +94,8 @@ mod tests {
     /// updates, first growing and then shrinking, compared with a `BTreeMap`.
     #[test]
     fn runs_are_an_ordered_map_without_many_gaps() {
-        let (mut runs, mut model) = (RunTable::default(), BTreeMap::new());
+        let mut runs = RunTable::default();
+        let mut model = BTreeMap::new();
         for step in 0..20_000u64 {
             let random = mix(step);
             let any = RunId(mix(random) % (step + 1));

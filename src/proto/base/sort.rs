@@ -11,7 +11,8 @@ pub(crate) fn sort_by<T>(list: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
 
 /// Returns the swaps that sort a list.
 fn swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize, usize)> {
-    let (mut sources, mut swaps) = (Vec::from_iter(0..len), Vec::new());
+    let mut sources = Vec::from_iter(0..len);
+    let mut swaps = Vec::new();
     sources.sort_by(|one, other| compare(*one, *other));
     for start in 0..len {
         let mut to = start;

@@ -225,8 +225,12 @@ mod tests {
         for (max, alone, contested) in [(256, 192, 64), (4, 3, 1), (2, 1, 0), (1, 1, 0)] {
             for (first_attempts, expected) in [(0, alone), (1_000, contested)] {
                 let mut budget = StartBudget::new(max);
-                (0..1_000).for_each(|_| budget.queue(Attempt::Retry));
-                (0..first_attempts).for_each(|_| budget.queue(Attempt::First));
+                for _ in 0..1_000 {
+                    budget.queue(Attempt::Retry);
+                }
+                for _ in 0..first_attempts {
+                    budget.queue(Attempt::First);
+                }
                 assert_eq!(retries_granted(&mut budget), expected, "{max} slots, {first_attempts} first attempts");
             }
         }
@@ -236,7 +240,9 @@ mod tests {
     #[test]
     fn a_slow_retry_gives_its_share_up() {
         let mut budget = StartBudget::new(4);
-        (0..4).for_each(|_| budget.queue(Attempt::Retry));
+        for _ in 0..4 {
+            budget.queue(Attempt::Retry);
+        }
         retries_granted(&mut budget);
         assert_eq!((budget.expire(Time::ZERO), budget.next_turn(false)), (Some(Time::ZERO + SLOW_START), None));
         assert_eq!((budget.expire(Time::ZERO + SLOW_START), budget.next_turn(false)), (None, Some(Attempt::Retry)));

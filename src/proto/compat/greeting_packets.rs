@@ -33,6 +33,7 @@ pub(crate) fn take_greeting(cx: &mut Context, packet: &Packet<'_>) -> bool {
         postcard::take_from_bytes(packet.messages),
         Ok((Message::Examine(_) | Message::Examined(..) | Message::Challenge(_) | Message::Proof(_), _))
     );
-    let (now, sender) = (cx.now(), packet.from.or_else(|| Membership::sender_of(packet.swim)));
+    let now = cx.now();
+    let sender = packet.from.or_else(|| Membership::sender_of(packet.swim));
     !is_answer && sender.is_some_and(|sender| cx.admission_mut().take_greeting(now, sender))
 }

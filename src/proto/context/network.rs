@@ -86,7 +86,8 @@ impl Context {
     }
 
     pub(crate) fn connections(&mut self) -> Connections<'_> {
-        let (now, Network { links, codec, .. }) = (self.now(), &mut self.network);
+        let now = self.now();
+        let Network { links, codec, .. } = &mut self.network;
         Connections { table: links, now, codec, out: &mut self.outputs, stats: &mut self.stats }
     }
 

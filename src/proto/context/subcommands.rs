@@ -69,7 +69,9 @@ mod tests {
         let requests = commands.map(|command| subcommands.next(command));
         assert!(requests.iter().all(|subcommand| subcommand.is_subcommand()));
         assert!(![0, 1_000_000, u64::MAX].into_iter().any(|user| RequestId(user).is_subcommand()));
-        requests.into_iter().for_each(|subcommand| subcommands.answer(subcommand, Reply::Ready));
+        for subcommand in requests {
+            subcommands.answer(subcommand, Reply::Ready);
+        }
         assert_eq!(subcommands.take(|command| command == commands[1]).len(), 1);
         assert_eq!(subcommands.take(|command| command == commands[1]).len(), 0);
         assert_eq!(

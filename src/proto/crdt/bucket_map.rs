@@ -70,7 +70,8 @@ impl<K, V> Default for BucketMap<K, V> {
 
 impl<K: Clone, V: Clone> Clone for BucketMap<K, V> {
     fn clone(&self) -> Self {
-        let (entries, buckets) = (self.entries.clone(), self.buckets.clone());
+        let entries = self.entries.clone();
+        let buckets = self.buckets.clone();
         BucketMap { entries, buckets, bits: self.bits, found: AtomicU32::new(0), missed: AtomicU32::new(0) }
     }
 }
@@ -145,7 +146,8 @@ impl<K: Key, V> BucketMap<K, V> {
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let entry = self.find(key)?;
         // The last entry takes its place. Both are located before any write, so that their cache misses overlap.
-        let ((bucket, place), last) = (self.place_of(entry), self.place_of(self.entries.len() - 1));
+        let (bucket, place) = self.place_of(entry);
+        let last = self.place_of(self.entries.len() - 1);
         self.buckets[last.0].0[last.1].entry = entry as u32;
         self.buckets[bucket].0.remove(place);
         let (_, value) = self.entries.swap_remove(entry);
@@ -330,7 +332,9 @@ mod tests {
                 assert!(map.from(&lowest).eq(model.range(lowest..)));
             }
         }
-        model.keys().for_each(|key| assert!(map.remove(key).is_some()));
+        for key in model.keys() {
+            assert!(map.remove(key).is_some());
+        }
         assert!(map.is_empty() && map.buckets.len() <= 4, "{} buckets", map.buckets.len());
     }
 

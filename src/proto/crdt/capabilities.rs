@@ -142,8 +142,9 @@ impl MemberRecord {
     /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with [`ROOM_FOR_STORE`].
     pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease, is_backfilling, is_failing }: StoreLabel) {
         let flag = |is_set, flag| if is_set { flag } else { "" };
-        let (lease, backfill, failing) =
-            (if has_lease { '+' } else { '-' }, flag(is_backfilling, "b"), flag(is_failing, "f"));
+        let lease = if has_lease { '+' } else { '-' };
+        let backfill = flag(is_backfilling, "b");
+        let failing = flag(is_failing, "f");
         self.set_part(STORE, &format!("{id:016x}{lease}{backfill}{failing}"));
     }
 
@@ -228,7 +229,8 @@ impl MemberRecord {
 
     /// Returns a number for each of the member's kinds, which is the same for the names of one type. `None` if it has not said.
     pub(crate) fn types(&self) -> Option<Vec<usize>> {
-        let (pairs, mut types) = (self.part(TYPES)?, Vec::from_iter(0..self.kinds.len()));
+        let pairs = self.part(TYPES)?;
+        let mut types = Vec::from_iter(0..self.kinds.len());
         for pair in pairs.split_terminator(';') {
             let (at, first) = pair.split_once(':')?;
             *types.get_mut(at.parse::<usize>().ok()?)? = first.parse().ok()?;

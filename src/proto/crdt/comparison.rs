@@ -105,16 +105,22 @@ impl Comparison {
                 return None;
             }
             self.clear((level, index));
-            listed.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
+            for (writer, ranges) in listed {
+                self.theirs.set(writer, ranges);
+            }
             self.pending.push_back(Pending::Corrected((level, index)));
         }
-        step.corrected.into_iter().for_each(|(writer, ranges)| self.theirs.set(writer, ranges));
+        for (writer, ranges) in step.corrected {
+            self.theirs.set(writer, ranges);
+        }
         if self.pending.len() > PENDING_MAX || self.theirs.len() > WRITERS_MAX {
             return None;
         }
         let answer = self.next_step(room);
         if self.is_complete() {
-            self.forgotten.iter().for_each(|writer| self.theirs.forget(*writer));
+            for writer in self.forgotten.iter() {
+                self.theirs.forget(*writer);
+            }
         }
         Some(answer)
     }
@@ -168,7 +174,9 @@ impl Comparison {
     /// Assumes that the peer has seen nothing below a trie node, except what it lists next.
     fn clear(&mut self, (level, index): TrieNode) {
         let writers: Vec<_> = self.theirs.within(level, index).into_iter().map(|(writer, _)| writer).collect();
-        writers.into_iter().for_each(|writer| self.theirs.forget(writer));
+        for writer in writers {
+            self.theirs.forget(writer);
+        }
     }
 
     fn next_step(&mut self, mut room: usize) -> SeenStep {
@@ -205,7 +213,9 @@ impl Comparison {
         if writers > CORRECTED_MAX && usize::from(level) < DEPTH_MAX {
             let below =
                 (0..ARITY as u32).rev().map(|branch| Pending::Corrected((level + 1, index * ARITY as u32 + branch)));
-            below.for_each(|pending| self.pending.push_front(pending));
+            for pending in below {
+                self.pending.push_front(pending);
+            }
             return 0;
         }
         let mine = self.mine.within(level, index);
@@ -239,7 +249,9 @@ mod tests {
     fn seen(writers: u64, upto: u64) -> Seen {
         let mut seen = Seen::default();
         for writer in 0..writers {
-            (1..=upto).for_each(|n| assert!(seen.insert(dot(writer, n))));
+            for n in 1..=upto {
+                assert!(seen.insert(dot(writer, n)));
+            }
         }
         seen
     }
@@ -252,7 +264,8 @@ mod tests {
     fn compared(asking: &Seen, asked: &Seen, room: usize) -> (Comparison, Comparison, usize, usize) {
         let (mut asks, sums) = Comparison::begin(asking.clone());
         let (mut answers, mut step) = Comparison::answer(asked.clone(), sums, room);
-        let (mut steps, mut total) = (vec![step.clone()], 3 + 8 * sums.present() + bytes(&step));
+        let mut steps = vec![step.clone()];
+        let mut total = 3 + 8 * sums.present() + bytes(&step);
         while !(asks.is_complete() && answers.is_complete() && step == SeenStep::default()) {
             let side = if steps.len() % 2 == 1 { &mut asks } else { &mut answers };
             step = side.take(step, room).expect("honest");
@@ -301,7 +314,9 @@ mod tests {
         other.insert(dot(17, 2));
         let (.., steps, total) = compared(&many, &other, ROOM);
         assert!(steps <= 5 && total < 700, "{steps} steps, {total} bytes");
-        (0..99).for_each(|writer| assert!(other.insert(dot(600 * writer, 3))));
+        for writer in 0..99 {
+            assert!(other.insert(dot(600 * writer, 3)));
+        }
         let (.., steps, total) = compared(&many, &other, ROOM);
         assert!(steps <= 5 && total < 36_000, "{steps} steps, {total} bytes");
     }
@@ -334,7 +349,8 @@ mod tests {
     /// Goal: a writer that is forgotten during a comparison stays forgotten. Method: forget it before the step that lists it.
     #[test]
     fn a_writer_that_is_forgotten_in_the_middle_stays_forgotten() {
-        let (mine, mut theirs) = (seen(400, 1), seen(400, 1));
+        let mine = seen(400, 1);
+        let mut theirs = seen(400, 1);
         theirs.insert(dot(5, 2));
         let (mut asks, sums) = Comparison::begin(mine);
         let (mut answers, mut step) = Comparison::answer(theirs, sums, ROOM);

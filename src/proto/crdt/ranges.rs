@@ -157,7 +157,9 @@ impl Ranges {
             return self.clone();
         }
         let mut truncated = Ranges::default();
-        self.iter().take(RANGES_SENT_MAX).for_each(|(first, last)| truncated.put(first, last));
+        for (first, last) in self.iter().take(RANGES_SENT_MAX) {
+            truncated.put(first, last);
+        }
         truncated
     }
 }
@@ -184,7 +186,8 @@ impl Serialize for Ranges {
 
 impl<'de> Deserialize<'de> for Ranges {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (mut ranges, mut from) = (Ranges::default(), Some(0u64));
+        let mut ranges = Ranges::default();
+        let mut from = Some(0u64);
         for (skipped, more) in Vec::<(u64, u64)>::deserialize(deserializer)? {
             let first = from.and_then(|from| from.checked_add(skipped));
             let range = first.and_then(|first| Some((first, first.checked_add(more)?)));
@@ -229,7 +232,8 @@ mod tests {
                 }
                 ranges
             };
-            let (mut left, right) = (pick(0), pick(1));
+            let mut left = pick(0);
+            let right = pick(1);
             let before = left.clone();
             assert_eq!(left.union(&right), left != before);
             for n in 0..32 {
@@ -246,7 +250,9 @@ mod tests {
             assert!(postcard::from_bytes::<Ranges>(&bytes).is_err(), "{bad:?}");
         }
         let mut honest = Ranges::default();
-        [9, 1, 2, 5, u64::MAX, 4].iter().for_each(|&n| assert!(honest.insert(n)));
+        for &n in [9, 1, 2, 5, u64::MAX, 4].iter() {
+            assert!(honest.insert(n));
+        }
         assert_eq!(honest.iter().collect::<Vec<_>>(), [(1, 2), (4, 5), (9, 9), (u64::MAX, u64::MAX)]);
         let bytes = postcard::to_allocvec(&honest).unwrap();
         assert_eq!(postcard::from_bytes::<Ranges>(&bytes).unwrap(), honest);
@@ -256,7 +262,9 @@ mod tests {
     #[test]
     fn no_more_ranges_are_sent_than_fit_into_a_message() {
         let mut ranges = Ranges::default();
-        (0..=RANGES_SENT_MAX as u64).for_each(|n| assert!(ranges.insert(3 * n)));
+        for n in 0..=RANGES_SENT_MAX as u64 {
+            assert!(ranges.insert(3 * n));
+        }
         assert_eq!(ranges.truncated().len(), RANGES_SENT_MAX);
         assert!(ranges.truncated().contains(0));
     }

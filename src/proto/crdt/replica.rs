@@ -400,9 +400,13 @@ impl<K: Key, V: Value> Replica<K, V> {
         // An open pull may know a writer that this replica does not know yet.
         if let Some(pull) = &mut self.pull {
             let known = [self.seen.writers(), pull.seen.theirs().writers()].concat();
-            known.into_iter().filter(|&writer| gone(writer)).for_each(|writer| pull.seen.forget(writer));
+            for writer in known.into_iter().filter(|&writer| gone(writer)) {
+                pull.seen.forget(writer);
+            }
         }
-        self.seen.writers().into_iter().filter(|&writer| gone(writer)).for_each(|writer| self.seen.forget(writer));
+        for writer in self.seen.writers().into_iter().filter(|&writer| gone(writer)) {
+            self.seen.forget(writer);
+        }
         dropped
     }
 
@@ -532,7 +536,9 @@ impl<K: Key, V: Value> Replica<K, V> {
     /// Notes that the peer has forgotten these writers since its snapshot, so their records must not be treated as removed.
     pub fn forget_in_pull(&mut self, gone: &[InstanceId]) {
         if let Some(pull) = &mut self.pull {
-            gone.iter().for_each(|&writer| pull.seen.forget(writer));
+            for &writer in gone.iter() {
+                pull.seen.forget(writer);
+            }
         }
     }
 
@@ -540,7 +546,9 @@ impl<K: Key, V: Value> Replica<K, V> {
     pub fn finish_pull(&mut self) {
         if let Some(pull) = self.pull.take() {
             self.seen.union(pull.seen.theirs());
-            pull.top.into_iter().for_each(|top| self.note_top(top));
+            if let Some(top) = pull.top {
+                self.note_top(top);
+            }
         }
     }
 

@@ -16,7 +16,8 @@ const BYTES: usize = 17;
 impl Desired {
     /// Creates the record value that stores the revision of a set.
     pub fn revision(revision: Revision) -> Self {
-        let (number, digest) = (revision.number.to_be_bytes(), revision.digest.to_be_bytes());
+        let number = revision.number.to_be_bytes();
+        let digest = revision.digest.to_be_bytes();
         let args = [&[REVISION][..], &number, &digest].concat();
         Desired { spec: Arc::new(placeholder_spec(args.into())), run: 0 }
     }

@@ -77,11 +77,13 @@ impl Node {
 
     /// Changes the ranges of a writer. A writer without ranges is removed.
     fn change(&mut self, level: usize, writer: InstanceId, change: impl FnOnce(&mut Ranges)) {
-        let (sum, writers) = (self.sum, self.writers);
+        let sum = self.sum;
+        let writers = self.writers;
         match &mut self.below {
             Below::Inner(nodes) => {
                 let node = Arc::make_mut(&mut nodes[branch(level, position(writer))]);
-                let (below, count) = (node.sum, node.writers);
+                let below = node.sum;
+                let count = node.writers;
                 node.change(level + 1, writer, change);
                 self.sum = sum.wrapping_sub(below).wrapping_add(node.sum);
                 self.writers = writers - count + node.writers;
@@ -124,7 +126,9 @@ impl Node {
                         entries.push(entry);
                     }
                 }
-                nodes.iter_mut().for_each(|node| node.reshape(level + 1));
+                for node in nodes.iter_mut() {
+                    node.reshape(level + 1);
+                }
                 self.below = Below::Inner(Box::new(nodes.map(Arc::new)));
             }
             Below::Inner(_) if self.writers < LEAF_AGAIN => {
@@ -245,7 +249,8 @@ impl Seen {
     /// Returns the deepest existing node that covers node `index` of `level`, and its level.
     fn above(&self, level: u8, index: u32) -> (usize, &Node) {
         let (first, _) = trie::span(level, index);
-        let (mut node, mut above): (&Node, usize) = (&self.root, 0);
+        let mut node: &Node = &self.root;
+        let mut above: usize = 0;
         while above < usize::from(level)
             && let Below::Inner(nodes) = &node.below
         {
@@ -301,7 +306,8 @@ mod tests {
     /// orders, past the sizes at which nodes split and merge.
     #[test]
     fn roots_and_sums_follow_the_content() {
-        let (mut left, mut right) = (Seen::default(), Seen::default());
+        let mut left = Seen::default();
+        let mut right = Seen::default();
         for writer in 0..600 {
             for n in 1..4 {
                 left.insert(dot(writer, n));
@@ -309,11 +315,16 @@ mod tests {
             }
         }
         assert_eq!(left.root(), right.root());
-        let (full, root) = (left.clone(), left.root());
-        (5..600).for_each(|writer| left.forget(InstanceId::new(writer)));
+        let full = left.clone();
+        let root = left.root();
+        for writer in 5..600 {
+            left.forget(InstanceId::new(writer));
+        }
         assert_eq!((left.len(), full.len(), full.root()), (5, 600, root));
         assert_eq!(left.writers().len(), 5);
-        (300..600).for_each(|writer| right.forget(InstanceId::new(writer)));
+        for writer in 300..600 {
+            right.forget(InstanceId::new(writer));
+        }
         left.union(&right);
         assert_eq!((left.root(), left.sums_below(0, 0)), (right.root(), right.sums_below(0, 0)));
         assert_eq!(left.sums_below(2, 77), right.sums_below(2, 77));
@@ -324,7 +335,9 @@ mod tests {
     #[test]
     fn sums_add_up_on_every_level() {
         let mut seen = Seen::default();
-        (0..400).for_each(|writer| assert!(seen.insert(dot(writer, writer))));
+        for writer in 0..400 {
+            assert!(seen.insert(dot(writer, writer)));
+        }
         for level in 0..4u8 {
             let mut sums = BTreeMap::new();
             for (writer, ranges) in seen.within(0, 0) {

@@ -64,7 +64,8 @@ impl CrashDetector {
     }
 
     fn begin(&mut self, cx: &mut Context, suspect: Identity, is_asked: bool) -> Option<u64> {
-        let (number, interval) = (cx.random(), probe_timeout(cx) / PROBES);
+        let number = cx.random();
+        let interval = probe_timeout(cx) / PROBES;
         if !self.reserve(cx.now(), is_asked) {
             cx.count().refused_limit += 1;
             return None;

@@ -35,7 +35,8 @@ impl DeathVerifier {
 
     fn begin(&mut self, cx: &mut Context, member: Identity) {
         cx.count().obituaries += 1;
-        let (number, timeout) = (cx.random(), probe_timeout(cx) / PROBES);
+        let number = cx.random();
+        let timeout = probe_timeout(cx) / PROBES;
         let mut report =
             DeathReport::new(member, number, cx.now(), timeout, cx.config().profile.question_period() * LATE_AFTER);
         report.was_suspected = cx.membership().incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect);

@@ -45,7 +45,8 @@ impl SilenceDetector {
 
     /// Probes the members whose heartbeat is overdue.
     pub(crate) fn probe_overdue(&mut self, cx: &mut Context) {
-        let (now, period) = (cx.now(), cx.config().profile.question_period());
+        let now = cx.now();
+        let period = cx.config().profile.question_period();
         let Some(at) = self.suspicions.next_deadline().filter(|at| *at <= now) else { return };
         if now.since(at) > period * LATE_AFTER {
             // This node was delayed itself, so it first reads what has arrived meanwhile.
@@ -90,7 +91,9 @@ impl SilenceDetector {
         if cx.membership().withholds_judgement(cx.now()) {
             suspicion.restart();
         }
-        let (member, number, suspected_at) = (suspicion.member, suspicion.number, suspicion.suspected_at);
+        let member = suspicion.member;
+        let number = suspicion.number;
+        let suspected_at = suspicion.suspected_at;
         if is_late {
             note_late_timer(cx);
         }

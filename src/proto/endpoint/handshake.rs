@@ -115,7 +115,8 @@ pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
     let nonce = draw_nonce(cx);
     let call_back = cx.admission().number_of(conn);
     let mut frame = cx.frame();
-    let (cluster, name) = (cx.config().cluster.clone(), cx.name().to_string());
+    let cluster = cx.config().cluster.clone();
+    let name = cx.name().to_string();
     let reports_settled = !cx.lacks(Rule::DatagramsBeforeJoin);
     let hello = |purpose, stats: &mut Stats| {
         let hello = Hello { cluster, placement: placement::fingerprint(), name, purpose, nonce };
@@ -225,7 +226,8 @@ impl Handshake<'_> {
     }
 
     fn complete(&mut self, sender: Identity, purpose: Purpose, welcome: &Welcome, extra: Option<Message>) -> Response {
-        let (cx, conn) = (&mut *self.cx, self.conn);
+        let cx = &mut *self.cx;
+        let conn = self.conn;
         if let Some(stamp) = cx.links().heard(conn) {
             self.auth.trust(cx, stamp);
         }
@@ -261,7 +263,8 @@ impl Handshake<'_> {
         purpose: Purpose,
         removed: Option<&Codec>,
     ) -> bool {
-        let (cx, conn) = (&mut *self.cx, self.conn);
+        let cx = &mut *self.cx;
+        let conn = self.conn;
         // Clients are not remembered: they come and go, and send no datagrams.
         if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls && removed.is_none()) {
             self.auth.trust(cx, stamp);
@@ -287,7 +290,8 @@ impl Handshake<'_> {
         purpose: Purpose,
         (ring, key): (Option<&Codec>, usize),
     ) {
-        let (cx, conn) = (&mut *self.cx, self.conn);
+        let cx = &mut *self.cx;
+        let conn = self.conn;
         let keys = cx.links().nonces(conn).and_then(|nonces| ring.unwrap_or(cx.codec()).call_keys(key, nonces));
         cx.links_mut().note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let ciphers = Ciphers::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
@@ -299,8 +303,10 @@ impl Handshake<'_> {
     ///
     /// Frames of another cluster are read too, so that their sender gets a reason instead of silence.
     fn read_first(&mut self, bytes: &[u8]) -> Result<(Identity, Message, Option<Message>), Refused> {
-        let (cx, conn) = (&mut *self.cx, self.conn);
-        let (binding, mut plaintext) = (cx.links().binding(conn), Vec::new());
+        let cx = &mut *self.cx;
+        let conn = self.conn;
+        let binding = cx.links().binding(conn);
+        let mut plaintext = Vec::new();
         let packet = match cx.codec().open(bytes, binding, &mut plaintext) {
             // If its keys differ as well, nothing more can be learned.
             Err(Refused::OtherCluster) => {

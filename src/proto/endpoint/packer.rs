@@ -106,7 +106,8 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
     packet.clear();
     for (item, bytes) in batch.items() {
         cx.count().note_sent(item.topic, item.messages, bytes.len());
-        let (end, written) = (packet.len(), writer);
+        let end = packet.len();
+        let written = writer;
         if end > 0 {
             writer.write(cx, scopes, packet, &item, bytes);
             if packet.len() <= OPEN_BYTES_MAX && !is_single {

@@ -84,11 +84,14 @@ mod tests {
 
     #[test]
     fn hosts_are_bounded_and_noise_is_ignored() {
-        let (mut hosts, at) = (RefusedHosts::default(), |secs| Time::ZERO + Duration::from_secs(secs));
+        let mut hosts = RefusedHosts::default();
+        let at = |secs| Time::ZERO + Duration::from_secs(secs);
         for second in 0..5 {
             assert_eq!(hosts.persistent(at(second)).count(), 0);
             hosts.note_unreadable(at(second), [127, 0, 1, 1].into(), Refused::Malformed);
-            (0..=255).for_each(|host| hosts.note_unreadable(at(second), [127, 0, 0, host].into(), Refused::UnknownKey));
+            for host in 0..=255 {
+                hosts.note_unreadable(at(second), [127, 0, 0, host].into(), Refused::UnknownKey);
+            }
         }
         assert_eq!(
             Vec::from_iter(hosts.persistent(at(43)).map(|(_, reason, _)| reason)),

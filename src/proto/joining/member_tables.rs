@@ -141,8 +141,11 @@ mod tests {
     const TTL: Duration = Duration::from_secs(1);
 
     fn free(from: u64) -> (Identity, ScopeId, Answer) {
-        let (identity, key, asked) = (member(from), key(0), dot(from, 1));
-        let (verdict, fate) = (Verdict::Free, Fate::Fine);
+        let identity = member(from);
+        let key = key(0);
+        let asked = dot(from, 1);
+        let verdict = Verdict::Free;
+        let fate = Fate::Fine;
         let answer = Answer { key, to: identity.instance, round: 1, attempt: 1, verdict, asked, fate, run: 0 };
         (identity, ScopeId::of("scope"), answer)
     }

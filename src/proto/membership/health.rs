@@ -107,9 +107,13 @@ mod tests {
         let mut health = Health::default();
         health.improve();
         assert_eq!(health.factor(), 1);
-        (0..100).for_each(|_| health.worsen());
+        for _ in 0..100 {
+            health.worsen();
+        }
         assert_eq!(health.factor(), 4);
-        (0..3).for_each(|_| health.improve());
+        for _ in 0..3 {
+            health.improve();
+        }
         assert_eq!(health, Health::default());
     }
 

@@ -145,7 +145,8 @@ mod tests {
         let longest = |is_pair, answers: &[(u64, u64, u64)]| {
             let mut probes = Probes::default();
             let confirmed = answers.iter().filter_map(|&(at, member, took)| {
-                let (now, took) = (Time::from_nanos(at * 1_000_000), Duration::from_millis(took));
+                let now = Time::from_nanos(at * 1_000_000);
+                let took = Duration::from_millis(took);
                 probes.confirmed(now, InstanceId::new(member), took, is_pair)
             });
             confirmed.max().unwrap_or_default().as_millis()
@@ -161,7 +162,8 @@ mod tests {
     /// earlier number, the right one, and the right one again.
     #[test]
     fn only_the_answer_to_the_last_probe_is_measured() {
-        let (mut probes, mut stats) = (Probes::default(), Stats::default());
+        let mut probes = Probes::default();
+        let mut stats = Stats::default();
         probes.sent(at(0), member(1), 7, &mut stats);
         probes.answered(at(1), member(2), 7, &mut stats);
         probes.answered(at(2), member(1), 6, &mut stats);

@@ -101,7 +101,8 @@ mod tests {
     /// after the other, then one long after.
     #[test]
     fn pauses_grow_while_the_conflict_lasts() {
-        let (mut renewals, mut now) = (Renewals::default(), Time::ZERO);
+        let mut renewals = Renewals::default();
+        let mut now = Time::ZERO;
         let mut conflict = |after: u64| {
             now = now + Duration::from_secs(after);
             while !matches!(renewals.note(now), Change::AddressConflict) {}

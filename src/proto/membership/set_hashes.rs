@@ -117,7 +117,9 @@ mod tests {
     /// Returns the sets of member 1 after it has met members 2 to 9.
     fn nine() -> SetHashes {
         let mut known = SetHashes::default();
-        (2..10).for_each(|number| known.came(&member(number, 0)));
+        for number in 2..10 {
+            known.came(&member(number, 0));
+        }
         known.note(member(1, 0));
         known
     }
@@ -130,7 +132,8 @@ mod tests {
     }
 
     fn covers(known: &SetHashes, reported: &SetHashes) -> bool {
-        let (active, gone) = (reported.active(member(1, 0)), reported.gone());
+        let active = reported.active(member(1, 0));
+        let gone = reported.gone();
         known.covers(active) || known.covers(active.wrapping_add(gone))
     }
 
@@ -140,7 +143,8 @@ mod tests {
     fn sets_that_differ_by_deaths_alone_are_known() {
         let losses: [&[u64]; 8] = [&[], &[2], &[3], &[4], &[3, 2], &[2, 4], &[4, 3], &[4, 2, 3]];
         for (ours, theirs) in losses.iter().flat_map(|one| losses.iter().map(move |other| (one, other))) {
-            let (mut known, mut reported) = (nine(), nine());
+            let mut known = nine();
+            let mut reported = nine();
             lose(&mut known, Time::ZERO, ours);
             lose(&mut reported, Time::ZERO, theirs);
             assert!(covers(&known, &reported), "{ours:?} and {theirs:?}");
@@ -151,7 +155,8 @@ mod tests {
     #[test]
     fn new_and_rejoined_members_make_other_sets() {
         for newcomer in [member(10, 0), member(2, 1)] {
-            let (mut known, mut reported) = (nine(), nine());
+            let mut known = nine();
+            let mut reported = nine();
             lose(&mut known, Time::ZERO, &[2]);
             lose(&mut reported, Time::ZERO, &[2]);
             reported.came(&newcomer);

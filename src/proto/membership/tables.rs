@@ -63,7 +63,9 @@ impl Membership {
         let me = self.me();
         let held: OrdMap<SocketAddr, &Member<Identity>> =
             self.foca.iter_membership_state().map(|member| (member.id().addr, member)).collect();
-        let (mut updates, mut newcomers, mut is_complete) = (Vec::new(), 0, true);
+        let mut updates = Vec::new();
+        let mut newcomers = 0;
+        let mut is_complete = true;
         for entry in table {
             let reported = Member::new(entry.identity, entry.incarnation, entry.state.into());
             let held = held.get(&entry.identity.addr).copied();
@@ -140,7 +142,8 @@ impl Membership {
 
     /// Sets the death reports in a packet aside. Returns the number of members in it that are not active here, and of those reports.
     pub(super) fn read_updates(&mut self, from: InstanceId, updates: &[u8]) -> (usize, usize) {
-        let (mut newcomers, mut death_reports) = (0, 0);
+        let mut newcomers = 0;
+        let mut death_reports = 0;
         for (update, _) in each(updates) {
             let is_down = update.state() == State::Down;
             if let Some(member) = self.reported_dead(from, update.id(), is_down) {
@@ -162,7 +165,9 @@ impl Membership {
         let kept = each(updates).filter(|(update, _)| is_left(update));
         let count = kept.clone().count() as u16;
         left.extend_from_slice(&count.to_be_bytes());
-        kept.for_each(|(_, bytes)| left.extend_from_slice(bytes));
+        for (_, bytes) in kept {
+            left.extend_from_slice(bytes);
+        }
     }
 }
 
@@ -232,7 +237,8 @@ mod tests {
     /// newcomer.
     #[test]
     fn only_what_is_new_in_a_table_is_applied() {
-        let (mut membership, mut stats) = (membership(), Stats::default());
+        let mut membership = membership();
+        let mut stats = Stats::default();
         let mut table: Vec<TableEntry> = (2..102).map(|number| entry(number, TableState::Alive)).collect();
         membership.merge_table(Time::ZERO, InstanceId::new(2), &table, &mut stats);
         assert_eq!(membership.active().len(), 100);
@@ -249,8 +255,10 @@ mod tests {
     /// would win the address is named in a table and in an answer, and then speaks itself.
     #[test]
     fn another_instance_at_the_address_of_a_member_is_a_death_report() {
-        let (mut membership, mut stats) = (membership(), Stats::default());
-        let (from, member) = (InstanceId::new(9), entry(2, TableState::Alive));
+        let mut membership = membership();
+        let mut stats = Stats::default();
+        let from = InstanceId::new(9);
+        let member = entry(2, TableState::Alive);
         let other = Identity { instance: InstanceId::new(3), bump: 1, ..member.identity };
         let table = [TableEntry { identity: other, ..member }];
         membership.merge_table(Time::ZERO, from, &[member], &mut stats);
@@ -267,7 +275,8 @@ mod tests {
     /// twice.
     #[test]
     fn the_set_of_a_table_is_known_when_all_of_it_was_merged() {
-        let (mut membership, mut stats) = (membership(), Stats::default());
+        let mut membership = membership();
+        let mut stats = Stats::default();
         let table: Vec<TableEntry> = (2..5).map(|number| entry(number, TableState::Alive)).collect();
         membership.merge_table_of(Time::ZERO, InstanceId::new(2), &table, 2, &mut stats);
         assert!(!membership.knows_all(set(&table)));

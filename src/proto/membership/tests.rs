@@ -11,7 +11,9 @@ fn member(number: u64) -> Membership {
 
 /// Runs two members for a time, and delivers their packets unless they are cut off.
 fn run(members: &mut [Membership; 2], from: Time, duration: Duration, are_cut_off: bool) -> Time {
-    let (mut now, mut packet, mut stats) = (from, Vec::new(), Stats::default());
+    let mut now = from;
+    let mut packet = Vec::new();
+    let mut stats = Stats::default();
     while now < from + duration {
         now = now + Duration::from_millis(10);
         for at in [0, 1] {

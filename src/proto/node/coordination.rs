@@ -39,11 +39,17 @@ impl Node {
             self.apply_membership();
         }
         let cx = &mut self.cx;
-        self.scopes.values_mut().for_each(|scope| scope.reconcile_dirty(cx));
-        self.scopes.values_mut().for_each(|scope| scope.advance_store(cx));
+        for scope in self.scopes.values_mut() {
+            scope.reconcile_dirty(cx);
+        }
+        for scope in self.scopes.values_mut() {
+            scope.advance_store(cx);
+        }
         self.slots.grant(cx, &mut self.scopes);
         if cx.subcommands().is_any_answered() {
-            self.scopes.values_mut().for_each(|scope| scope.api().collect_apply_replies(cx));
+            for scope in self.scopes.values_mut() {
+                scope.api().collect_apply_replies(cx);
+            }
         }
         self.status.update(cx);
     }
@@ -55,13 +61,16 @@ impl Node {
             return false;
         }
         let downtime = now.since(self.cx.now());
-        let (mut lateness, pause_min) = (downtime, pauses::pause_min(&self.cx));
+        let mut lateness = downtime;
+        let pause_min = pauses::pause_min(&self.cx);
         if lateness >= CLOCK_JUMP_MIN {
             lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
         }
         // The clock may have jumped. Counting that time could expire the session of a node whose lease is still valid.
         if lateness >= CLOCK_JUMP_MIN && !self.cx.lacks(Rule::ExpirySkipsPauses) {
-            self.scopes.values_mut().for_each(|scope| scope.skip_in_leases(lateness));
+            for scope in self.scopes.values_mut() {
+                scope.skip_in_leases(lateness);
+            }
         }
         let cx = &mut self.cx;
         cx.advance_to(now);
@@ -87,7 +96,9 @@ impl Node {
     /// Packs everything that is waiting to be sent.
     pub(super) fn flush(&mut self) {
         self.cx.update_members(|members, now, _| members.forget_old(now));
-        self.scopes.values_mut().for_each(|scope| scope.flush(&mut self.cx));
+        for scope in self.scopes.values_mut() {
+            scope.flush(&mut self.cx);
+        }
         self.packer.flush(&mut self.cx, &self.scopes);
     }
 
@@ -99,7 +110,9 @@ impl Node {
     pub(super) fn sync(&mut self) {
         let cx = &mut self.cx;
         cx.set_timer(cx.config().sync_interval, Wakeup::Sync, Timer::Sync);
-        self.scopes.values_mut().for_each(|scope| scope.sync(cx));
+        for scope in self.scopes.values_mut() {
+            scope.sync(cx);
+        }
         if let Some(member) = cx.membership_mut().pick()
             && !self.scopes.is_empty()
         {
@@ -143,7 +156,9 @@ impl Node {
         let cx = &mut self.cx;
         if self.known_as != cx.me() {
             self.known_as = cx.me();
-            self.scopes.values_mut().for_each(|scope| scope.syncer().restart_pull(cx));
+            for scope in self.scopes.values_mut() {
+                scope.syncer().restart_pull(cx);
+            }
         }
         while let Some(suspect) = cx.membership_mut().poll_suspect() {
             self.silence.handle_swim_suspect(cx, suspect);
@@ -163,7 +178,9 @@ impl Node {
                 line!(MEMBERSHIP, [identity], debug!(member = ?identity, "a node is up"));
                 self.cx.member_up(identity.instance);
                 self.members_down(down);
-                self.scopes.values_mut().for_each(|scope| scope.member_up(&mut self.cx, identity));
+                for scope in self.scopes.values_mut() {
+                    scope.member_up(&mut self.cx, identity);
+                }
                 scopes::send_roots(&mut self.cx, &self.scopes, identity);
             }
             Change::Renamed(identity) => {
@@ -215,7 +232,9 @@ impl Node {
             }
             cx.connections().close_gone(member);
         }
-        self.scopes.values_mut().for_each(|scope| scope.members_down(cx, down));
+        for scope in self.scopes.values_mut() {
+            scope.members_down(cx, down);
+        }
         cx.clear_crashed();
         down.clear();
     }
@@ -225,7 +244,9 @@ impl Node {
         let cx = &mut self.cx;
         self.crashes.cancel_all(cx);
         self.watchers.handle_new_identity(cx);
-        self.scopes.values_mut().for_each(|scope| scope.renewed(cx));
+        for scope in self.scopes.values_mut() {
+            scope.renewed(cx);
+        }
         self.hold.release();
         self.pauses.handle_declared_down(cx, &mut self.scopes);
     }
@@ -260,7 +281,8 @@ impl Node {
 impl Node {
     /// Returns why this node refuses a connection, if it does. An encrypted Hello may be a replay, so it must not change the membership.
     pub(super) fn refusal_of(&mut self, request: &Request) -> Option<Refusal> {
-        let (cx, hello) = (&mut self.cx, &request.hello);
+        let cx = &mut self.cx;
+        let hello = &request.hello;
         if let Some(refusal) = hello.misfit(&cx.config().cluster) {
             if matches!(refusal, Refusal::Cluster(_)) {
                 self.auth.refuse(cx, request.from, Refused::OtherCluster);

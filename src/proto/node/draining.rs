@@ -15,7 +15,9 @@ pub(super) fn set(cx: &mut Context, scopes: &mut Scopes, is_drained: bool) -> Re
     }
     let has_changed = cx.set_drained(is_drained);
     if has_changed {
-        scopes.values_mut().for_each(|scope| scope.publish_drained(cx));
+        for scope in scopes.values_mut() {
+            scope.publish_drained(cx);
+        }
     }
     Reply::Drained(has_changed)
 }

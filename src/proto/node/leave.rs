@@ -193,7 +193,8 @@ impl Leave {
         let holds_states = in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
         let must_be_up = leaving.stages.has_more();
         leaving.draining.retain(|run| run.is_awaited(cx.now(), scopes, must_be_up));
-        let (is_late, has_all_moved) = (cx.now() >= leaving.deadline, leaving.draining.is_empty() && !holds_states);
+        let is_late = cx.now() >= leaving.deadline;
+        let has_all_moved = leaving.draining.is_empty() && !holds_states;
         let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
         if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
             || cx.lacks(Rule::LeaveWaitsForChildren)
@@ -324,7 +325,9 @@ impl Leaving {
             self.stopped.is_some() && in_any_scope(cx, scopes, |it, _| it.runner().stops().has_waiting_stops());
         if is_late {
             self.is_forced = true;
-            scopes.values_mut().for_each(|scope| scope.runner().stops().force_stops(cx));
+            for scope in scopes.values_mut() {
+                scope.runner().stops().force_stops(cx);
+            }
         }
         match &mut self.stopped {
             Some(_) if was_waiting && is_late => self.stop_all(cx, scopes),
@@ -395,7 +398,9 @@ impl Leaving {
         let is_confirmed = missing.is_empty() || waited >= SYNC_TIMEOUT || scopes.is_empty();
         if !is_confirmed {
             let roots = Message::LastRoots(scopes::roots(scopes));
-            missing.into_iter().for_each(|member| cx.send(member, &roots));
+            for member in missing {
+                cx.send(member, &roots);
+            }
             self.schedule_check(cx, scopes);
         }
         if in_any_scope(cx, scopes, |scope, cx| scope.transfers().finish_transfers(cx, waited < SYNC_TIMEOUT / 2))
@@ -430,7 +435,9 @@ impl CallDrain {
             *self = CallDrain::Begun;
             cx.output(Output::DrainCalls);
         }
-        scopes.values_mut().for_each(|scope| scope.api().refuse_lookups_of_waiting(cx));
+        for scope in scopes.values_mut() {
+            scope.api().refuse_lookups_of_waiting(cx);
+        }
         *self != CallDrain::Done
     }
 }
@@ -438,7 +445,8 @@ impl CallDrain {
 impl Farewell {
     /// Leaves every scope, and queues the announcement for all members.
     fn announce(cx: &mut Context, scopes: &mut Scopes, requests: Vec<RequestId>) -> Self {
-        let (mut lost_states, mut unsaved) = (Vec::new(), Vec::new());
+        let mut lost_states = Vec::new();
+        let mut unsaved = Vec::new();
         for scope in scopes.values_mut() {
             lost_states.extend(scope.transfers().abandon_states(cx));
             unsaved.extend(scope.runner().stops().take_unsaved());

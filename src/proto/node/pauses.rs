@@ -72,7 +72,9 @@ impl Pauses {
             && pause.explains_down(cx)
             && !cx.lacks(Rule::PauseEndsRuns)
         {
-            scopes.values_mut().for_each(|scope| scope.runner().stop_taken_over(cx, pause.from));
+            for scope in scopes.values_mut() {
+                scope.runner().stop_taken_over(cx, pause.from);
+            }
             cx.set_resumed(None);
         }
     }

@@ -333,7 +333,8 @@ impl Node {
     }
 
     fn route_message(&mut self, envelope: &mut Envelope, message: Message) {
-        let (cx, sender) = (&mut self.cx, envelope.sender);
+        let cx = &mut self.cx;
+        let sender = envelope.sender;
         let mut crashed = None;
         match message {
             Message::Scope(scope) => envelope.scope = Some(scope),
@@ -398,7 +399,8 @@ impl Node {
 
     /// Learns the new members that `from` names, and returns whether its whole member set is known.
     fn route_members(&mut self, from: Identity, members: Members) -> MemberSet {
-        let (cx, hash) = (&mut self.cx, (members.active, members.gone));
+        let cx = &mut self.cx;
+        let hash = (members.active, members.gone);
         // The usual case.
         if members.active == cx.membership().hash() || cx.lacks(Rule::AnswersCarryMembers) {
             return MemberSet { hash, is_known: true };

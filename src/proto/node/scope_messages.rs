@@ -31,7 +31,8 @@ pub(super) struct Inbox<'a> {
 
 impl Inbox<'_> {
     pub(super) fn deliver(&mut self, envelope: &Envelope, message: ScopeMessage) {
-        let (cx, sender) = (&mut *self.cx, envelope.sender);
+        let cx = &mut *self.cx;
+        let sender = envelope.sender;
         let is_valid = envelope.is_stream || !matches!(message, ScopeMessage::Exchange(_));
         let Some(id) = envelope.scope.filter(|_| is_valid) else {
             cx.count().refused_malformed += 1;
@@ -71,7 +72,8 @@ impl Inbox<'_> {
         if let Some(scope) = self.scopes.get_mut(&scope) {
             scope.share_spec(&mut message);
         }
-        let (topic, mut ahead) = (message.topic(), Vec::with_capacity(READ_AHEAD));
+        let topic = message.topic();
+        let mut ahead = Vec::with_capacity(READ_AHEAD);
         while let [DELTA_TAG, ..] = rest {
             while let [DELTA_TAG, bytes @ ..] = rest
                 && ahead.len() < READ_AHEAD
@@ -111,7 +113,9 @@ impl Inbox<'_> {
 fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, message: ScopeMessage) {
     match message {
         ScopeMessage::Ask(Ask { key, version: asked, round, attempt, .. }) => {
-            let (to, verdict, fate) = (from.instance, Verdict::Free, Fate::Fine);
+            let to = from.instance;
+            let verdict = Verdict::Free;
+            let fate = Fate::Fine;
             let answer = ScopeMessage::Answer(Answer { key, to, round, attempt, verdict, asked, fate, run: 0 });
             cx.count().answers_free += 1;
             if let Some(relay) = cx.via().filter(|relay| relay.instance != from.instance) {

@@ -77,7 +77,8 @@ fn check_store(setup: &ScopeSetup, store: Option<StoreSetup>) -> Result<(), Join
         let has_exclusive = setup.children.iter().any(|child| child.spec().is_exclusive());
         return if has_exclusive { Err(SpecError::ExclusiveWithoutStore.into()) } else { Ok(()) };
     };
-    let (labels_max, bytes_max) = (LABELS_MAX - ROOM_FOR_STORE.0, RECORD_BYTES_MAX - ROOM_FOR_STORE.1);
+    let labels_max = LABELS_MAX - ROOM_FOR_STORE.0;
+    let bytes_max = RECORD_BYTES_MAX - ROOM_FOR_STORE.1;
     let reason = if !LEASE_RANGE.contains(&lease) {
         format!("the lease is {lease:?}, and must be between a second and an hour")
     } else if setup.labels.len() > labels_max || record_bytes(&setup.version, &setup.kinds, &setup.labels) > bytes_max {

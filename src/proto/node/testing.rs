@@ -111,7 +111,8 @@ pub(crate) fn key(number: usize) -> ChildKey {
 
 /// Returns the claim on a running version.
 pub(crate) fn claim(version: Dot) -> Owned {
-    let (state, epoch) = (ClaimState::Running, Epoch::default());
+    let state = ClaimState::Running;
+    let epoch = Epoch::default();
     Owned::Claim(Claim { state, version, epoch, since_ms: 0, restarts: 0, last_error: None })
 }
 
@@ -287,7 +288,8 @@ impl Nodes {
     fn carry(&mut self, from: usize) -> bool {
         let mut any = false;
         while let Some(transmit) = self.nodes[from].poll_transmit(self.now) {
-            let (to, bytes) = (index(transmit.to), transmit.bytes.to_vec());
+            let to = index(transmit.to);
+            let bytes = transmit.bytes.to_vec();
             any = true;
             if !self.is_cut(from, to)
                 && let Some(node) = self.nodes.get_mut(to)

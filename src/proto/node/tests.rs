@@ -59,11 +59,14 @@ fn deltas_are_handled_or_refused() {
     let key = ChildKey::new(ChildId::new("id").unwrap());
     let version = crate::proto::Dot { writer: from.instance, n: 1 };
     let ask = Ask { key: key.clone(), version, birth: 1, over: None, spec: None, round: 1, attempt: 1, run: 0 };
-    let (scope, ask) = (Message::Scope(ScopeId::of("other")), Message::Scoped(ScopeMessage::Ask(ask)));
+    let scope = Message::Scope(ScopeId::of("other"));
+    let ask = Message::Scoped(ScopeMessage::Ask(ask));
     let delta = Message::Delta(Delta { key, steps: None, args: None });
     let mut take = |messages: &[&Message], cut: usize| {
         let mut packet = nodes.nodes[1].cx.frame();
-        messages.iter().for_each(|message| encode(&mut packet, message));
+        for message in messages.iter() {
+            encode(&mut packet, message);
+        }
         packet.truncate(packet.len() - cut);
         seal_plaintext(&mut packet, 0);
         nodes.nodes[0].handle_datagram(nodes.now, from.addr, &packet);

@@ -13,7 +13,8 @@ pub(super) fn report(cx: &mut Context, scopes: &Scopes, member: Identity, blocke
         return;
     }
     let known = scopes::member_infos(scopes, member.instance);
-    let (name, addr) = (known.first().map_or(String::new(), |(_, info)| info.name.to_string()), member.addr);
+    let name = known.first().map_or(String::new(), |(_, info)| info.name.to_string());
+    let addr = member.addr;
     match blocked {
         Blocked::DatagramsTo => line!(
             MEMBERSHIP,

@@ -150,7 +150,9 @@ mod tests {
         for nonces in [([1; 16], [2; 16]), ([2; 16], [1; 16])] {
             for mut end in ends(nonces) {
                 // The same text under the same key and nonce gives the same bytes.
-                (0..1_000).for_each(|_| assert!(seen.insert(sealed(&mut end, b"0123456789abcdef"))));
+                for _ in 0..1_000 {
+                    assert!(seen.insert(sealed(&mut end, b"0123456789abcdef")));
+                }
             }
         }
     }

@@ -101,7 +101,8 @@ impl Codec {
         scratch: &'a mut Vec<u8>,
     ) -> Result<Packet<'a>, Refused> {
         let Sealed { head, body, tag } = *packet;
-        let (nonce, associated) = (packet.nonce(), associated(head, binding));
+        let nonce = packet.nonce();
+        let associated = associated(head, binding);
         scratch.resize(body.len(), 0);
         for (index, key) in self.keys.iter().enumerate().filter(|(_, key)| key.name == head[2]) {
             let Ok(buffer) = InOutBuf::new(body, &mut scratch[..]) else { break };

@@ -89,7 +89,8 @@ fn any_flipped_bit_and_any_cut_is_refused() {
 /// Goal: a packet decrypts only with its own binding. Method: try all pairs of bindings.
 #[test]
 fn a_packet_decrypts_only_with_its_own_binding() {
-    let (one, two) = ([1; 16], [2; 16]);
+    let one = [1; 16];
+    let two = [2; 16];
     let turn = |dialler, acceptor, number| Turn { dialler, acceptor, number };
     let places = [
         Binding::Datagram,
@@ -118,7 +119,8 @@ fn a_packet_decrypts_only_with_its_own_binding() {
 fn the_first_key_encrypts_and_any_key_decrypts() {
     let ring = [key(2), key(1)];
     let [mut before, mut during, after] = [codec_with(&ring[1..]), codec_with(&ring), codec_with(&ring[..1])];
-    let (by_old, by_new) = (sealed(&mut before, Binding::Datagram), sealed(&mut during, Binding::Datagram));
+    let by_old = sealed(&mut before, Binding::Datagram);
+    let by_new = sealed(&mut during, Binding::Datagram);
     assert!(open(&during, &by_old, Binding::Datagram).is_ok() && open(&during, &by_new, Binding::Datagram).is_ok());
     assert!(open(&after, &by_new, Binding::Datagram).is_ok());
     assert_eq!(open(&after, &by_old, Binding::Datagram), Err(Refused::UnknownKey));
@@ -137,8 +139,10 @@ fn the_first_key_encrypts_and_any_key_decrypts() {
 /// plaintext to an encrypting node and the reverse, another cluster, another version, and noise.
 #[test]
 fn each_kind_of_foreign_packet_has_its_own_refusal() {
-    let (mut plain, mut codec) = (Codec::plaintext("reef"), codec_with(&[key(1)]));
-    let (in_plaintext, packet) = (sealed(&mut plain, Binding::Datagram), sealed(&mut codec, Binding::Datagram));
+    let mut plain = Codec::plaintext("reef");
+    let mut codec = codec_with(&[key(1)]);
+    let in_plaintext = sealed(&mut plain, Binding::Datagram);
+    let packet = sealed(&mut codec, Binding::Datagram);
     assert_eq!(open(&codec, &in_plaintext, Binding::Datagram), Err(Refused::Plaintext));
     assert_eq!(open(&plain, &packet, Binding::Datagram), Err(Refused::Sealed));
     let other = Codec::keyed("shoal", &[key(1)], Sender { instance: ME, salt: [0; 8] });

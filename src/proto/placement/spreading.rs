@@ -62,7 +62,8 @@ pub fn spread(
     let weights: u64 = members.iter().map(|member| u64::from(member.weight.max(1))).sum();
     let place = |member: &&Candidate| {
         let weight = u64::from(member.weight.max(1));
-        let (share, has_rest) = (count * weight / weights, !(count * weight).is_multiple_of(weights));
+        let share = count * weight / weights;
+        let has_rest = !(count * weight).is_multiple_of(weights);
         Place { name_hash: member.name_hash, weight, share, has_rest, taken: 0 }
     };
     let mut places: Vec<Place> = members.iter().map(place).collect();
@@ -90,7 +91,9 @@ pub fn spread(
             let open = places.iter().enumerate().filter(|(at, _)| !is_barred(child, *at));
             let load = |place: &Place| ((place.taken + 1) << 32) / place.weight;
             owners[child] = open.min_by_key(|(_, place)| (load(place), place.rank(children[child]))).map(|(at, _)| at);
-            owners[child].into_iter().for_each(|at| places[at].taken += 1);
+            if let Some(at) = owners[child] {
+                places[at].taken += 1;
+            }
         }
     }
     owners

@@ -106,8 +106,8 @@ impl<W> Connections<W> {
                 }
                 let names_kind =
                     request.options.start.is_some() && !self.is_client && self.can(conn, Capability::KindChecks);
-                (request.options.kind, request.options.by) =
-                    (names_kind.then(|| request.options.kind()).flatten(), None);
+                request.options.kind = names_kind.then(|| request.options.kind()).flatten();
+                request.options.by = None;
                 request.options.start.take_if(|_| !self.is_client || !self.can(conn, Capability::OnDemand));
                 self.adapt(conn, &mut request.body);
             }

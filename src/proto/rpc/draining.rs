@@ -66,7 +66,9 @@ impl<C, W> Calls<C, W> {
                 self.outputs.push_back(CallOutput::Close(conn));
             }
         }
-        remaining.iter().for_each(|conn| self.part(now, *conn));
+        for conn in remaining.iter() {
+            self.part(now, *conn);
+        }
         self.calling().forget_host(now, member);
         remaining
     }

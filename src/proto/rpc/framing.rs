@@ -232,7 +232,8 @@ impl Incoming {
             if frame.len() < HEAD_BYTES {
                 return Err(Malformed);
             }
-            let (length, number) = (frame.get_u32() as usize, frame.get_u32());
+            let length = frame.get_u32() as usize;
+            let number = frame.get_u32();
             let (chunk, rest) = frame.split_at_checked(length).ok_or(Malformed)?;
             frame = rest;
             let message = if number == 0 { postcard::from_bytes(chunk).ok() } else { self.collect(number, chunk)? };
@@ -279,8 +280,11 @@ mod tests {
     /// by others to the same child and to another one.
     #[test]
     fn small_messages_pass_large_ones_but_not_to_the_same_child() {
-        let (a, b) = (child("a"), child("b"));
-        let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
+        let a = child("a");
+        let b = child("b");
+        let mut out = Outgoing::default();
+        let mut incoming = Incoming::default();
+        let mut came = Vec::new();
         out.push(&message(1, 1_000_000), Some(Sequence::Child(&a)));
         out.push(&message(2, 10), Some(Sequence::Child(&a)));
         out.push(&message(3, 100_000), Some(Sequence::Child(&a)));
@@ -301,9 +305,12 @@ mod tests {
     #[test]
     fn messages_of_any_sizes_keep_their_order() {
         const SIZES: [usize; 3] = [10, FRAME_BYTES - 20, CHUNK_BYTES + 1];
-        let (a, b) = (child("a"), child("b"));
+        let a = child("a");
+        let b = child("b");
         for sizes in 0..3_usize.pow(7) {
-            let (mut out, mut incoming, mut came) = (Outgoing::default(), Incoming::default(), Vec::new());
+            let mut out = Outgoing::default();
+            let mut incoming = Incoming::default();
+            let mut came = Vec::new();
             for mark in 0..7_u8 {
                 let body = |size: usize| bytes::Bytes::from(vec![0; SIZES[size % 3]]);
                 out.push(&(Some(mark), body(sizes / 3_usize.pow(mark.into()))), Some(Sequence::Child(&a)));

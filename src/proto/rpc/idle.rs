@@ -41,7 +41,8 @@ pub(super) struct Usage {
 
 impl Usage {
     pub(super) fn note_taken(&mut self) {
-        (self.open, self.expects_until) = (self.open + 1, Time::ZERO);
+        self.open = self.open + 1;
+        self.expects_until = Time::ZERO;
     }
 
     pub(super) fn note_wake_call(&mut self, carried: Option<Carried>) {
@@ -62,7 +63,8 @@ impl Usage {
     }
 
     pub(super) fn note_answered(&mut self, now: Time) {
-        (self.open, self.last) = (self.open.saturating_sub(1), now);
+        self.open = self.open.saturating_sub(1);
+        self.last = now;
     }
 
     /// Records that the run has begun to wait for a request.
@@ -111,7 +113,8 @@ impl<C, W> Calls<C, W> {
         self.open_inbox(now, to.clone(), run);
         self.set_kind(to, kind);
         if let Some((usage, candidates)) = self.inboxes.usage(to) {
-            (usage.last, usage.expects_until) = (now, now + FIRST_REQUEST_WAIT);
+            usage.last = now;
+            usage.expects_until = now + FIRST_REQUEST_WAIT;
             candidates.insert(to, usage, kind);
         }
     }
@@ -170,7 +173,9 @@ impl<C, W> Calls<C, W> {
     /// Closes the inboxes of up to `count` idle on-demand runs of a kind, the least recently used first. The driver must call
     /// [`Node::stop_idle`](crate::proto::Node::stop_idle) for each.
     pub fn evict(&mut self, now: Time, scope: ScopeId, kind: &Kind, count: usize) -> Vec<(Target, Epoch)> {
-        let (group, mut previous, mut closed) = ((scope, kind.clone()), None, Vec::new());
+        let group = (scope, kind.clone());
+        let mut previous = None;
+        let mut closed = Vec::new();
         while closed.len() < count
             && let Some((listed, to)) = self.inboxes.candidates.after(&group, previous.take())
             && let Some((usage, candidates)) = self.inboxes.usage(&to)

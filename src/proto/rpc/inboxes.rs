@@ -112,7 +112,8 @@ impl<W> Inbox<W> {
 
     /// Returns `None` if it has nothing to do.
     fn load(&self, now: Time, to: &Target) -> Option<InboxLoad> {
-        let (per_minute, len) = (self.rate.per_minute(now), self.waiting.len());
+        let per_minute = self.rate.per_minute(now);
+        let len = self.waiting.len();
         let kind = self.kind.as_ref().filter(|_| per_minute > 0 || len > 0)?.clone();
         let wait = self.waiting.front().map_or(Duration::ZERO, |first| now.since(first.since));
         Some(InboxLoad { id: to.id().clone(), kind, per_minute, len, wait })
@@ -137,7 +138,9 @@ impl<W> Inbox<W> {
         self.bytes -= waiting.request.body.len();
         if !self.blocked.is_empty() && self.has_room_again() {
             let invited = if self.waiting.is_empty() { self.blocked.len() } else { 1 };
-            self.blocked.drain(..invited).for_each(|conn| conns.answer(conn, Answer::Go { to: to.clone() }));
+            for conn in self.blocked.drain(..invited) {
+                conns.answer(conn, Answer::Go { to: to.clone() });
+            }
         }
         Some(waiting)
     }
@@ -199,7 +202,9 @@ impl<W> Inboxes<W> {
 
     /// Records the kind of the run whose inbox is open.
     pub(super) fn set_kind(&mut self, to: &Target, kind: &Kind) {
-        self.open.get_mut(to).into_iter().for_each(|inbox| inbox.kind = Some(kind.clone()));
+        if let Some(inbox) = self.open.get_mut(to) {
+            inbox.kind = Some(kind.clone());
+        }
     }
 
     /// Closes the inbox of a run.
@@ -303,7 +308,8 @@ impl<W> Inboxes<W> {
         check_mark: CheckMark<'_>,
         conns: &mut Connections<W>,
     ) -> Option<CallOutput<C, W>> {
-        let (conn, call) = (waiting.conn, waiting.call);
+        let conn = waiting.conn;
+        let call = waiting.call;
         if self.returning.get(&conn).is_some_and(|returning| returning.contains(&to)) {
             conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
             self.note_if_unopened(to, &waiting);
@@ -425,12 +431,15 @@ impl<W> Inboxes<W> {
     /// Returns held requests to their callers, because they fill an inbox that another caller is waiting for.
     fn make_room(&mut self, to: &Target, conns: &mut Connections<W>) {
         let Some(inbox) = self.open.get_mut(to) else { return };
-        let (held, blocked) = (std::mem::take(&mut inbox.waiting), std::mem::take(&mut inbox.blocked));
+        let held = std::mem::take(&mut inbox.waiting);
+        let blocked = std::mem::take(&mut inbox.blocked);
         inbox.bytes = 0;
         for Waiting { conn, call, .. } in held {
             self.return_request(conn, call, to, Returned::Full, conns);
         }
-        blocked.into_iter().for_each(|conn| conns.answer(conn, Answer::Go { to: to.clone() }));
+        for conn in blocked {
+            conns.answer(conn, Answer::Go { to: to.clone() });
+        }
     }
 
     /// Makes a run wait until [`release`](Self::release).
@@ -461,7 +470,9 @@ impl<W> Inboxes<W> {
 
     /// Records that no caller waits any more for a request that a run has taken.
     pub(super) fn note_answered(&mut self, now: Time, to: &Target, run: RunMark) {
-        self.usage_of(to, run).into_iter().for_each(|usage| usage.note_answered(now));
+        if let Some(usage) = self.usage_of(to, run) {
+            usage.note_answered(now);
+        }
     }
 
     pub(super) fn usage_of(&mut self, to: &Target, run: RunMark) -> Option<&mut Usage> {
@@ -500,7 +511,9 @@ impl<W> Inboxes<W> {
     }
 
     pub(super) fn count(&mut self, now: Time, to: &Target) {
-        self.open.get_mut(to).into_iter().for_each(|inbox| inbox.rate.count(now));
+        if let Some(inbox) = self.open.get_mut(to) {
+            inbox.rate.count(now);
+        }
     }
 
     pub(super) fn loads(&self, now: Time, scope: ScopeId, first: usize, max: usize) -> Vec<InboxLoad> {

@@ -80,7 +80,9 @@ impl<C, W> Calls<C, W> {
                 return Some(TICK);
             }
         }
-        let (host, keepalive, made) = (connection.peer, &mut connection.keepalive, self.lanes.made);
+        let host = connection.peer;
+        let keepalive = &mut connection.keepalive;
+        let made = self.lanes.made;
         if has_heard {
             let is_idle = keepalive.calls_made == made && self.lanes.len() == 0;
             *keepalive = Keepalive { calls_made: made, ..Keepalive::default() };
@@ -115,7 +117,8 @@ impl<C, W> Calls<C, W> {
         let (bytes, reported) = &mut connection.keepalive.progress;
         *bytes += read;
         if *bytes >= PROGRESS_BYTES && now.since(*reported) >= PROGRESS_INTERVAL {
-            (*bytes, *reported) = (0, now);
+            *bytes = 0;
+            *reported = now;
             self.answer(now, conn, Answer::Pong);
         }
     }

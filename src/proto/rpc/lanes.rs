@@ -282,7 +282,8 @@ impl<C, W> Calling<'_, C, W> {
         let no = self.state.made;
         let lane = self.state.lanes.get_or_insert_with(to, Lane::default);
         lane.calls += 1;
-        let (seen, route) = (lane.seen, lane.route);
+        let seen = lane.seen;
+        let route = lane.route;
         // A request must overtake neither those that wait in the lane nor those still untaken on a draining connection.
         let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
         let mut call =

@@ -43,7 +43,8 @@ impl Rate {
     }
 
     pub(super) fn per_minute(self, now: Time) -> u64 {
-        let (Rate { current, previous, .. }, nanos) = (self.at(now), WINDOW_NANOS + now.as_nanos() % WINDOW_NANOS);
+        let Rate { current, previous, .. } = self.at(now);
+        let nanos = WINDOW_NANOS + now.as_nanos() % WINDOW_NANOS;
         (u64::from(current) + u64::from(previous)) * 60_000 / (nanos / 1_000_000)
     }
 }

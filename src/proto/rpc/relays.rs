@@ -237,14 +237,22 @@ impl<C, W> Calls<C, W> {
                 relays.under_way.insert(no, relay);
             }
             Question::Withdraw { call, .. } => {
-                client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().withdraw(no));
+                if let Some(no) = client.numbers.get(&call).copied() {
+                    self.calling().withdraw(no);
+                }
             }
             Question::GiveUp { call, .. } => {
-                client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().give_up(no));
-                self.subscriptions.of_client(conn, call).into_iter().for_each(|no| self.unsubscribe(no));
+                if let Some(no) = client.numbers.get(&call).copied() {
+                    self.calling().give_up(no);
+                }
+                if let Some(no) = self.subscriptions.of_client(conn, call) {
+                    self.unsubscribe(no);
+                }
             }
             Question::Credit { call, bytes } => {
-                subscriptions.of_client(conn, call).into_iter().for_each(|no| self.give_credit(no, bytes));
+                if let Some(no) = subscriptions.of_client(conn, call) {
+                    self.give_credit(no, bytes);
+                }
             }
             Question::Track { call, .. } => {
                 client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().track(no))
@@ -263,20 +271,25 @@ impl<C, W> Calls<C, W> {
 
         let Some(mut relay) = self.relays.under_way.remove(&no) else { return };
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
-        let (conn, call, counts) = (relay.conn, relay.call, u64::from(relay.to.node().is_none()));
+        let conn = relay.conn;
+        let call = relay.call;
+        let counts = u64::from(relay.to.node().is_none());
         self.relays.nanos = self.relays.nanos.saturating_add(counts * nanos(now.since(relay.began)));
         match result {
             Ok((run, body)) => {
                 self.relays.succeeded += counts;
                 // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
                 let higher = relay.waived.filter(|seen| seen.is_same_version(&run) && seen.epoch.run > run.epoch.run);
-                let (run, is_stream) = (higher.unwrap_or(run), self.subscriptions.contains(no));
+                let run = higher.unwrap_or(run);
+                let is_stream = self.subscriptions.contains(no);
                 let answer = if is_stream { Answer::Opened { call, run } } else { Answer::Replied { call, run, body } };
                 self.conns.answer(conn, answer);
             }
             Err(CallError::Undelivered(Undelivered::Unavailable(_))) => {
                 client.returning.insert(relay.to.clone());
-                Answer::ask_elsewhere(call).into_iter().for_each(|answer| self.conns.answer(conn, answer));
+                for answer in Answer::ask_elsewhere(call) {
+                    self.conns.answer(conn, answer);
+                }
             }
             Err(CallError::Undelivered(NotTaken | NotReached | NoInbox | InboxFull)) if relay.is_recalled => {
                 client.returning.insert(relay.to.clone());

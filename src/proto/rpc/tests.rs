@@ -36,7 +36,8 @@ type Part = Calls<u32, &'static str>;
 
 /// Takes all messages that wait to be sent on a connection.
 fn sent<M: serde::de::DeserializeOwned>(node: &mut Part, conn: ConnId) -> Vec<M> {
-    let (mut incoming, mut messages) = (Incoming::default(), Vec::new());
+    let mut incoming = Incoming::default();
+    let mut messages = Vec::new();
     while let Some(frame) = node.next_frame(at(0), conn, || "sender") {
         incoming.read(&frame, |message| messages.push(message)).unwrap();
     }
@@ -56,7 +57,10 @@ impl Pair {
     /// Creates the nodes with an open connection between them.
     fn new() -> Self {
         let nodes = [0, 1].map(|n| Calls::new(me(n), Rules::default()));
-        let (ended, sought, dialled, outrun) = (BTreeMap::new(), Vec::new(), Vec::new(), Vec::new());
+        let ended = BTreeMap::new();
+        let sought = Vec::new();
+        let dialled = Vec::new();
+        let outrun = Vec::new();
         let mut pair = Pair { nodes, ended, sought, dialled, outrun };
         pair.nodes[0].opened(at(0), me(1), CONN, Capabilities::ALL);
         pair.nodes[1].accepted(CONN, me(0), Capabilities::ALL);
@@ -239,7 +243,9 @@ fn a_request_that_is_withdrawn_is_not_handed_out() {
     pair.found(1);
     pair.deliver();
     let (taken, _) = pair.take(run(1, 1)).unwrap();
-    calls.into_iter().for_each(|call| pair.nodes[0].withdraw(at(1), call));
+    for call in calls {
+        pair.nodes[0].withdraw(at(1), call);
+    }
     pair.deliver();
     assert_eq!(pair.ended, [(2, Err(Undelivered::NotTaken.into()))].into());
     assert!(pair.take(run(1, 1)).is_none());
@@ -256,7 +262,9 @@ fn a_withdrawn_request_that_is_returned_keeps_its_reason() {
     let call = pair.call(1, "1");
     pair.found(1);
     let questions = sent(&mut pair.nodes[0], CONN);
-    questions.into_iter().for_each(|it| pair.nodes[1].handle_question(at(0), CONN, it, &unsure));
+    for it in questions {
+        pair.nodes[1].handle_question(at(0), CONN, it, &unsure);
+    }
     pair.nodes[0].withdraw(at(1), call);
     pair.deliver();
     assert_eq!(pair.ended, [(1, Err(Undelivered::NoInbox.into()))].into());
@@ -328,7 +336,9 @@ fn an_inbox_that_callers_have_emptied_has_room_again() {
     let calls: Vec<_> = (0..=REQUESTS_MAX as u32).map(|n| pair.call(n, "early")).collect();
     pair.found(1);
     pair.deliver();
-    calls.into_iter().for_each(|call| pair.nodes[0].withdraw(at(1), call));
+    for call in calls {
+        pair.nodes[0].withdraw(at(1), call);
+    }
     pair.call(u32::MAX, "late");
     pair.deliver();
     assert_eq!(pair.take_all(run(1, 1)), ["late"]);
@@ -357,7 +367,8 @@ fn calls_wait_only_for_their_own_child_while_a_connection_drains() {
 /// Goal: callers stop using a connection whose key the host has dropped, before it is closed. Method: the accepting end drains it.
 #[test]
 fn draining_an_accepted_connection_sends_bye() {
-    let (mut part, conn) = (Part::new(me(0), Rules::default()), ConnId::accepted(1));
+    let mut part = Part::new(me(0), Rules::default());
+    let conn = ConnId::accepted(1);
     part.accepted(conn, me(1), Capabilities::ALL);
     part.part(at(0), conn);
     assert_eq!(sent::<Answer>(&mut part, conn), [Answer::Bye]);
@@ -371,7 +382,9 @@ fn extended_values_reach_only_peers_that_read_them() {
     for (capabilities, expected) in
         [(Capabilities::ALL, extended.clone()), (Capabilities::V0_1_1, Bytes::from_static(b"\xc0"))]
     {
-        let (mut part, accepted, mut bodies) = (Part::new(me(0), Rules::default()), ConnId::accepted(1), Vec::new());
+        let mut part = Part::new(me(0), Rules::default());
+        let accepted = ConnId::accepted(1);
+        let mut bodies = Vec::new();
         part.opened(at(0), me(1), CONN, capabilities);
         part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
         part.found(at(0), &child("c"), Ok(me(1)), &unsure);
@@ -394,8 +407,10 @@ fn extended_values_reach_only_peers_that_read_them() {
 /// as in a key rotation.
 #[test]
 fn a_call_waits_for_all_draining_connections() {
-    let (mut calls, to) = (Part::new(me(0), Rules::default()), child("c"));
-    let (old, new) = (ConnId(1), ConnId(2));
+    let mut calls = Part::new(me(0), Rules::default());
+    let to = child("c");
+    let old = ConnId(1);
+    let new = ConnId(2);
     let seeks = |calls: &mut Part| {
         std::iter::from_fn(|| calls.poll_output()).filter(|output| matches!(output, CallOutput::Seek { .. })).count()
     };

@@ -58,7 +58,9 @@ impl ApiState {
     }
 
     pub(super) fn release_ready(&mut self, cx: &mut Context) {
-        self.awaiting_ready.take().into_iter().flatten().for_each(|request| cx.reply(request, Reply::Ready));
+        for request in self.awaiting_ready.take().into_iter().flatten() {
+            cx.reply(request, Reply::Ready);
+        }
     }
 
     pub(super) fn take_for_store(&mut self) -> Vec<(RequestId, Command)> {
@@ -222,7 +224,9 @@ impl Api<'_> {
     /// Drops the reply to a command. A command that changes a child is still carried out.
     pub(crate) fn cancel(&mut self, request: RequestId) {
         let applying = self.declarations.sets().applying().values_mut();
-        applying.filter(|it| it.request == Some(request)).for_each(|it| it.request = None);
+        for it in applying.filter(|it| it.request == Some(request)) {
+            it.request = None;
+        }
         if self.state.queued.get(&request).is_some_and(|command| !is_change(command)) {
             self.state.queued.remove(&request);
         }
@@ -246,7 +250,9 @@ impl Api<'_> {
         self.declarations.sets().take_losers();
         self.delivery().close(cx);
         let all = all.chain(awaiting_ready.into_iter().flatten());
-        all.for_each(|request| cx.reply(request, Reply::Unavailable(Unavailable::NodeGone)));
+        for request in all {
+            cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
+        }
     }
 
     fn start_child(&mut self, cx: &mut Context, request: RequestId, spec: ChildSpec, replicated: usize) {

@@ -51,7 +51,8 @@ impl Downgrade {
 
     /// Rewrites the next records. This also runs periodically, because a node may have written some before it knew of the old member.
     pub(super) fn rewrite_some(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
-        let (encoding, first) = (writer.roster.encoding(), std::mem::take(&mut self.next));
+        let encoding = writer.roster.encoding();
+        let first = std::mem::take(&mut self.next);
         if encoding == Encoding::Exact {
             return;
         }
@@ -66,7 +67,9 @@ impl Downgrade {
         });
         let reduced: Vec<(ChildKey, Spec)> = reduced.collect();
         self.next = if first + TURN < writer.table.len() { first + TURN } else { 0 };
-        reduced.into_iter().for_each(|(key, spec)| rewrite(cx, writer, &key, spec));
+        for (key, spec) in reduced {
+            rewrite(cx, writer, &key, spec);
+        }
     }
 }
 

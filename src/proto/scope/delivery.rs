@@ -117,7 +117,9 @@ impl Delivery<'_> {
 
     /// Drops everything in flight, because the node has left. Events that waited for a removal are emitted now.
     pub(super) fn close(&mut self, cx: &mut Context) {
-        std::mem::take(&mut self.state.removals).into_events().for_each(|event| self.report(cx, event));
+        for event in std::mem::take(&mut self.state.removals).into_events() {
+            self.report(cx, event);
+        }
         self.state.puts = BucketMap::default();
         self.state.batches = Batches::default();
     }

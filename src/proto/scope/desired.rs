@@ -110,7 +110,8 @@ impl Writer<'_> {
     pub(super) fn remove(&mut self, cx: &mut Context, key: &ChildKey, notice: Option<Notice>) {
         let affected = if cx.is_small() { InstanceSet::default() } else { self.delivery().affected(key) };
         let Some(record) = self.table.record(key) else { return };
-        let (dot, run) = (record.dot, if record.birth == 0 { record.value.run } else { 0 });
+        let dot = record.dot;
+        let run = if record.birth == 0 { record.value.run } else { 0 };
         if let Some(entry) = self.placeholder_for(cx, key) {
             self.write_lowest(cx, key, Desired { run, ..Desired::ended(entry) });
         } else {
@@ -189,7 +190,8 @@ impl Writer<'_> {
     /// Warns, once per kind, that no member knows the kind of a child that was started here and has no owner.
     fn warn_of_unknown_kind(&mut self, key: &ChildKey) {
         let Some(record) = self.table.record(key) else { return };
-        let (kind, logged) = (record.value.spec.kind.clone(), &mut self.declarations.unknown_kinds);
+        let kind = record.value.spec.kind.clone();
+        let logged = &mut self.declarations.unknown_kinds;
         if logged.len() < UNKNOWN_KINDS_MAX
             && !logged.contains(&kind)
             && self.placement.owners(self.table, self.roster).unplaced_reason(key, record) == Unplaced::UnknownKind

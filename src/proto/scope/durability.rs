@@ -106,7 +106,8 @@ impl Durability<'_> {
     /// Returns all channels, that of the session first.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
         let DurabilityState { commands, comparisons, deletions, .. } = &*self.state;
-        let (mut store, own) = (self.store.channels(), [&commands.channel, &comparisons.channel, &deletions.channel]);
+        let mut store = self.store.channels();
+        let own = [&commands.channel, &comparisons.channel, &deletions.channel];
         [store.next(), store.next()].into_iter().flatten().chain(own).chain(store)
     }
 
@@ -114,7 +115,9 @@ impl Durability<'_> {
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         let DurabilityState { commands, comparisons, deletions, .. } = &mut *self.state;
         let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel];
-        self.store.channels_mut().chain(own).for_each(|channel| channel.note_progress(cx, ticket));
+        for channel in self.store.channels_mut().chain(own) {
+            channel.note_progress(cx, ticket);
+        }
     }
 
     /// Moves this node's own changes of records into the journal.
@@ -207,21 +210,29 @@ impl Durability<'_> {
         let session = self.session_deadline().filter(|_| may_send);
         // Records must not reach a database that may turn out to be another than the cluster's.
         let may_send = may_send && self.state.status.knows_id();
-        let (may_poll, may_load) = (self.may_poll(cx), !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock));
+        let may_poll = self.may_poll(cx);
+        let may_load = !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock);
         if may_send {
             self.send_reads(cx);
             self.send_erasures(cx);
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
-            self.store.wakes.iter_mut().for_each(|wakes| wakes.send(cx, self.table, may_poll));
-            self.store.outside.iter_mut().for_each(|outside| outside.send(cx, self.table, may_poll));
-            self.store.sweeps.iter_mut().for_each(|sweeps| sweeps.send(cx, self.table.scope()));
+            for wakes in self.store.wakes.iter_mut() {
+                wakes.send(cx, self.table, may_poll);
+            }
+            for outside in self.store.outside.iter_mut() {
+                outside.send(cx, self.table, may_poll);
+            }
+            for sweeps in self.store.sweeps.iter_mut() {
+                sweeps.send(cx, self.table.scope());
+            }
             self.store.reads.send(cx, self.table.scope(), &self.store.saves);
         }
         if may_send && may_load {
             self.store.saves.send(cx, self.table, (self.store.lease.floor(), self.store.wakes.as_ref()));
         }
-        let (store, state) = (&self.store, &self.state);
+        let store = &self.store;
+        let state = &self.state;
         let requests = [
             state.deletions.deadline(),
             state.commands.read_deadline(),

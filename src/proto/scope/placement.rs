@@ -162,7 +162,8 @@ impl Placement {
         let is_stopgap = |owner| roster.get(owner).is_some_and(|member| member.is_reserve || member.is_lingering);
         let is_unchanged = |owner: &InstanceId| !(changed.contains(owner) || has_stopgap && is_stopgap(*owner));
         let has_deferred = has_deferred || present().any(|member| member.record.draining);
-        let (mut deferred, mut unsure) = (Vec::new(), Vec::new());
+        let mut deferred = Vec::new();
+        let mut unsure = Vec::new();
         for (key, entry) in table.iter() {
             let (Some(child), Some(_)) = (entry.child(), entry.record()) else { continue };
             // The member that runs it may be leaving.

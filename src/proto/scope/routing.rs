@@ -25,15 +25,19 @@ impl Scope {
     }
 
     fn route(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage) {
-        let (sender, via) = (from.instance, cx.via());
+        let sender = from.instance;
+        let via = cx.via();
         match message {
             ScopeMessage::Lead { echo, record, .. } => {
-                record.into_iter().for_each(|record| self.merge_owned(cx, &OwnedKey::member(sender), *record));
+                if let Some(record) = record {
+                    self.merge_owned(cx, &OwnedKey::member(sender), *record);
+                }
                 self.roster.note_echo(sender, echo);
             }
             ScopeMessage::Put(key, record) => drop(self.writer().merge(cx, &key, record)),
             ScopeMessage::PutDirect(key, record) => {
-                let (dot, is_on_demand) = (record.dot, record.value.spec.is_on_demand());
+                let dot = record.dot;
+                let is_on_demand = record.value.spec.is_on_demand();
                 if self.writer().merge(cx, &key, record) && !self.declarations.sets().withholds_ack(&key) {
                     if is_on_demand {
                         self.delivery().repeat_removal(cx, from, &key, dot);
@@ -60,7 +64,9 @@ impl Scope {
             }
             ScopeMessage::PutOwned(key, record) => self.merge_owned(cx, &key, record),
             ScopeMessage::DelOwned(key, dot) => {
-                self.table.merge_owned_removal(cx, &key, dot).iter().for_each(|it| self.owned_removed(cx, &key, it));
+                for it in self.table.merge_owned_removal(cx, &key, dot).iter() {
+                    self.owned_removed(cx, &key, it);
+                }
             }
             ScopeMessage::Ask(ask) => self.handle_ask(cx, sender, &ask),
             ScopeMessage::Answer(answer) => self.handle_answer(cx, sender, &answer),
@@ -179,7 +185,9 @@ impl Scope {
                 (true, None, Owned::Claim(_)) => {}
             }
         }
-        written.into_iter().for_each(|(key, old)| self.owned_changed(cx, &key, old));
+        for (key, old) in written {
+            self.owned_changed(cx, &key, old);
+        }
         true
     }
 

@@ -115,7 +115,8 @@ impl States {
 
 /// Whether the state of a child outlasts this change of its record.
 fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
-    let (old_spec, new_spec) = (&old.value.spec, &new.value.spec);
+    let old_spec = &old.value.spec;
+    let new_spec = &new.value.spec;
     let is_listed = old.birth == 0 && new.birth == 0;
     let is_kept_update = new.over.is_some() && (old_spec.keeps_state() || new_spec.keeps_state());
     is_listed || is_kept_update || new_spec.is_same(old_spec)
@@ -240,7 +241,9 @@ impl Transfers<'_> {
             self.give_up_receiving(key);
         }
         let Some(held) = self.states.held.get_mut(key) else { return (None, self.status_without_state(key, reason)) };
-        (held.epoch, held.source, held.is_known_elsewhere) = (epoch, None, false);
+        held.epoch = epoch;
+        held.source = None;
+        held.is_known_elsewhere = false;
         // Copies on other nodes have the earlier epoch, and will be dropped as outdated.
         if !cx.lacks(Rule::StateIsOfferedAgain) {
             self.states.routes.cancel(key);
@@ -292,7 +295,9 @@ impl Transfers<'_> {
     /// Does the same for all children, because a later run may become known without its claim.
     pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
         let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
-        keys.iter().for_each(|key| self.drop_outdated_state(cx, key));
+        for key in keys.iter() {
+            self.drop_outdated_state(cx, key);
+        }
         // After a partition, another member may keep a run with the same epoch, whose later state must not tie with this one. That is
         // not checked at once, because both runs may be ending.
         for key in keys.iter().filter(|key| self.table.is_idle(key)) {

@@ -151,7 +151,9 @@ impl Syncer<'_> {
     /// Compares a member's root hash with this node's, and pulls if they have differed for long enough. `is_last` says that the
     /// member is about to leave.
     pub(crate) fn handle_root(&mut self, cx: &mut Context, from: Identity, root: u64, is_last: bool) {
-        let (now, mine, state) = (cx.now(), self.table.root(), &mut *self.state);
+        let now = cx.now();
+        let mine = self.table.root();
+        let state = &mut *self.state;
         if state.compared.0 != mine {
             state.compared = (mine, now);
             let changes = self.table.owned_replica().seen().changes();
@@ -299,8 +301,12 @@ impl Syncer<'_> {
         self.state.queue.retain(|queued| *queued != instance);
         self.state.differing.remove(&instance);
         self.state.resync.remove(&instance);
-        self.state.settling.iter_mut().for_each(|settling| settling.forget(instance));
-        self.state.served.values_mut().for_each(|serve| serve.note_down(instance));
+        for settling in self.state.settling.iter_mut() {
+            settling.forget(instance);
+        }
+        for serve in self.state.served.values_mut() {
+            serve.note_down(instance);
+        }
         self.connection_lost(cx, instance);
     }
 

@@ -36,7 +36,9 @@ fn a_command_on_one_node_takes_effect_on_all() {
 #[test]
 fn the_children_of_a_dead_member_run_elsewhere() {
     let mut nodes = Nodes::settled(3);
-    (0..12).for_each(|n| drop(nodes.start(0, spec(&format!("child-{n}")))));
+    for n in 0..12 {
+        drop(nodes.start(0, spec(&format!("child-{n}"))));
+    }
     let ran_on_two: Vec<String> = (0..12)
         .map(|n| format!("child-{n}"))
         .filter(|id| nodes.runs_of(id).iter().any(|(node, _)| *node == 2))
@@ -55,12 +57,16 @@ fn the_children_of_a_dead_member_run_elsewhere() {
 /// have lost, and name one at a time. The removals are counted by their tokens.
 #[test]
 fn losers_are_removed_once() {
-    let (mut nodes, key) = (Nodes::settled(5), ChildKey::new(spec("one").id().clone()));
+    let mut nodes = Nodes::settled(5);
+    let key = ChildKey::new(spec("one").id().clone());
     nodes.start(0, spec("one"));
-    let (now, winner) = (nodes.now, nodes.scope(0).table.record(&key).unwrap().clone());
+    let now = nodes.now;
+    let winner = nodes.scope(0).table.record(&key).unwrap().clone();
     for lost in (1..=5).map(|n| Record { dot: dot(99, n), ..winner.clone() }) {
         nodes.scope(0).table.merge_removal(&key, lost.dot, 0);
-        (1..5).for_each(|node| nodes.scope(node).delivery.losers().note(now, &key, lost.clone()));
+        for node in 1..5 {
+            nodes.scope(node).delivery.losers().note(now, &key, lost.clone());
+        }
     }
     let before = nodes.scope(0).delivery.next_token();
     assert!(matches!(nodes.terminate(0, "one"), Some(Reply::Terminated(Ok(())))));

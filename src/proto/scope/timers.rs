@@ -72,7 +72,9 @@ impl Scope {
         self.transfers().drop_outdated_states(cx);
         self.runner().kinds().continue_trials();
         self.runner().remove_unreadable(cx);
-        self.durability().into_iter().for_each(|mut it| it.release_restored_locks(cx));
+        if let Some(mut it) = self.durability() {
+            it.release_restored_locks(cx);
+        }
         self.reconcile_dirty(cx);
         self.runner().audit(cx);
         self.reconcile_dirty(cx);

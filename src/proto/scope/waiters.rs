@@ -103,7 +103,9 @@ impl Waiters {
     pub(super) fn answer_running(&mut self, cx: &mut Context, key: &ChildKey, result: &Result<Location, WaitError>) {
         let waiting = self.for_run.remove(key).unwrap_or_default().into_iter();
         let (lookups, others): (Vec<_>, Vec<_>) = waiting.partition(|request| self.lookups.contains_key(request));
-        others.into_iter().for_each(|request| self.answer(cx, request, Reply::Running(result.clone())));
+        for request in others {
+            self.answer(cx, request, Reply::Running(result.clone()));
+        }
         if !lookups.is_empty() {
             self.for_run.insert(key.clone(), lookups);
         }

@@ -169,7 +169,8 @@ impl Mailbox {
 
     /// Notes that the child has received its saved state, and whether it could decode that.
     pub fn end_load(&mut self, is_decoded: bool) {
-        (self.is_loaded, self.open) = (is_decoded, Open::None);
+        self.is_loaded = is_decoded;
+        self.open = Open::None;
     }
 
     /// Returns the next message for the child.
@@ -217,7 +218,9 @@ impl Mailbox {
     /// A15: notes the stop signal. The next request gives back the messages that the child has not taken.
     pub fn stop(&mut self, stop: Stop) {
         self.stop.get_or_insert(stop);
-        std::mem::take(&mut self.queue).into_iter().for_each(|row| self.give_back(self.generation, row.id));
+        for row in std::mem::take(&mut self.queue) {
+            self.give_back(self.generation, row.id);
+        }
     }
 
     /// Whether a run that stops has messages to give back or failures to report, or may have after the request in progress.
@@ -316,7 +319,8 @@ impl Mailbox {
         }
         (exchange.failures, exchange.returns) = (std::mem::take(&mut self.failures), std::mem::take(&mut self.returns));
         self.cursor = if self.cursor.1 < CURSOR_USES_MAX { (self.cursor.0, self.cursor.1 + 1) } else { (0, 0) };
-        (exchange.cursor, self.is_used) = (self.cursor.0, true);
+        exchange.cursor = self.cursor.0;
+        self.is_used = true;
         self.sent.insert(Sent { exchange: Arc::new(exchange), deletes, is_open_commit }).exchange.clone()
     }
 
@@ -451,7 +455,8 @@ mod tests {
     fn a_wake_call_is_followed_after_a_fetched_alarm_was_cancelled() {
         let mut mailbox = Mailbox { is_loaded: true, is_woken: true, ..Mailbox::default() };
         let content = Content { alarm: Some("reminder".into()), name: "Remind".into(), body: Default::default() };
-        let (id, to) = (MessageId::new(1, 1, 0), ChildKey::new("a".try_into().unwrap()));
+        let id = MessageId::new(1, 1, 0);
+        let to = ChildKey::new("a".try_into().unwrap());
         let alarm = MessageRow { id, to, content, due: 0, next_at: 0, attempts: 1, error: None, fetched: None };
         mailbox.send_fetch().expect("it was woken");
         mailbox.handle_result(Some(Fetched { messages: vec![alarm], has_more: Some(false), ..Fetched::default() }));

@@ -36,7 +36,9 @@ fn write_number(to: &mut Vec<u8>, number: u128, is_negative: bool) {
 
 fn write_escaped(to: &mut Vec<u8>, tag: u8, content: &[u8]) {
     to.push(tag);
-    content.iter().for_each(|byte| to.extend(&[*byte, 0xff][..if *byte == 0 { 2 } else { 1 }]));
+    for byte in content.iter() {
+        to.extend(&[*byte, 0xff][..if *byte == 0 { 2 } else { 1 }]);
+    }
     to.push(0);
 }
 
@@ -90,7 +92,8 @@ fn take_escaped(from: &mut &[u8]) -> Option<Vec<u8>> {
 ///
 /// Bytes are a string of hexadecimal digits. A NUL in text becomes U+FFFD, because `jsonb` has none.
 pub fn to_json(mut key: &[u8]) -> Option<String> {
-    let (mut json, mut count) = (String::new(), 0);
+    let mut json = String::new();
+    let mut count = 0;
     while count == 0 || !key.is_empty() {
         json += if count > 0 { "," } else { "" };
         count += 1;
@@ -128,7 +131,9 @@ mod tests {
     #[test]
     fn the_stored_format_stays_as_it_is() {
         let mut key = Vec::new();
-        [0, 258, -1, -258].into_iter().for_each(|number| write_signed(&mut key, number));
+        for number in [0, 258, -1, -258] {
+            write_signed(&mut key, number);
+        }
         write_text(&mut key, "a\0\"\n");
         write_bytes(&mut key, b"\xff\0");
         assert_eq!(key, b"\x20\x22\x01\x02\x1f\x1d\xfe\xfe\x02a\0\xff\"\n\0\x01\xff\0\xff\0");

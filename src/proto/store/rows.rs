@@ -68,7 +68,8 @@ impl RowChanges {
     /// Adds the changes of a later handler.
     pub fn extend(&mut self, later: &RowChanges) {
         if later.drops_all {
-            (self.drops_all, self.tables) = (true, BTreeMap::new());
+            self.drops_all = true;
+            self.tables = BTreeMap::new();
         }
         for (name, table) in &later.tables {
             self.kind.clone_from(&later.kind);

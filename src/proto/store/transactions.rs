@@ -226,9 +226,11 @@ impl<T: Tables> Transaction<'_, T> {
         if !self.rules.lacks(Rule::StoreRemembersRemovals) {
             self.tables.add_seen(&removed)?;
         }
-        let (mut stored, mut differences) = (Seen::default(), Vec::new());
+        let mut stored = Seen::default();
+        let mut differences = Vec::new();
         for change in changes {
-            let (key, before) = (&change.key, self.tables.row(&change.key)?);
+            let key = &change.key;
+            let before = self.tables.row(&change.key)?;
             let after = self.changed_row(instance, change, before.clone())?;
             if after != before {
                 let hash = |row: &Option<Row>| row.as_ref().map_or(0, |row| record_hash(key.hash(), row.record.dot));
@@ -332,7 +334,8 @@ impl<T: Tables> Transaction<'_, T> {
 // Saved state.
 impl<T: Tables> Transaction<'_, T> {
     fn load_all(&mut self, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
-        let (sessions, mut bytes) = (self.tables.sessions()?, 0);
+        let sessions = self.tables.sessions()?;
+        let mut bytes = 0;
         let load = |load: &Load| {
             let token = match self.take_token(&sessions, (instance, floor), load)? {
                 Ok(_) if bytes > ANSWER_BYTES_TARGET => return Ok(Loaded::Busy),

@@ -73,7 +73,9 @@ mod tests {
         for n in 1..10 * HALF_OPEN_MAX {
             let evicted = half_open.insert(ConnId::accepted(n as u64), addr(8));
             assert_ne!(evicted, Some(ConnId::accepted(0)));
-            evicted.into_iter().for_each(|evicted| half_open.remove(evicted));
+            if let Some(evicted) = evicted {
+                half_open.remove(evicted);
+            }
         }
         assert_eq!(half_open.len(), 1 + HALF_OPEN_PER_HOST_MAX);
     }

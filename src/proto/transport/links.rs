@@ -71,7 +71,9 @@ struct Link {
 
 impl Link {
     fn new(stage: Stage, addr: SocketAddr, peer: Option<InstanceId>, purpose: Purpose, now: Time) -> Self {
-        let (took, queue, session) = (Duration::ZERO, VecDeque::new(), Session::default());
+        let took = Duration::ZERO;
+        let queue = VecDeque::new();
+        let session = Session::default();
         Link {
             stage,
             addr,
@@ -353,7 +355,8 @@ impl Links {
                 self.by_peer.insert(peer, other);
             }
         }
-        let (was_open, was_dialled) = (link.stage == Stage::Open, !conn.is_accepted());
+        let was_open = link.stage == Stage::Open;
+        let was_dialled = !conn.is_accepted();
         Some(Ended { peer, purpose: link.purpose, was_open, was_dialled, used: link.used })
     }
 

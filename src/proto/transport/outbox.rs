@@ -65,7 +65,8 @@ impl Outbox {
 
     /// Queues one message about a scope for several members, encoding it at most once.
     pub(crate) fn push_to_all(&mut self, to: impl Iterator<Item = Identity>, scope: ScopeId, message: ScopeMessage) {
-        let (message, mut scratch) = (Message::Scoped(message), std::mem::take(&mut self.scratch));
+        let message = Message::Scoped(message);
+        let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
         for member in to {
             self.batch(member).add_scoped(scope, &message, |bytes| {
@@ -91,11 +92,15 @@ impl Outbox {
         messages: &[ScopeMessage],
     ) {
         let Some(first) = messages.first() else { return };
-        let (item, mut scratch) =
-            (Item::new(Some(scope), first.topic(), messages.len()), std::mem::take(&mut self.scratch));
+        let item = Item::new(Some(scope), first.topic(), messages.len());
+        let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
-        messages.iter().for_each(|message| encode(&mut scratch, &Message::Scoped(message.clone())));
-        to.for_each(|member| self.batch(member).add(item, |bytes| bytes.extend_from_slice(&scratch)));
+        for message in messages.iter() {
+            encode(&mut scratch, &Message::Scoped(message.clone()));
+        }
+        for member in to {
+            self.batch(member).add(item, |bytes| bytes.extend_from_slice(&scratch));
+        }
         self.scratch = scratch;
     }
 
@@ -325,7 +330,8 @@ mod tests {
         let mut packet = Vec::new();
         let mut turn = gossip.turn();
         gossip.fill(&mut packet, OPEN_BYTES_MAX, &mut turn);
-        let (mut rest, mut sent) = (&packet[..], Vec::new());
+        let mut rest = &packet[..];
+        let mut sent = Vec::new();
         while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
             if let Message::Scoped(message) = message {
                 sent.push((message, rest[..rest.len() - after.len()].to_vec()));
@@ -389,13 +395,17 @@ mod tests {
             let claim = ScopeMessage::DelOwned(OwnedKey::claim(&child, of(n)), Dot { writer: of(n), n });
             assert!(gossip.add(scope(), claim, 100, ME) && gossip.add(scope(), put(60 * n), 100, ME));
         }
-        let (mut turn, mut packets, mut all) = (gossip.turn(), 0, 0);
+        let mut turn = gossip.turn();
+        let mut packets = 0;
+        let mut all = 0;
         while turn.of_members + turn.of_children > 0 {
-            let (mut packet, before) = (Vec::new(), turn);
+            let mut packet = Vec::new();
+            let before = turn;
             let filled = gossip.fill(&mut packet, OPEN_BYTES_MAX, &mut turn);
             assert!(filled > 0 && packet.len() <= OPEN_BYTES_MAX);
             assert!(before.of_children == 0 || turn.of_children < before.of_children);
-            (packets, all) = (packets + 1, all + filled);
+            packets = packets + 1;
+            all = all + filled;
         }
         assert!(packets > 2 && all == 120, "{packets} packets, {all} rumours");
         let left = |rumours: &VecDeque<Rumour>| rumours.iter().all(|rumour| rumour.left == rumours[0].left);

@@ -64,7 +64,8 @@ impl RequestPacer {
     /// Removes the next batch, if the current turn has room. Return it with [`Outbox::recycle`].
     pub(crate) fn pop(&mut self, now: Time) -> Option<Batch> {
         if now.since(self.since) >= TURN {
-            (self.since, self.asked) = (now, 0);
+            self.since = now;
+            self.asked = 0;
         }
         if self.asked >= self.per_turn {
             return None;
@@ -102,7 +103,9 @@ mod tests {
 
     fn ask(questions: &mut RequestPacer, members: impl Iterator<Item = u64>) {
         let scope = ScopeId::of("scope");
-        members.for_each(|number| questions.queued.push_scoped(member(number), scope, ScopeMessage::StatusRequest));
+        for number in members {
+            questions.queued.push_scoped(member(number), scope, ScopeMessage::StatusRequest);
+        }
     }
 
     /// Returns the members that are asked at `now`, in order.
@@ -119,7 +122,8 @@ mod tests {
     /// asks the others, with turns taken on time, early and late.
     #[test]
     fn each_turn_asks_a_limited_number_until_all_are_asked() {
-        let (mut questions, mut now) = (questions(700, 16), Time::from_nanos(7_000_000));
+        let mut questions = questions(700, 16);
+        let mut now = Time::from_nanos(7_000_000);
         ask(&mut questions, (1..=1_000).filter(|number| *number != 700));
         let mut all = asked(&mut questions, now);
         assert_eq!(all, (701..=764).collect::<Vec<_>>());
@@ -142,7 +146,8 @@ mod tests {
     /// member waits and gets another request, and a later one gets enough for three datagrams.
     #[test]
     fn waiting_requests_are_batched_and_count_by_their_datagrams() {
-        let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
+        let mut questions = questions(0, 1);
+        let now = Time::from_nanos(7_000_000);
         ask(&mut questions, 1..=5);
         assert_eq!(asked(&mut questions, now), [1, 2, 3, 4]);
         ask(&mut questions, 5..=6);
@@ -157,10 +162,15 @@ mod tests {
     /// requests and another two.
     #[test]
     fn each_relayed_request_counts() {
-        let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
+        let mut questions = questions(0, 1);
+        let now = Time::from_nanos(7_000_000);
         let relayed = |to| Message::Relay(member(to), vec![0; 8]);
-        (10..13).for_each(|to| questions.push_relayed(member(1), &relayed(to)));
-        (13..15).for_each(|to| questions.push_relayed(member(2), &relayed(to)));
+        for to in 10..13 {
+            questions.push_relayed(member(1), &relayed(to));
+        }
+        for to in 13..15 {
+            questions.push_relayed(member(2), &relayed(to));
+        }
         ask(&mut questions, 3..=5);
         assert_eq!(asked(&mut questions, now), [1, 2]);
         assert_eq!(asked(&mut questions, now + TURN), [3, 4, 5]);
@@ -169,7 +179,8 @@ mod tests {
     /// Goal: only one timer is requested at a time, and only while requests are waiting.
     #[test]
     fn only_one_timer_is_requested_at_a_time() {
-        let (mut questions, now) = (questions(0, 1), Time::from_nanos(7_000_000));
+        let mut questions = questions(0, 1);
+        let now = Time::from_nanos(7_000_000);
         assert!(!questions.needs_turn());
         ask(&mut questions, 1..=9);
         asked(&mut questions, now);

@@ -59,7 +59,9 @@ fn spec(message: &ScopeMessage) -> Option<&Arc<Spec>> {
 }
 
 fn step<'a>(numbers: impl IntoIterator<Item = &'a mut u64>, by: i32) {
-    numbers.into_iter().for_each(|number| *number = number.wrapping_add_signed(by.into()));
+    for number in numbers {
+        *number = number.wrapping_add_signed(by.into());
+    }
 }
 
 impl Delta {
@@ -71,7 +73,8 @@ impl Delta {
     /// Returns the delta from `last` to `next`, and applies it to `last`. After `None`, `last` must be discarded.
     #[inline]
     pub(crate) fn between(last: &mut ScopeMessage, next: &ScopeMessage) -> Option<Delta> {
-        let (from, to) = (numbers(last)?, numbers(next)?);
+        let from = numbers(last)?;
+        let to = numbers(next)?;
         // The comparison below catches any truncation.
         let step = |at: usize| to[at].wrapping_sub(from[at]) as i32;
         let steps = Some([step(0), step(1), step(2)]).filter(|steps| *steps != USUAL_STEPS);
@@ -121,7 +124,8 @@ impl Delta {
         };
         step(replaced.map(|dot| &mut dot.n), over);
         let Some((spec, args)) = spec.zip(self.args.as_deref()) else { return true };
-        let (kind, node_selector) = (spec.kind.clone(), spec.node_selector.clone());
+        let kind = spec.kind.clone();
+        let node_selector = spec.node_selector.clone();
         *spec = Arc::new(Spec { kind, args: Bytes::copy_from_slice(args), node_selector, ..**spec });
         !is_large(spec)
     }

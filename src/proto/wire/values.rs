@@ -95,7 +95,8 @@ pub fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
 
 /// Takes one whole value from the front, without recursion. Returns `None` if it is malformed.
 pub fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (all, mut missing) = (*from, 1_usize);
+    let all = *from;
+    let mut missing = 1_usize;
     while missing > 0 {
         missing = (missing - 1).checked_add(take_token(from)?.0.values()?)?;
     }

@@ -36,7 +36,8 @@ impl Answers<'_> {
     /// It reads the inboxes in pages, because calls wait meanwhile.
     pub(super) async fn busiest(&self, GetBusiest { scope, limit }: GetBusiest) -> Answer<BusyChildren> {
         let node: Arc<str> = self.read(|node| Some(node.name().into())).await?;
-        let (mut busiest, mut next) = (BusyChildren::default(), Some(0));
+        let mut busiest = BusyChildren::default();
+        let mut next = Some(0);
         while let Some(first) = next {
             let page;
             (page, next) = self.0.with(|calls, now| calls.loads(now, scope, first, PEEKED_MAX));
@@ -67,15 +68,20 @@ impl Admin {
     }
 
     pub(in crate::runtime) async fn activity(&self) -> Result<Activity, AdminError> {
-        let ((answers, missing), mut minutes) = (self.ask_all(GetActivity {}).await?, Vec::new());
-        answers.iter().for_each(|answer| merge(&mut minutes, answer));
+        let (answers, missing) = self.ask_all(GetActivity {}).await?;
+        let mut minutes = Vec::new();
+        for answer in answers.iter() {
+            merge(&mut minutes, answer);
+        }
         Ok(Activity { minutes, missing })
     }
 
     pub(in crate::runtime) async fn busiest(&self, limit: usize) -> Result<BusyChildren, AdminError> {
         let (answers, missing) = self.ask_all(GetBusiest { scope: self.access.scope, limit }).await?;
         let mut busiest = BusyChildren { missing, ..BusyChildren::default() };
-        answers.iter().for_each(|answer| add(&mut busiest, &answer.by_rate, &answer.by_inbox, limit));
+        for answer in answers.iter() {
+            add(&mut busiest, &answer.by_rate, &answer.by_inbox, limit);
+        }
         Ok(busiest)
     }
 }

@@ -119,7 +119,8 @@ impl Answers<'_> {
     }
 
     pub(super) async fn plan(&self, ComputePlan { scope, plan, end }: ComputePlan) -> Answer<Part<PlannedMove>> {
-        let (plan, mut moves) = (Arc::new(plan), Vec::new());
+        let plan = Arc::new(plan);
+        let mut moves = Vec::new();
         let take = |page| {
             moves.extend::<Vec<_>>(page);
             moves.len() < PART_MAX
@@ -187,7 +188,8 @@ impl Answers<'_> {
         }
         let mut progress = DrainProgress::default();
         for name in self.read(|node| Some(node.scope_names())).await? {
-            let (scope, none) = (ScopeId::of(&name), || Page { children: Vec::new(), next: None });
+            let scope = ScopeId::of(&name);
+            let none = || Page { children: Vec::new(), next: None };
             let count = |page: Vec<_>| {
                 for (id, reason) in page {
                     let Some(reason) = reason else {

@@ -29,7 +29,8 @@ impl Answers<'_> {
 
     /// Asks one member or all, at once. One that does not answer is left out.
     async fn collect_failures(&self, request: GetFailures, node: Option<&str>) -> Answer<Reported> {
-        let (scope, me) = (request.scope, self.read(|node| Some(node.identity().instance)).await?);
+        let scope = request.scope;
+        let me = self.read(|node| Some(node.identity().instance)).await?;
         let mut members = self.members(ListMembers { scope }).await?;
         members.retain(|it| it.can_answer && node.is_none_or(|name| *it.info.name == *name));
         let others = members.iter().filter(|it| it.info.instance != me).map(|it| (it.info.instance, request.clone()));
@@ -67,7 +68,9 @@ impl Answers<'_> {
                 reported = Some(self.collect_failures(GetFailures { scope, id: None }, None).await?);
             }
             if let Some(reported) = &reported {
-                children.iter_mut().for_each(|child| add_failures(child, reported));
+                for child in children.iter_mut() {
+                    add_failures(child, reported);
+                }
             }
             end = next;
             if !take(children) || end.is_none() {
@@ -78,7 +81,9 @@ impl Answers<'_> {
     }
 
     pub(super) async fn survey(&self, Survey { scope, reads_dormant }: Survey) -> Answer<ScopeStatus> {
-        let (mut children, mut by_node, mut examples) = (Counts::new(), OrdMap::<_, Counts>::new(), Vec::new());
+        let mut children = Counts::new();
+        let mut by_node = OrdMap::<_, Counts>::new();
+        let mut examples = Vec::new();
         let mut kinds = BTreeMap::<_, Counts>::new();
         let count = |page: Vec<ChildSummary>| {
             for child in page.into_iter().filter(|child| is_readable(child, reads_dormant)) {
@@ -112,7 +117,9 @@ impl Answers<'_> {
 
     /// The asker has added the offset to the limit.
     pub(super) async fn find(&self, Find { scope, filter, end, reads_dormant }: Find) -> Answer<Part<ChildSummary>> {
-        let (limit, mut found, mut left_out) = (filter.limit.filter(|limit| *limit <= PART_MAX), Vec::new(), 0);
+        let limit = filter.limit.filter(|limit| *limit <= PART_MAX);
+        let mut found = Vec::new();
+        let mut left_out = 0;
         let take = |page: Vec<ChildSummary>| {
             found.extend(page.into_iter().filter(|child| filter.matches(child) && is_readable(child, reads_dormant)));
             let Some(limit) = limit else { return found.len() < PART_MAX };
@@ -145,7 +152,9 @@ impl Answers<'_> {
                 None => Some(summary.clone()),
                 _ => None,
             };
-            state.into_iter().for_each(|state| *summary = format!("{state}, after {times}; its last error: {error}"));
+            if let Some(state) = state {
+                *summary = format!("{state}, after {times}; its last error: {error}");
+            }
             *since = Some(first);
         }
         Ok(Some(explanation))

@@ -63,7 +63,8 @@ impl ChildDescription {
 
 impl Admin {
     pub(in crate::runtime) async fn describe(&self, id: ChildId) -> Result<ChildDescription, AdminError> {
-        let (scope, members) = (self.access.scope, self.roster().await?);
+        let scope = self.access.scope;
+        let members = self.roster().await?;
         let explanation = match self.explain(id.clone()).await {
             Err(AdminError::NotFound) => None,
             explanation => Some(explanation?),
@@ -95,8 +96,8 @@ impl Admin {
             false => StateCheck::default(),
         };
         let ChildHandlers { running: handlers, last_error: handler_error } = self.child_handlers(nodes, &id).await;
-        let (missing, inbox_len) =
-            (missing(&members, &stories), stories.values().filter_map(|(_, inbox)| *inbox).max());
+        let missing = missing(&members, &stories);
+        let inbox_len = stories.values().filter_map(|(_, inbox)| *inbox).max();
         let history = folded(stories.into_values().flat_map(|(story, _)| story).collect());
         let is_remembered = !history.is_empty() || handler_error.is_some();
         let is_stored = saved_bytes.max(messages_pending).is_some_and(|size| size > 0);

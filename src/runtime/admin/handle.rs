@@ -130,7 +130,9 @@ impl Admin {
         let others = self.ask_each(home.others.iter().map(|node| (*node, ListScopes {})).collect()).await;
         let mut scopes = OrdMap::<_, Vec<_>>::new();
         for Scopes { names, addr, .. } in others.into_values().chain([home]) {
-            names.into_iter().for_each(|name| scopes.entry(name).or_default().push(addr));
+            for name in names {
+                scopes.entry(name).or_default().push(addr);
+            }
         }
         Ok(scopes)
     }
@@ -188,7 +190,8 @@ impl Admin {
     }
 
     pub(in crate::runtime) async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
-        let (scope, members) = (self.access.scope, self.roster().await?);
+        let scope = self.access.scope;
+        let members = self.roster().await?;
         plan.without.iter().chain(&plan.like).try_for_each(|name| named(&members, name).map(drop))?;
         let mut moves = self.list(|end| ComputePlan { scope, plan: plan.clone(), end }).await?.items;
         sort_by_id(&mut moves, |it| &it.id);

@@ -19,13 +19,16 @@ impl Answers<'_> {
     }
 
     pub(super) async fn handlers(&self, GetHandlers { scope }: GetHandlers) -> Answer<Handlers> {
-        let (reading, log) = (self.reading().await?, &self.0.handlers);
+        let reading = self.reading().await?;
+        let log = &self.0.handlers;
         let (hung, hung_count) = log.running.hung(&reading.node, scope, reading.now, HUNG_MAX);
         Ok(Handlers { stats: log.stats(&reading, scope), hung, hung_count, missing: Vec::new() })
     }
 
     pub(super) async fn child_handlers(&self, request: GetChildHandlers) -> Answer<ChildHandlers> {
-        let (GetChildHandlers { scope, id }, reading, log) = (request, self.reading().await?, &self.0.handlers);
+        let GetChildHandlers { scope, id } = request;
+        let reading = self.reading().await?;
+        let log = &self.0.handlers;
         let running = log.running.of_child(&reading.node, scope, reading.now, &id);
         Ok(ChildHandlers { running, last_error: log.last_error(&reading, scope, id) })
     }

@@ -66,7 +66,8 @@ impl History {
     /// # Errors
     /// [`AdminError`] if the members can't be listed. No entry is skipped then.
     pub async fn read(&mut self) -> Result<Vec<HistoryEntry>, AdminError> {
-        let (scope, members) = (self.admin.access.scope, self.admin.roster().await?);
+        let scope = self.admin.access.scope;
+        let members = self.admin.roster().await?;
         let request =
             |node| (node, GetTimeline { scope, after: self.positions.get(&node).copied().unwrap_or_default() });
         let requests: Vec<_> = members.iter().filter(|it| it.can_answer).map(|it| request(it.info.instance)).collect();
@@ -139,7 +140,8 @@ pub(super) fn folded(entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
 pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
     let heirs = |node: &Node| {
         let heir = |scope| {
-            let (mut members, me) = (node.members(scope), node.identity().instance);
+            let mut members = node.members(scope);
+            let me = node.identity().instance;
             let version = members.iter().find(|it| it.instance == me)?.version.clone();
             members.retain(|it| it.instance != me && it.settled && !it.draining && node.answers_operators(it.instance));
             // Members of this node's version are probably replaced next.

@@ -34,8 +34,11 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// Tries until the message is stored. One without a key gets a generated one, so that it counts once however many attempts arrive.
 pub(in crate::runtime) async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<(), SendError> {
-    let (dispatcher, is_generated) = (&access.dispatcher, row.key.is_none());
-    let (until, mut doubt, mut pause) = (dispatcher.clock.now() + within.min(WITHIN_MAX), None, RETRY_PAUSE_MIN);
+    let dispatcher = &access.dispatcher;
+    let is_generated = row.key.is_none();
+    let until = dispatcher.clock.now() + within.min(WITHIN_MAX);
+    let mut doubt = None;
+    let mut pause = RETRY_PAUSE_MIN;
     if is_generated {
         let random: [u8; GENERATED_BYTES - 1] =
             random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
@@ -158,7 +161,8 @@ impl Answers<'_> {
 
     pub(super) async fn list_actors(&self, ListActors { scope, kind, after }: ListActors) -> Answer<Vec<String>> {
         let states = self.in_loop(move |access| access.saved_states(scope)).await?.ok_or(NO_STORE)?;
-        let (prefix, mut after) = (format!("{kind}/"), after.map(|after| Bytes::from(after.into_bytes())));
+        let prefix = format!("{kind}/");
+        let mut after = after.map(|after| Bytes::from(after.into_bytes()));
         loop {
             let ids = states.ids(prefix.as_bytes(), after.as_deref()).await.map_err(|error| error.to_string())?;
             let keys = Vec::from_iter(ids.iter().filter_map(|id| id.id().as_bytes().get(prefix.len()..)));

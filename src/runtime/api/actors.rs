@@ -22,7 +22,8 @@ impl ChildContext {
 
     /// Updates this child to a spec with options, if it was started with `plain` by a node that lacks its kind. Returns whether it has.
     pub(crate) async fn adopt_options(&self, plain: &Spec, with_options: &Spec) -> Result<bool, BoxError> {
-        let (scope, id) = (self.scope_id(), self.id().clone());
+        let scope = self.scope_id();
+        let id = self.id().clone();
         let own = self.dispatcher().read(move |node| node.spec(scope, &id)).await?;
         if own.is_none_or(|own| !own.is_same(plain)) {
             return Ok(false);

@@ -168,7 +168,9 @@ pub(crate) struct NodeServices {
 
 impl ChildContext {
     pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>, store: Option<Arc<StoreUse>>) -> Self {
-        let (id, epoch, run) = (start.id.clone(), start.epoch, start.run);
+        let id = start.id.clone();
+        let epoch = start.epoch;
+        let run = start.run;
         ChildContext { inner: Arc::new(Inner { id, epoch, run, signal: StopSignal::default(), start_info, store }) }
     }
 
@@ -511,7 +513,9 @@ impl ChildContext {
         let reader = self.inner.signal.open_inbox(to, run)?;
         self.dispatcher().with(|calls, now| {
             calls.open_inbox(now, reader.to.clone(), run);
-            kind.into_iter().for_each(|kind| calls.set_kind(&reader.to, kind));
+            if let Some(kind) = kind {
+                calls.set_kind(&reader.to, kind);
+            }
         });
         Some(reader)
     }
@@ -556,7 +560,9 @@ impl ChildContext {
         if let Some(InboxReader { to, run, .. }) = reader {
             self.dispatcher().with(|calls, now| calls.close_inbox(now, &to, run, has_failed));
         }
-        unread.into_iter().for_each(|(back, how)| self.leave_unread(back, how));
+        for (back, how) in unread {
+            self.leave_unread(back, how);
+        }
         if self.inner.signal.take_has_streams() {
             let unasked = if has_failed { StreamError::Crashed } else { StreamError::Dropped };
             let error = self.stop_reason().map_or(unasked, StreamError::from);

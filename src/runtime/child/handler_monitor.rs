@@ -132,12 +132,14 @@ impl HandlerMonitor {
     }
 
     fn note_failure(&self, cause: Cause, request: &'static str, text: &str) {
-        let (child, kind) = (self.ctx.id(), &self.slot.kind);
+        let child = self.ctx.id();
+        let kind = &self.slot.kind;
         let failure = Failure { child: child.clone(), request, at: self.now(), text: abridged(text) };
         self.ctx.dispatcher().handlers.note_failure(kind.scope, failure.clone());
         let error = Escaped(failure.text.clone());
         let Some(failures) = kind.of(request).note_failure(cause, failure) else { return };
-        let (scope, child) = (self.ctx.scope(), Escaped(child));
+        let scope = self.ctx.scope();
+        let child = Escaped(child);
         match cause {
             Cause::Error | Cause::Panic => {
                 warn!(target: target::SCOPE, scope, %child, request, %error, failures, "a handler has failed; see the error")
@@ -152,7 +154,8 @@ impl HandlerMonitor {
 impl Handling<'_> {
     /// Returns how long the handler has run, and the child that it was calling.
     fn end(&mut self) -> (Duration, Option<ChildId>) {
-        let (lasted, slot) = (self.monitor.now().since(self.began), &self.monitor.slot);
+        let lasted = self.monitor.now().since(self.began);
+        let slot = &self.monitor.slot;
         self.has_ended = true;
         slot.kind.of(self.request).note_end(lasted);
         (lasted, slot.end())
@@ -187,7 +190,8 @@ impl Handling<'_> {
     }
 
     fn time_out(&self, timeout: Duration, calling: Option<ChildId>) -> BoxError {
-        let (timeout, calling) = (humantime::format_duration(timeout), while_calling(calling));
+        let timeout = humantime::format_duration(timeout);
+        let calling = while_calling(calling);
         let why = format!("the handler has exceeded its timeout of {timeout}{calling}");
         self.monitor.note_failure(Cause::Error, self.request, &why);
         format!("{OWN_REFUSAL}{why}").into()
@@ -211,7 +215,8 @@ fn while_calling(child: Option<ChildId>) -> String {
 
 /// Returns the text of an error and of its sources. Many errors repeat their source, which is then left out.
 pub(crate) fn with_sources(error: &(dyn Error + 'static)) -> String {
-    let (mut all, mut last) = (String::new(), String::new());
+    let mut all = String::new();
+    let mut last = String::new();
     for error in std::iter::successors(Some(error), |&error| error.source()).take(SOURCES_MAX) {
         let text = error.to_string();
         if !last.ends_with(&text) {

@@ -116,7 +116,9 @@ impl Inbox {
         while let Some(reader) = reader {
             let step = poll_fn(|cx| match reader.poll_take(ctx, turns, cx) {
                 Poll::Pending => {
-                    idle.iter_mut().for_each(|idle| idle.poll(ctx, &reader.to, cx));
+                    for idle in idle.iter_mut() {
+                        idle.poll(ctx, &reader.to, cx);
+                    }
                     stopping.as_mut().poll(cx).map(|()| Step::End)
                 }
                 step => step,
@@ -138,7 +140,8 @@ impl Inbox {
                         delivery.fail(error);
                         continue;
                     }
-                    let (metadata, delivery) = (delivery.metadata(), Some(delivery));
+                    let metadata = delivery.metadata();
+                    let delivery = Some(delivery);
                     return Some(Received { ctx: ctx.clone(), taken: None, delivery, metadata, unreadable: None });
                 }
                 Step::Yield => {}
@@ -159,7 +162,8 @@ impl Inbox {
         if let Some((run, _)) = self.ctx.signal().reader() {
             return self.ctx.open_inbox(to, run, None);
         }
-        let (scope, id) = (to.scope(), to.id().clone());
+        let scope = to.scope();
+        let id = to.id().clone();
         let own = move |node: &crate::proto::Node| node.own_run(scope, &id).zip(node.own_kind(scope, &id));
         let Some((run, kind)) = self.ctx.dispatcher().read(own).await.ok()? else {
             // The node has decided to stop this run. The reply comes after the stop signal, so the child then finds its stop reason.
@@ -213,7 +217,9 @@ impl InboxReader {
         store.work().inspect(|work| calls.note_work(now, &self.to, self.run, work.keeps_awake()));
         let step = store.with_mailbox(|mailbox| {
             calls.check_mailbox(now, &self.to, self.run, mailbox).then_some(())?;
-            store.begin_fetch(mailbox).into_iter().for_each(|fetch| ctx.send_event(ChildEvent::Commit(None, fetch)));
+            if let Some(fetch) = store.begin_fetch(mailbox) {
+                ctx.send_event(ChildEvent::Commit(None, fetch));
+            }
             let mut message = || mailbox.take().map(|taken| Step::Deliver(Delivery::new(store, taken)));
             if prefers_message { message().or_else(|| call(calls)) } else { call(calls).or_else(message) }
         });

@@ -31,7 +31,8 @@ pub(super) struct Answering {
 impl Answering {
     /// Checks the size of an encoded reply.
     pub(super) fn limited(&self, body: Result<Bytes, String>) -> Result<Bytes, String> {
-        let (body, max) = (body?, self.ctx.dispatcher().body_bytes_max);
+        let body = body?;
+        let max = self.ctx.dispatcher().body_bytes_max;
         if body.len() > max { Err(format!("it has {} bytes, and the limit is {max}", body.len())) } else { Ok(body) }
     }
 

@@ -44,7 +44,8 @@ impl EncodedState {
     /// [`SaveError::TooLarge`] if it then exceeds 16 MiB.
     pub fn with_version(&self, version: u32) -> Result<EncodedState, SaveError> {
         let state = state_header::join(version, self.value());
-        let (len, max) = (state.len(), SAVED_BYTES_MAX);
+        let len = state.len();
+        let max = SAVED_BYTES_MAX;
         if len > max { Err(SaveError::TooLarge { len, max }) } else { Ok(EncodedState(state)) }
     }
 
@@ -244,7 +245,8 @@ impl ChildContext {
         let store = self.store_use().ok_or(SaveError::NoStore)?;
         let mut may_be_saved = false;
         let send = || {
-            let (deletes, may_fetch) = (state.is_none(), !self.is_stopping());
+            let deletes = state.is_none();
+            let may_fetch = !self.is_stopping();
             let exchange = store.with_mailbox(|mailbox| match changes.map(|it| *it) {
                 Some((generation, changes, state)) => {
                     mailbox.send_commit(generation, changes, state, may_fetch).map(Some)

@@ -135,7 +135,9 @@ impl StopSignal {
     /// Changes the deadline in the notice of a signal that was raised.
     pub(crate) fn set_abort_at(&self, abort_at: Option<Time>) {
         let mut inner = lock(&self.inner);
-        inner.extras.iter_mut().flat_map(|extras| &mut extras.notice).for_each(|notice| notice.abort_at = abort_at);
+        for notice in inner.extras.iter_mut().flat_map(|extras| &mut extras.notice) {
+            notice.abort_at = abort_at;
+        }
     }
 
     /// Stores the run's task, or aborts it if the abort came first.
@@ -335,7 +337,8 @@ mod tests {
     /// twice, and one is dropped before the signal.
     #[test]
     fn every_waiting_future_is_woken_once() {
-        let (signal, counters) = (StopSignal::default(), [(); 3].map(|()| Arc::new(Counter::default())));
+        let signal = StopSignal::default();
+        let counters = [(); 3].map(|()| Arc::new(Counter::default()));
         let mut wakers = [(); 3].map(|()| signal.stopping());
         for (stopping, counter) in wakers.iter_mut().zip(&counters) {
             assert!(poll(stopping, counter).is_pending());
@@ -356,7 +359,8 @@ mod tests {
     /// sequence, beside one that stays.
     #[test]
     fn slots_are_reused() {
-        let (signal, counter) = (StopSignal::default(), Arc::new(Counter::default()));
+        let signal = StopSignal::default();
+        let counter = Arc::new(Counter::default());
         let mut stays = signal.stopping();
         assert!(poll(&mut stays, &counter).is_pending());
         for _ in 0..1_000 {
@@ -382,8 +386,10 @@ mod tests {
     /// is polled again.
     #[test]
     fn a_wake_up_without_a_signal_frees_no_slot() {
-        let (signal, counters) = (StopSignal::default(), [(); 2].map(|()| Arc::new(Counter::default())));
-        let (mut first, mut second) = (signal.stopping(), signal.stopping());
+        let signal = StopSignal::default();
+        let counters = [(); 2].map(|()| Arc::new(Counter::default()));
+        let mut first = signal.stopping();
+        let mut second = signal.stopping();
         assert!(poll(&mut first, &counters[0]).is_pending());
         signal.wake();
         assert!(poll(&mut second, &counters[1]).is_pending());

@@ -68,7 +68,8 @@ impl<R: Request> StreamSender<R> {
         let body = self.write(item.borrow());
         async move {
             consume_budget().await;
-            let (body, mut stopping) = (body?, pin!(self.answering.ctx.stopping()));
+            let body = body?;
+            let mut stopping = pin!(self.answering.ctx.stopping());
             poll_fn(|cx| match self.push(&body, Some(cx.waker())) {
                 Err(SendItemError::Full) => stopping.as_mut().poll(cx).map(|()| Err(SendItemError::Closed)),
                 result => Poll::Ready(result),

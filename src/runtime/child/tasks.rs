@@ -160,7 +160,8 @@ impl Tasks {
 
     /// Returns the data that a run shares with the others of its scope that have the same start reason, as nearly all do.
     fn start_info(&mut self, scope: &Arc<str>, start: &StartChild) -> Arc<StartInfo> {
-        let (reason, state_status) = (&start.reason, start.state_status);
+        let reason = &start.reason;
+        let state_status = start.state_status;
         let is_same = |start_info: &&Arc<StartInfo>| {
             start_info.reason == *reason && start_info.state_status == state_status && start_info.scope == *scope
         };
@@ -343,7 +344,9 @@ impl Tasks {
                 self.set_deadline(run, None);
                 let ended = self.runs.remove(run);
                 // The run may have ended just before its inbox was opened for it.
-                ended.iter().filter(|ended| ended.is_on_demand).for_each(|ended| ended.ctx.end_inbox(false));
+                for ended in ended.iter().filter(|ended| ended.is_on_demand) {
+                    ended.ctx.end_inbox(false);
+                }
             }
         }
     }

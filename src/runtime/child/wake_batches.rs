@@ -20,7 +20,9 @@ type Job = Box<dyn FnOnce(&Handle) + Send>;
 
 fn run_all(offered: &Mutex<Vec<Job>>, user: &Handle) {
     let jobs = std::mem::take(&mut *lock(offered));
-    jobs.into_iter().for_each(|job| job(user));
+    for job in jobs {
+        job(user);
+    }
 }
 
 /// Collects jobs into batches. Dropping it runs all remaining jobs.
@@ -69,7 +71,8 @@ impl WakeBatches {
         drop(offered);
         if is_first {
             self.due = Some(now + FALLBACK_AFTER);
-            let (offered, user) = (self.offered.clone(), self.user.clone());
+            let offered = self.offered.clone();
+            let user = self.user.clone();
             self.user.spawn(erased(async move { run_all(&offered, &user) }));
         }
     }

@@ -51,10 +51,12 @@ pub(super) async fn connect(
     let Config { cluster, seeds, security, .. } = usable(config)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
     let instance = InstanceId::new(u64::from_be_bytes(random()?));
-    let ((to_loop, requests), outage) = (mpsc::unbounded_channel(), Arc::<Watched<Outage>>::default());
+    let (to_loop, requests) = mpsc::unbounded_channel();
+    let outage = Arc::<Watched<Outage>>::default();
     let dispatcher = Dispatcher::of_client(user.clone(), to_loop.downgrade());
     let caller = Caller { cluster, scope, security, instance };
-    let (is_operator, (learn, members)) = (members.is_some(), watch::channel(members.unwrap_or_default()));
+    let is_operator = members.is_some();
+    let (learn, members) = watch::channel(members.unwrap_or_default());
     let members = is_operator.then_some(members);
     let mut dialler =
         Dialler { caller, seeds, members, dispatcher: dispatcher.clone(), outage: outage.clone(), dialled: 0 };
@@ -125,8 +127,10 @@ impl Dialler {
 
     /// Tries the addresses of the seeds until one accepts the client. If none does, returns the error of each.
     async fn search(&self) -> Result<Opened, Arc<str>> {
-        let (mut seeds, mut addrs) = (self.shuffled(self.seeds.clone()), Vec::new());
-        let (mut steps, mut errors) = (JoinSet::new(), OrdSet::new());
+        let mut seeds = self.shuffled(self.seeds.clone());
+        let mut addrs = Vec::new();
+        let mut steps = JoinSet::new();
+        let mut errors = OrdSet::new();
         let mut members = self.shuffled(self.members.as_ref().map(|it| it.borrow().clone()).unwrap_or_default());
         members.truncate(MEMBERS_TRIED_MAX);
         loop {

@@ -52,7 +52,9 @@ impl Caller {
         let mut codec = Codec::keyed(&self.cluster, self.security.keys().unwrap_or_default(), sender);
         let mut connection = FramedConnection::dial(addr).await?;
         let me = Identity { addr: connection.local_addr()?, bump: 0, instance: self.instance };
-        let (cluster, purpose, dialler) = (self.cluster.clone(), Purpose::Client(self.scope), random()?);
+        let cluster = self.cluster.clone();
+        let purpose = Purpose::Client(self.scope);
+        let dialler = random()?;
         let hello =
             Hello { cluster, placement: placement::fingerprint(), name: "client".into(), purpose, nonce: dialler };
         connection.send(&frame(&mut codec, me, &Message::Hello(hello), Binding::Hello)).await?;

@@ -58,7 +58,8 @@ fn visit_fields<'a>(
     }
     match take_token(from)?.0 {
         Token::Map(count) => (0..count).try_for_each(|_| {
-            let (key, rest) = (take_value(from)?, *from);
+            let key = take_value(from)?;
+            let rest = *from;
             let path = hash(parent, key);
             visit_fields(from, (path, depth + 1), visit)?;
             visit(Field { parent, path, key, value: &rest[..rest.len() - from.len()] });
@@ -107,10 +108,13 @@ pub(crate) fn are_read_alike(one: &Bytes, other: &Bytes, saved: Option<&Bytes>) 
 
 /// Returns the names of the fields that a saved value has and its reading lacks. Empty and renamed ones are left out.
 pub(crate) fn dropped_fields(saved: &Bytes, read: &Bytes) -> OrdSet<String> {
-    let (saved, read) = (to_plain(saved.clone()), to_plain(read.clone()));
-    let (before, after) = (paths(&saved), paths(&read));
+    let saved = to_plain(saved.clone());
+    let read = to_plain(read.clone());
+    let before = paths(&saved);
+    let after = paths(&read);
     let content = |mut field: Field<'_>| (field.parent, fingerprint(&mut field.value, (ROOT, 0), &|_| false));
-    let (mut added, mut names) = (OrdSet::new(), OrdSet::new());
+    let mut added = OrdSet::new();
+    let mut names = OrdSet::new();
     visit_fields(&mut &read[..], (ROOT, 0), &mut |field| {
         if !before.contains(&field.path) && before.contains(&field.parent) {
             added.insert(content(field));
@@ -134,7 +138,8 @@ pub(crate) fn with_added_fields(saved: &[u8], read: &[u8]) -> Option<Bytes> {
 }
 
 fn merge(old: &[u8], new: &[u8], depth: usize, to: &mut Vec<u8>) -> Option<()> {
-    let (mut old_rest, mut new_rest) = (old, new);
+    let mut old_rest = old;
+    let mut new_rest = new;
     match (take_token(&mut old_rest)?, take_token(&mut new_rest)?.0) {
         _ if depth >= DEPTH_MAX || old == new => to.extend_from_slice(old),
         ((Token::Map(old_count), _), Token::Map(new_count)) => {

@@ -92,7 +92,9 @@ fn write_cached(write: Write<'_>, check: Check, mut is_new: bool) -> Result<Vec<
     }
     let marks = choose_marks(write, check)?;
     cache::insert(check.id(), Place::ROOT, false);
-    marks.iter().for_each(|(place, is_marked)| cache::insert(check.id(), *place, *is_marked));
+    for (place, is_marked) in marks.iter() {
+        cache::insert(check.id(), *place, *is_marked);
+    }
     write_with(write, &marks)
 }
 

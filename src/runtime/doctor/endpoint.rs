@@ -98,7 +98,9 @@ impl Endpoint {
     }
 
     pub(super) fn describe(&self) -> Finding {
-        let (bound, addr, name) = (self.bound, self.me.addr, &self.name);
+        let bound = self.bound;
+        let addr = self.me.addr;
+        let name = &self.name;
         if self.has_port {
             let detail = format!("{bound} is free for TCP and UDP, and advertised as {addr} by {name:?}");
             Finding::here(Check::Address, Outcome::Passed, detail)
@@ -150,7 +152,8 @@ impl Endpoint {
         for _ in 0..attempts {
             let (number, answer) = self.begin_question();
             let question = self.packet(&Message::Examine(number), bytes, Binding::Datagram);
-            let (asked, asked_ms) = (self.clock.now(), clock::wall_ms());
+            let asked = self.clock.now();
+            let asked_ms = clock::wall_ms();
             sent = self.datagrams.send_to(&question, to).await.map(|_| None);
             let answer = timeout(ANSWER_MAX, answer).await;
             lock(&self.questions).open.remove(&number);

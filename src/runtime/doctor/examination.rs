@@ -201,7 +201,8 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
 
 /// Finds the largest datagram size that passes, by bisection.
 async fn largest_that_passes(endpoint: &Endpoint, addr: SocketAddr) -> usize {
-    let (mut passes, mut fails) = (QUESTION_BYTES_MIN, DATAGRAM_BYTES_MAX);
+    let mut passes = QUESTION_BYTES_MIN;
+    let mut fails = DATAGRAM_BYTES_MAX;
     while fails - passes > SIZE_STEP_BYTES {
         let bytes = passes.midpoint(fails);
         match endpoint.ask(addr, bytes, SIZE_ATTEMPTS).await {

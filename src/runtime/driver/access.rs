@@ -144,7 +144,9 @@ impl<'a> LoopAccess<'a> {
     }
 
     pub(crate) fn note_state_check(self, scope: ScopeId, id: &ChildId, has_failed: bool) {
-        self.0.health.get_mut(&scope).into_iter().for_each(|health| health.suspects.note_check(id, has_failed));
+        if let Some(health) = self.0.health.get_mut(&scope) {
+            health.suspects.note_check(id, has_failed);
+        }
     }
 
     /// Returns `None` for an unknown kind, and `Some(None)` for one without a type.

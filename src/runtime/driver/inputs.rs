@@ -143,9 +143,12 @@ impl Driver {
     ) {
         let scope = ScopeId::of(&setup.name);
         let new = !self.scopes.contains_key(&scope);
-        let (store, has_messages) = (parts.store.take(), new && parts.has_messages);
+        let store = parts.store.take();
+        let has_messages = new && parts.has_messages;
         let message_starts = std::mem::take(&mut parts.message_starts);
-        let (accepted, sweeps, retention) = (parts.accepted.take(), parts.sweeps, parts.key_retention);
+        let accepted = parts.accepted.take();
+        let sweeps = parts.sweeps;
+        let retention = parts.key_retention;
         let store_setup = store.as_ref().map(Store::setup);
         if new {
             let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
@@ -167,7 +170,9 @@ impl Driver {
             if sweeps {
                 self.node.write().use_sweeps(scope);
             }
-            accepted.into_iter().for_each(|kinds| self.node.write().accept_outside(scope, kinds, retention));
+            if let Some(kinds) = accepted {
+                self.node.write().accept_outside(scope, kinds, retention);
+            }
         }
     }
 

@@ -238,11 +238,14 @@ fn assemble(
     let (standing_sender, standing) = watch::channel(node.standing());
     let mut connections = Connections::new(&config.limits, inbox_sender.clone());
     connections.listen(listener);
-    let (name, leave_timeout) = (Arc::<str>::from(node.name()), config.leave_timeout);
+    let name = Arc::<str>::from(node.name());
+    let leave_timeout = config.leave_timeout;
     let activity = ActivityLog::new(node.wall_time(Time::ZERO));
     let histories = Histories::new((name.clone(), instance), node.wall_time(Time::ZERO));
-    let (node, lag) = (SharedState::new(node), LoopLag::start(&clock));
-    let (calls, bytes_max) = (Calls::new(instance, rules), options.call_bytes_max);
+    let node = SharedState::new(node);
+    let lag = LoopLag::start(&clock);
+    let calls = Calls::new(instance, rules);
+    let bytes_max = options.call_bytes_max;
     let dispatcher = Arc::new(Dispatcher::new(calls, clock.clone(), user, node.view(), to_loop.downgrade(), bytes_max));
     let services = NodeServices {
         clock: clock.clone(),
@@ -279,7 +282,8 @@ fn assemble(
 }
 
 fn log_start(node: &Node, buffer_bytes: usize, wanted: usize) {
-    let (name, Identity { addr, instance, .. }) = (node.name(), node.identity());
+    let name = node.name();
+    let Identity { addr, instance, .. } = node.identity();
     line!(NODE, [name, addr, instance], info!(node = name, %addr, %instance, "node starts"));
     if buffer_bytes < wanted {
         line!(

@@ -30,7 +30,9 @@ impl Driver {
         let scopes =
             Vec::from_iter(names.into_iter().filter_map(|(scope, name)| Some((name, self.measure_scope(scope)?.0))));
         let mut stats = Stats { scopes: ScopeStats::default(), ..self.node.read().measured() };
-        scopes.iter().for_each(|(_, scope)| stats.scopes.add(scope));
+        for (_, scope) in scopes.iter() {
+            stats.scopes.add(scope);
+        }
         stats.add(&self.counted);
         self.dispatcher.measure(&mut stats);
         self.dispatcher.tasks.measure(&mut stats);
@@ -51,7 +53,8 @@ impl Driver {
         loads.extend(InboxLoad::of_unopened(&unopened, |id| Some(self.node.read().spec(scope, id)?.kind.clone())));
         let behind = InboxLoad::behind(loads, &mut stats);
         let (hung, oldest) = self.dispatcher.handlers.running.count_hung(scope, self.clock.now());
-        (stats.handlers_hung, stats.hung_nanos_max) = (hung, nanos(oldest));
+        stats.handlers_hung = hung;
+        stats.hung_nanos_max = nanos(oldest);
         self.dispatcher.tasks.measure_scope(self.clock.now(), scope, &mut stats);
         Some((stats, behind))
     }
@@ -92,7 +95,8 @@ impl Driver {
         let clocks = self.clocks(scope);
         let (stats, mut behind) = self.measure_scope(scope)?;
         sort_by(&mut behind, |a, b| b.len.cmp(&a.len));
-        let (node, health) = (self.node.read(), self.health.get_mut(&scope)?);
+        let node = self.node.read();
+        let health = self.health.get_mut(&scope)?;
         let now = node.wall_time(self.clock.now());
         let lost =
             health.losses.current(now).iter().map(|it| (it.clone(), now.duration_since(it.at).unwrap_or_default()));

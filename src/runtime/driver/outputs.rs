@@ -31,7 +31,8 @@ impl Driver {
             let mut idle = true;
             while let Some(transmit) = self.node.write().poll_transmit(now) {
                 idle = false;
-                let (to, length) = (transmit.to, transmit.bytes.len());
+                let to = transmit.to;
+                let length = transmit.bytes.len();
                 line!(NET, [to, length], trace!(%to, length, "datagram sent"));
                 if let Err(error) = self.datagrams.send(transmit.bytes, to) {
                     line!(NET, [to, error = error.to_string()], trace!(%to, %error, "a datagram could not be sent"));
@@ -106,7 +107,9 @@ impl Driver {
             Output::DrainCalls => {
                 self.pass_history_on(now);
                 self.exit.drains_calls = true;
-                self.upgrades.iter_mut().for_each(|(conn, upgrade)| upgrade.is_closing |= *conn >= ConnId::accepted(0));
+                for (conn, upgrade) in self.upgrades.iter_mut() {
+                    upgrade.is_closing |= *conn >= ConnId::accepted(0);
+                }
                 self.dispatcher.drain_all();
             }
             Output::CheckCalls { caller, token } => self.dispatcher.check(caller, token),
@@ -176,7 +179,9 @@ impl Driver {
         if event == Event::Settled {
             let me = self.node.read().identity().instance;
             let me = self.node.read().members(scope).into_iter().find(|member| member.instance == me);
-            me.into_iter().for_each(|me| self.histories.observe(now, scope, &Event::MemberUp(me)));
+            if let Some(me) = me {
+                self.histories.observe(now, scope, &Event::MemberUp(me));
+            }
         }
         self.histories.observe(now, scope, &event);
         self.health.entry(scope).or_default().observe(now, &self.node.read(), scope, &event);
@@ -195,12 +200,16 @@ impl Driver {
 
     /// Begins a run, records that, and opens its inbox if it is on demand.
     fn begin_run(&mut self, now: Time, start: StartChild, begin: impl FnOnce(&mut Self, StartChild)) {
-        Note::of_start(&start).into_iter().for_each(|note| self.histories.record((now, now), start.scope, note));
+        if let Some(note) = Note::of_start(&start) {
+            self.histories.record((now, now), start.scope, note);
+        }
         self.health.entry(start.scope).or_default().failures.note_start(self.node.read().wall_time(now), &start);
         let mark = start.spec.is_on_demand().then(|| self.node.read().own_run(start.scope, &start.id)).flatten();
         let inbox = mark.map(|mark| (start.run, mark, start.spec.kind.clone()));
         begin(self, start);
-        inbox.into_iter().for_each(|(run, mark, kind)| self.tasks.open_on_demand(run, mark, &kind));
+        if let Some((run, mark, kind)) = inbox {
+            self.tasks.open_on_demand(run, mark, &kind);
+        }
     }
 
     fn publish_members(&mut self, scope: ScopeId) {
@@ -270,7 +279,9 @@ impl Driver {
 
     fn on_reply(&mut self, request: RequestId, reply: Reply) {
         let Some(pending) = self.pending.remove(request) else { return };
-        pending.note.into_iter().for_each(|note| self.record_command(*note, Some(&reply)));
+        if let Some(note) = pending.note {
+            self.record_command(*note, Some(&reply));
+        }
         match (&reply, pending.joining) {
             (Reply::Left(result), _) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
                 self.exit.left = true;

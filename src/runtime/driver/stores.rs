@@ -57,7 +57,8 @@ impl Stores {
         (has_messages, has_outside): (bool, bool),
         retention: Duration,
     ) {
-        let (shared, name) = (Arc::new(SharedStore::new(self.clock.clone(), has_messages, retention)), Arc::new(name));
+        let shared = Arc::new(SharedStore::new(self.clock.clone(), has_messages, retention));
+        let name = Arc::new(name);
         let sends = Arc::new(SendQueue::new(store.clone(), name.clone(), has_outside));
         self.scopes.insert(ScopeId::of(&name.scope), ScopeStore { store, name, shared, sends });
     }
@@ -88,8 +89,10 @@ impl Stores {
 
     pub(super) fn submit(&self, StoreRequest { scope, ticket, timeout, operation }: StoreRequest) {
         let Some(ScopeStore { store, name, .. }) = self.scopes.get(&scope) else { return };
-        let (sender, clock, durations, began) =
-            (self.sender.clone(), self.clock.clone(), self.durations.clone(), self.clock.now());
+        let sender = self.sender.clone();
+        let clock = self.clock.clone();
+        let durations = self.durations.clone();
+        let began = self.clock.now();
         let done = Box::new(move |result| {
             durations.record(clock.now().since(began));
             // Fails only if the node is gone.

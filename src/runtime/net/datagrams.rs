@@ -52,7 +52,8 @@ impl Datagrams {
         clock: impl Fn() -> Time,
         mut handle: impl FnMut(Time, SocketAddr, &[u8]),
     ) -> usize {
-        let (mut taken, mut now) = (0, clock());
+        let mut taken = 0;
+        let mut now = clock();
         let until = now + time_max;
         while now < until {
             if taken == count_max {
@@ -65,7 +66,8 @@ impl Datagrams {
                 self.backlog.shrink_to_fit();
                 return taken;
             }
-            (taken, now) = (taken + 1, clock());
+            taken = taken + 1;
+            now = clock();
         }
         let until = now + time_max;
         while now < until
@@ -110,12 +112,14 @@ mod tests {
     /// Sends numbered datagrams of these sizes, and returns the numbers in the order in which they are handled, if each takes `cost`.
     async fn handled_order(sizes: &[usize], cost: Duration) -> Vec<u8> {
         let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let (to, sender) = (socket.local_addr().unwrap(), std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
+        let to = socket.local_addr().unwrap();
+        let sender = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         for (number, size) in (0..).zip(sizes) {
             sender.send_to(&vec![number; *size], to).unwrap();
         }
-        let (mut datagrams, now, mut order) =
-            (Datagrams::new(UdpSocket::Real(socket)), Cell::new(Time::ZERO), Vec::new());
+        let mut datagrams = Datagrams::new(UdpSocket::Real(socket));
+        let now = Cell::new(Time::ZERO);
+        let mut order = Vec::new();
         while order.len() < sizes.len() {
             datagrams.ready().await;
             let handle = |_, _, bytes: &[u8]| {

@@ -108,7 +108,9 @@ mod tests {
     fn frames_come_out_as_they_went_in_however_they_are_cut() {
         let frames = [vec![], vec![7], vec![1; 300], vec![9; 70_000], vec![]];
         let mut bytes = Vec::new();
-        frames.iter().for_each(|frame| encode(frame, &mut bytes));
+        for frame in frames.iter() {
+            encode(frame, &mut bytes);
+        }
         for piece in [1, 3, 4, 5, 1_000, bytes.len()] {
             assert_eq!(decode_in_pieces(&bytes, piece).unwrap(), frames, "in pieces of {piece}");
         }
@@ -135,7 +137,8 @@ mod tests {
 
     #[test]
     fn large_frames_are_accepted_only_after_the_handshake() {
-        let (mut bytes, large) = (Vec::new(), vec![3; HELLO_BYTES_MAX + 1]);
+        let mut bytes = Vec::new();
+        let large = vec![3; HELLO_BYTES_MAX + 1];
         encode(&[1; HELLO_BYTES_MAX], &mut bytes);
         encode(&large, &mut bytes);
         let mut decoder = Decoder::untrusted();

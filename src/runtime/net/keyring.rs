@@ -186,7 +186,9 @@ mod tests {
             let error = load(&mut security.clone()).expect_err("it can't be loaded").to_string();
             assert!(error.contains(expected) && !error.contains(almost), "{error}");
         }
-        [bad, many].iter().for_each(|path| fs::remove_file(path).expect("it is there"));
+        for path in [bad, many].iter() {
+            fs::remove_file(path).expect("it is there");
+        }
         let mut empty = Security::Keyring { keys: Vec::new(), file: None, env: None };
         assert!(matches!(load(&mut empty), Err(StartNodeError::KeyCount { count: 0 })));
     }

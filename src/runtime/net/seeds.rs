@@ -49,7 +49,8 @@ pub(crate) struct Seeds {
 impl Seeds {
     /// Creates the seeds of a node with the given advertised address.
     pub(crate) fn new(config: &Config, advertised: SocketAddr) -> Self {
-        let (seeds, bound) = (config.seeds.clone(), SocketAddr::new(config.bind.ip(), advertised.port()));
+        let seeds = config.seeds.clone();
+        let bound = SocketAddr::new(config.bind.ip(), advertised.port());
         for read in seeds.iter().filter_map(|seed| seed.parse().ok()).filter(HostPort::is_ambiguous) {
             line!(
                 MEMBERSHIP,
@@ -69,7 +70,9 @@ impl Seeds {
     pub(crate) fn resolve(&mut self, inbox: &mpsc::Sender<Inbound>) {
         for (seed, name) in self.seeds.iter().enumerate() {
             if self.resolving.insert(seed) {
-                let (name, inbox, bound) = (name.clone(), inbox.clone(), self.bound);
+                let name = name.clone();
+                let inbox = inbox.clone();
+                let bound = self.bound;
                 tokio::spawn(erased(async move {
                     let addrs = resolve(&name).await;
                     let local = local_among(bound, addrs.as_deref().unwrap_or_default()).await;

@@ -52,7 +52,8 @@ impl ActivityLog {
             stats.states_saved,
         ];
         let [calls, errors, nanos, starts, saves] = std::array::from_fn(|at| totals[at].wrapping_sub(self.totals[at]));
-        let (at, call_time) = (self.minute_of(self.read).0, Duration::from_nanos(nanos));
+        let at = self.minute_of(self.read).0;
+        let call_time = Duration::from_nanos(nanos);
         merge(&mut self.minutes, &[Minute { at, calls, errors, call_time, starts, saves }]);
         (self.totals, self.read, self.due) = (totals, now, now + (MINUTE - self.minute_of(now).1));
     }

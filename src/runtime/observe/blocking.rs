@@ -118,7 +118,9 @@ impl Threads {
 
     /// Restarts all measurements after the process was paused, which is not the fault of any child.
     pub(crate) fn discount_pause(&mut self, now: Time) {
-        self.seen.iter_mut().for_each(|seen| seen.since = now);
+        for seen in self.seen.iter_mut() {
+            seen.since = now;
+        }
     }
 
     /// Returns the runs that block a thread, with a lower bound of the duration. A run is reported again each time the duration doubles.

@@ -29,7 +29,8 @@ impl EventLog {
         self.advance(now);
         let (level, warning) = level_of(event);
         if logging::is_on(level) && (warning.is_some() || self.try_acquire(level)) {
-            let (scope, event) = (scope.to_owned(), event.clone());
+            let scope = scope.to_owned();
+            let event = event.clone();
             logging::write(warning, move || write(&scope, &event));
         }
     }

@@ -90,7 +90,8 @@ mod tests {
     fn events_wait_for_their_lines_and_not_for_a_blocked_log() {
         let workers = Workers::start(0).unwrap();
         let writer = LogWriter::begin(&workers, NodeSpan::new("seal".into()));
-        let (scope, mut queue) = (ScopeId::of("jobs"), EventQueue::default());
+        let scope = ScopeId::of("jobs");
+        let mut queue = EventQueue::default();
         let line = || {
             let (go_on, released) = mpsc::channel::<()>();
             logging::write(None, move || {
@@ -105,7 +106,8 @@ mod tests {
         };
         assert_eq!(queue.add(at(0), &writer, scope, Settled), Some(Settled), "nothing is to be written");
 
-        let (first, second) = (line(), line());
+        let first = line();
+        let second = line();
         assert_eq!(queue.add(at(0), &writer, scope, Settled), None);
         assert_eq!(queue.add(at(0), &writer, scope, Rejoined), None, "it stays behind the other one");
         assert_eq!(queue.next(at(999), &writer), None);

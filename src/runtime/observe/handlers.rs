@@ -106,8 +106,9 @@ mod tests {
 
     #[test]
     fn only_the_latest_children_keep_their_errors() {
-        let (log, scope, id) =
-            (HandlerLog::default(), ScopeId::of("s"), |n: usize| ChildId::new(n.to_string()).unwrap());
+        let log = HandlerLog::default();
+        let scope = ScopeId::of("s");
+        let id = |n: usize| ChildId::new(n.to_string()).unwrap();
         for number in 0..5_500 {
             log.note_failure(scope, Failure { child: id(number), request: "r", at: Time::ZERO, text: "no".into() });
         }

@@ -29,7 +29,8 @@ pub(crate) struct Health {
 
 impl Health {
     pub(crate) fn observe(&mut self, now: Time, node: &Node, scope: ScopeId, event: &Event) {
-        let (wall, members) = (|| node.wall_time(now), || node.members(scope));
+        let wall = || node.wall_time(now);
+        let members = || node.members(scope);
         match event {
             Event::ChildExited { id, outcome, .. } if outcome.error().is_some() => {
                 self.failures.note_failure(wall(), id)

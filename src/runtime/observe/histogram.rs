@@ -60,7 +60,9 @@ impl Durations {
 
     #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
     pub(crate) fn add(&mut self, other: &Durations) {
-        self.counts.iter_mut().zip(other.counts).for_each(|(count, other)| *count += other);
+        for (count, other) in self.counts.iter_mut().zip(other.counts) {
+            *count += other;
+        }
         self.sum_nanos = self.sum_nanos.wrapping_add(other.sum_nanos);
     }
 }
@@ -72,7 +74,9 @@ mod tests {
     #[test]
     fn a_bucket_includes_its_bound_and_all_below() {
         let histogram = Histogram::default();
-        [0, 100_000, 100_001, 11_000_000_000].map(Duration::from_nanos).into_iter().for_each(|it| histogram.record(it));
+        for it in [0, 100_000, 100_001, 11_000_000_000].map(Duration::from_nanos) {
+            histogram.record(it);
+        }
         let buckets: Vec<_> = histogram.read().buckets().collect();
         assert_eq!(buckets[..2], [("0.0001".into(), 2), ("0.00025".into(), 3)]);
         assert_eq!(buckets[15..], [("10".into(), 3), ("+Inf".into(), 4)]);

@@ -46,7 +46,8 @@ impl View {
     }
 
     fn push(&mut self, entry: HistoryEntry, is_routine: bool) {
-        let (entries, max) = (&mut self.entries[usize::from(is_routine)], self.max[usize::from(is_routine)]);
+        let entries = &mut self.entries[usize::from(is_routine)];
+        let max = self.max[usize::from(is_routine)];
         if entries.len() == max {
             entries.pop_front();
         }
@@ -145,7 +146,9 @@ impl Histories {
     }
 
     pub(crate) fn add_scope(&mut self, name: Arc<str>) {
-        let (timeline, stories, bursts) = (View::new(TIMELINE_MAX), View::new(STORIES_MAX), Bursts::default());
+        let timeline = View::new(TIMELINE_MAX);
+        let stories = View::new(STORIES_MAX);
+        let bursts = Bursts::default();
         let history = ScopeHistory {
             name,
             timeline,
@@ -168,8 +171,9 @@ impl Histories {
         let Some(history) = self.scopes.get_mut(&scope) else { return };
         self.position += 1;
         let Note { event, child, kind, member, detail, subject, is_routine } = note;
-        let (at, node, origin) =
-            (self.wall_at_zero + at.since(Time::ZERO), self.node.0.clone(), (self.node.1, self.position));
+        let at = self.wall_at_zero + at.since(Time::ZERO);
+        let node = self.node.0.clone();
+        let origin = (self.node.1, self.position);
         let entry =
             HistoryEntry { at, last_at: None, node, event, child, kind, count: 1, member, detail, origin, subject };
         trace(Trace::History(&entry));
@@ -254,12 +258,16 @@ impl Histories {
     /// Sends what was recorded or inherited during the leave, if anything.
     pub(crate) fn pass_rest_on(&mut self) {
         self.end_bursts(None);
-        self.scopes.values_mut().for_each(|history| history.send_rest(self.position));
+        for history in self.scopes.values_mut() {
+            history.send_rest(self.position);
+        }
     }
 
     /// Does so at once where the timeline has a new lost state, because a leave that has timed out waits for no call at its end.
     pub(crate) fn pass_losses_on(&mut self) {
-        self.scopes.values_mut().filter(|it| it.has_new_loss).for_each(|history| history.send_rest(self.position));
+        for history in self.scopes.values_mut().filter(|it| it.has_new_loss) {
+            history.send_rest(self.position);
+        }
     }
 
     /// Keeps what a leaving node has passed on.

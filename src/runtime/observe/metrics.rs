@@ -69,8 +69,12 @@ impl Counted {
         for (scope, stats) in scopes {
             total.scopes.entry(scope.clone()).or_default().add(stats);
         }
-        total.histograms.iter_mut().zip(histograms).for_each(|(total, durations)| total.add(durations));
-        handlers.iter().for_each(|(labels, totals)| total.handlers.entry(labels.clone()).or_default().add(totals));
+        for (total, durations) in total.histograms.iter_mut().zip(histograms) {
+            total.add(durations);
+        }
+        for (labels, totals) in handlers.iter() {
+            total.handlers.entry(labels.clone()).or_default().add(totals);
+        }
         total
     }
 }

@@ -35,7 +35,9 @@ pub struct CallEach<R: Request, E = Unavailable> {
 
 impl<R: Request, E> CallEach<R, E> {
     pub(in crate::runtime) fn new(access: Access, request: &R, listing: BoxCall<Result<Vec<ChildInfo>, E>>) -> Self {
-        let (body, remaining, calls) = (request::write(request), Vec::new().into_iter(), JoinSet::new());
+        let body = request::write(request);
+        let remaining = Vec::new().into_iter();
+        let calls = JoinSet::new();
         let replies = Replies { access, body, remaining, calls, at_once: AT_ONCE, within: CALL_TIMEOUT };
         CallEach { listing, kinds: Vec::new(), prefix: Vec::new(), replies }
     }

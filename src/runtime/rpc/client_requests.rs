@@ -143,7 +143,8 @@ mod tests {
             let args = Forms { plain: Some(b"plain"), named: Some(b"named"), order }.joined();
             let exact = ChildSpec::raw("id", "kind", args).unwrap().spec;
             let child = ChildSpec::of_desired(ChildId::new("id").unwrap(), &exact);
-            let (released, sent) = (child.to_desired(Encoding::Named), values::write(&SentSpec::from(child)).unwrap());
+            let released = child.to_desired(Encoding::Named);
+            let sent = values::write(&SentSpec::from(child)).unwrap();
             assert_eq!(Spec::from(values::read::<SentSpec>(&sent).unwrap()), exact);
             assert_eq!(rmp_serde::from_slice::<Spec>(&sent).unwrap(), released);
             let old = rmp_serde::to_vec_named(&released).unwrap();

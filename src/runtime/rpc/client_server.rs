@@ -71,9 +71,13 @@ impl ClientServer {
     /// Removes the messages that are addressed to the node from `questions`, and handles them.
     pub(super) fn take_requests(&mut self, questions: &mut Vec<Question>) {
         while let Some(ended) = self.tasks.try_join_next() {
-            ended.into_iter().for_each(|call| drop(self.in_progress.remove(&call)));
+            if let Ok(call) = ended {
+                drop(self.in_progress.remove(&call));
+            }
         }
-        let (scope, dispatcher, conn) = (client_requests::scope(), self.dispatcher.clone(), self.conn);
+        let scope = client_requests::scope();
+        let dispatcher = self.dispatcher.clone();
+        let conn = self.conn;
         let is_taken = |question: &mut Question| match question {
             Question::Ask { to, .. } => {
                 to.scope() == scope && dispatcher.with(|calls, _| calls.admit_client_request(conn))
@@ -100,8 +104,11 @@ impl ClientServer {
     }
 
     fn begin(&mut self, call: CallNo, request: rpc::Request) {
-        let (dispatcher, conn, scope) = (self.dispatcher.clone(), self.conn, self.scope);
-        let (drains, client) = (self.drains.clone(), self.name.clone());
+        let dispatcher = self.dispatcher.clone();
+        let conn = self.conn;
+        let scope = self.scope;
+        let drains = self.drains.clone();
+        let client = self.name.clone();
         if self.in_progress.len() >= REQUESTS_MAX {
             let why = format!(
                 "a client may have {REQUESTS_MAX} watches, changes and listings in progress: make fewer at once"
@@ -120,7 +127,9 @@ impl ClientServer {
             }
             call
         });
-        self.in_progress.insert(call, (task, is_answered)).iter().for_each(|(task, _)| task.abort());
+        for (task, _) in self.in_progress.insert(call, (task, is_answered)).iter() {
+            task.abort();
+        }
     }
 }
 

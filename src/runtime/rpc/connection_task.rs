@@ -67,7 +67,8 @@ impl Upgrade {
             (true, None) => calls.accepted(conn, self.peer, self.capabilities),
             (false, _) => calls.opened(now, self.peer, conn, self.capabilities),
         });
-        let (guard, is_closing) = (CloseGuard { dispatcher: dispatcher.clone(), conn }, self.is_closing);
+        let guard = CloseGuard { dispatcher: dispatcher.clone(), conn };
+        let is_closing = self.is_closing;
         dispatcher.spawn_connection(conn, self.peer, |signals| async move {
             if let Err(error) = serve(self, stream, rest, signals, &guard).await {
                 line!(
@@ -110,8 +111,10 @@ async fn serve(
     let Upgrade { ciphers: Ciphers { sending, hearing }, client_of, early, .. } = upgrade;
     let peer = stream.peer_addr()?;
     let (reader, writer) = stream.split();
-    let (is_batching, has_received) = (&AtomicBool::new(false), &AtomicBool::new(true));
-    let (decoder, incoming) = (Decoder::resume(rest), Incoming::default());
+    let is_batching = &AtomicBool::new(false);
+    let has_received = &AtomicBool::new(true);
+    let decoder = Decoder::resume(rest);
+    let incoming = Incoming::default();
     let reader = Reader { reader, decoder, hearing, incoming, early, is_batching, has_received };
     let writing = pin!(write(writer, sending, dispatcher, *conn, is_batching));
     if conn.is_accepted() {
@@ -119,9 +122,13 @@ async fn serve(
             client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, (scope, peer), signals.drains));
         let check_mark = dispatcher.check_mark();
         let handle = |question: &mut Vec<Question>, read| {
-            server.iter_mut().for_each(|server| server.take_requests(question));
+            for server in server.iter_mut() {
+                server.take_requests(question);
+            }
             dispatcher.with(|calls, now| {
-                question.drain(..).for_each(|question| calls.handle_question(now, *conn, question, &check_mark));
+                for question in question.drain(..) {
+                    calls.handle_question(now, *conn, question, &check_mark);
+                }
                 calls.note_progress(now, *conn, read);
             });
         };
@@ -194,7 +201,9 @@ struct Reader<'a, R> {
 impl<R: AsyncRead + Unpin> Reader<'_, R> {
     /// Passes the messages of each read to `handle`, with the number of bytes read.
     async fn run<M: DeserializeOwned>(mut self, mut handle: impl FnMut(&mut Vec<M>, usize)) -> io::Result<()> {
-        let (mut opened, mut messages, mut read) = (Vec::new(), Vec::new(), 0);
+        let mut opened = Vec::new();
+        let mut messages = Vec::new();
+        let mut read = 0;
         let mut take = |frame: &[u8], messages: &mut Vec<M>| {
             self.hearing.open(frame, &mut opened)?;
             self.incoming.read(&opened, |message| messages.push(message))

@@ -51,7 +51,8 @@ impl Dispatcher {
         peer: InstanceId,
         serve: impl FnOnce(Signals) -> F,
     ) {
-        let ((checks, checked), drains) = (mpsc::channel(1), Arc::<Watched<bool>>::default());
+        let (checks, checked) = mpsc::channel(1);
+        let drains = Arc::<Watched<bool>>::default();
         lock(&self.connections.open).insert(conn, Connection { task: None, peer, checks, drains: drains.clone() });
         let task = self.user.spawn(erased(serve(Signals { checks: checked, drains }))).abort_handle();
         // If the task has already ended, its entry is gone.
@@ -77,7 +78,9 @@ impl Dispatcher {
 
     pub(super) fn abort(&self, conn: ConnId) {
         let task = lock(&self.connections.open).get(&conn).and_then(|open| open.task.clone());
-        task.into_iter().for_each(|task| task.abort());
+        if let Some(task) = task {
+            task.abort();
+        }
     }
 
     /// Closes a connection, without waiting for a task whose thread may be blocked.
@@ -109,7 +112,9 @@ impl Dispatcher {
 
     /// Drains all calls before the node leaves.
     pub(in crate::runtime) fn drain_all(self: &Arc<Self>) {
-        self.with(|calls, _| calls.drain()).into_iter().for_each(|conn| self.drain(conn));
+        for conn in self.with(|calls, _| calls.drain()) {
+            self.drain(conn);
+        }
     }
 
     /// Ends the connections of a member that is down. Must be called on the protocol loop, whose runtime runs the timer.
@@ -133,7 +138,9 @@ impl Dispatcher {
         };
         if timeout(LINGER, wait).await.is_err() {
             let open: Vec<_> = lock(&self.connections.open).keys().copied().collect();
-            open.into_iter().for_each(|conn| self.abort(conn));
+            for conn in open {
+                self.abort(conn);
+            }
         }
     }
 
@@ -147,7 +154,9 @@ impl Dispatcher {
         };
         // A task that has not even taken the previous check is not running.
         if let Ok(places) = tasks.iter().map(mpsc::Sender::try_reserve).collect::<Result<Vec<_>, _>>() {
-            places.into_iter().for_each(|place| place.send(check.clone()));
+            for place in places {
+                place.send(check.clone());
+            }
             self.confirm(check);
         }
     }

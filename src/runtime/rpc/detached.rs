@@ -40,7 +40,8 @@ impl Reservation {
         if *count >= REQUESTS_MAX || *total >= WAITING_BYTES_MAX {
             return Err(Undelivered::InboxFull);
         }
-        (*count, *total) = (*count + 1, *total + bytes);
+        *count = *count + 1;
+        *total = *total + bytes;
         drop(pending);
         Ok(Reservation { handle, bytes })
     }

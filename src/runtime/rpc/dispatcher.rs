@@ -145,7 +145,9 @@ impl Dispatcher {
         let rest: Vec<_> = std::iter::from_fn(|| calls.poll_output()).collect();
         drop(calls);
         self.perform(first);
-        rest.into_iter().for_each(|output| self.perform(output));
+        for output in rest {
+            self.perform(output);
+        }
     }
 
     /// Renews the lease of [`Node::requests_allowed_until`], and wakes the runs that have found it expired.

@@ -64,7 +64,9 @@ impl PreparedCall {
     }
 
     pub(super) fn set_metadata(&mut self, metadata: &rpc::Metadata) {
-        self.request.iter_mut().for_each(|request| request.options.metadata.clone_from(metadata));
+        for request in self.request.iter_mut() {
+            request.options.metadata.clone_from(metadata);
+        }
     }
 
     /// Sets or replaces the idempotency key. If it is invalid, the call fails.
@@ -78,8 +80,10 @@ impl PreparedCall {
 
     /// Queues the request.
     pub(super) fn start(self) -> Result<InFlight, CallError> {
-        let (handle, within) = (self.handle?, self.within);
-        let (dispatcher, max) = (&handle.access.dispatcher, handle.access.dispatcher.body_bytes_max);
+        let handle = self.handle?;
+        let within = self.within;
+        let dispatcher = &handle.access.dispatcher;
+        let max = handle.access.dispatcher.body_bytes_max;
         let request = self.request.and_then(|request| match request.body.len() {
             bytes if bytes > max && handle.to.node().is_none() => Err(Undelivered::TooLarge { bytes, max }),
             _ => Ok(request),
@@ -110,7 +114,8 @@ pub(super) struct InFlight {
 
 impl InFlight {
     pub(super) async fn finish(&mut self) -> Result<Bytes, CallError> {
-        let (began, _calling) = (self.began, self.child().and_then(Calling::begin));
+        let began = self.began;
+        let _calling = self.child().and_then(Calling::begin);
         let result = match (self.wait().await, self.retry.take()) {
             (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
             (Err(error), Some(retry)) if wrappers::is_keyed(&retry.0) => Err(wrappers::explain_keyed(error)),
@@ -201,7 +206,9 @@ impl InFlight {
     /// Sends a request again until it is answered or that can't help. The call stays in doubt even if the later attempts are undelivered.
     async fn retry(&mut self, mut doubt: InDoubt, (request, until): (rpc::Request, Time)) -> Result<Bytes, CallError> {
         let dispatcher = self.handle.access.dispatcher.clone();
-        let (mut error, mut pause, mut failures) = (CallError::from(doubt.clone()), RETRY_PAUSE_MIN, 0);
+        let mut error = CallError::from(doubt.clone());
+        let mut pause = RETRY_PAUSE_MIN;
+        let mut failures = 0;
         loop {
             // A request can't end the run of an actor, so with a key the cause is its store.
             let may_be_cause = matches!(error, CallError::InDoubt(InDoubt::Crashed | InDoubt::Dropped));
@@ -214,7 +221,8 @@ impl InFlight {
             dispatcher.timers.sleep(pause).await;
             dispatcher.outcomes.retried.fetch_add(1, Ordering::Relaxed);
             pause = (pause * 2).min(RETRY_PAUSE_MAX);
-            let (handle, request) = (Ok(self.handle.clone()), Ok(request.clone()));
+            let handle = Ok(self.handle.clone());
+            let request = Ok(request.clone());
             *self = PreparedCall { handle, request, within, is_idempotent: false }.start()?;
             error = match self.wait().await {
                 Ok(reply) => return Ok(reply),

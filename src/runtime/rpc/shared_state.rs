@@ -52,7 +52,8 @@ impl StateView {
 
     /// Reads without waiting. Returns `None` if the loop holds the lock, is gone or has panicked.
     pub(crate) fn peek<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
-        let (mut read, mut seen) = (Some(read), None);
+        let mut read = Some(read);
+        let mut seen = None;
         self.peek_dyn(&mut |node| seen = read.take().map(|read| read(node)));
         seen
     }

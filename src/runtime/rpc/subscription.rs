@@ -41,7 +41,9 @@ impl ChildRef {
     #[doc(alias = "stream")]
     pub fn subscribe<R: Request>(&self, request: R) -> Subscribe<R> {
         let mut call = self.prepare::<R>(request::write(&request), true);
-        call.request.iter_mut().for_each(|request| request.options.is_subscription = true);
+        for request in call.request.iter_mut() {
+            request.options.is_subscription = true;
+        }
         Subscribe { call, item: PhantomData }
     }
 }

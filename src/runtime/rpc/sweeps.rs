@@ -60,6 +60,8 @@ impl Dispatcher {
             };
             Vec::from_iter(calls.sweep(&mut lock(&self.sweeps.swept)).map(renew))
         });
-        slow.into_iter().for_each(|(caller, receiver)| drop(caller.send(Progress::Slow(receiver))));
+        for (caller, receiver) in slow {
+            drop(caller.send(Progress::Slow(receiver)));
+        }
     }
 }

@@ -46,7 +46,8 @@ impl Timers {
 }
 
 fn start() -> Option<(Handle, oneshot::Sender<()>)> {
-    let ((started, handle), (stop, stopped)) = (mpsc::channel(), oneshot::channel());
+    let (started, handle) = mpsc::channel();
+    let (stop, stopped) = oneshot::channel();
     // Built on the new thread, because a runtime must not be dropped in asynchronous code.
     let run = move || {
         if let Ok(runtime) = Builder::new_current_thread().enable_time().build()

@@ -153,7 +153,9 @@ pub(super) fn seen(rows: impl IntoIterator<Item = [i64; 3]>) -> Result<Seen> {
         }
     }
     let mut seen = Seen::default();
-    writers.into_iter().for_each(|(writer, ranges)| seen.set(writer, ranges));
+    for (writer, ranges) in writers {
+        seen.set(writer, ranges);
+    }
     Ok(seen)
 }
 
@@ -233,7 +235,8 @@ pub(super) fn shown(name: &[u8]) -> String {
 
 /// Returns the kind and the key of an actor as the view shows them.
 pub(super) fn kind_and_actor(of: &ChildKey, kind: &str) -> (String, String) {
-    let (id, kind) = (shown(of.id().as_bytes()), shown(kind.as_bytes()));
+    let id = shown(of.id().as_bytes());
+    let kind = shown(kind.as_bytes());
     let actor = id.strip_prefix(&kind).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).to_owned();
     (kind, actor)
 }
@@ -252,7 +255,8 @@ pub(super) fn request_key<'a>(
     number: impl Fn(usize) -> Result<i64>,
 ) -> Result<KeyRow> {
     let call = RecordedCall { digest: Digest(number(3)?.cast_unsigned()), reply: Bytes::copy_from_slice(bytes(4)?) };
-    let (to, key) = (key(bytes(1)?)?, RequestKey(Bytes::copy_from_slice(bytes(2)?)));
+    let to = key(bytes(1)?)?;
+    let key = RequestKey(Bytes::copy_from_slice(bytes(2)?));
     Ok(KeyRow { to, key, call, expires: time(number(5)?) })
 }
 

@@ -116,7 +116,8 @@ impl Store {
     ) -> Result<Imported, StoreError> {
         let random =
             random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
-        let (scope, mut dot) = (name(cluster, scope), Dot { writer: InstanceId::new(random), n: 0 });
+        let scope = name(cluster, scope);
+        let mut dot = Dot { writer: InstanceId::new(random), n: 0 };
         let mut children: BTreeMap<_, _> = children.into_iter().map(|it| (ChildKey::new(it.id.clone()), it)).collect();
         let mut imported = Imported::default();
         while !children.is_empty() {
@@ -135,12 +136,15 @@ impl Store {
             let change = |(key, StoredChild { mut record, has_run, .. })| {
                 if record.birth != 0 {
                     dot.n += 1;
-                    (record.dot, record.birth, record.over) = (dot, top + 1, None);
+                    record.dot = dot;
+                    record.birth = top + 1;
+                    record.over = None;
                 }
                 Change { key, removed: SmallVec::new(), record: Some(record), runs_here: has_run }
             };
             let changes: Vec<_> = batch.into_iter().map(change).collect();
-            let (count, write) = (changes.len(), Operation::Write { instance: dot.writer, top: top + 1, changes });
+            let count = changes.len();
+            let write = Operation::Write { instance: dot.writer, top: top + 1, changes };
             let Answer::Compared { differences, .. } = self.run(&scope, write, TIMEOUT).await? else {
                 return Err(unexpected_answer());
             };

@@ -200,14 +200,16 @@ impl OutsideMessage {
     /// # Errors
     /// [`MessageError`] if the id or the name is too long, or if the body is not JSON, exceeds 65,533 bytes or has more than 127 levels.
     pub fn json(kind: &str, actor: &str, request: &str, body: &str) -> Result<OutsideMessage, MessageError> {
-        let (to, stored) = (ChildKey::new(ChildId::new(format!("{kind}/{actor}"))?), json_body(body.as_bytes())?);
+        let to = ChildKey::new(ChildId::new(format!("{kind}/{actor}"))?);
+        let stored = json_body(body.as_bytes())?;
         if !(1..=NAME_BYTES_MAX).contains(&request.len()) || kind.is_empty() {
             return Err(MessageError::Name { len: if kind.is_empty() { 0 } else { request.len() } });
         }
         json::read::<serde::de::IgnoredAny>(body.as_bytes())
             .map_err(|why| MessageError::Unwritable(format!("it is not JSON: {why}").into()))?;
         depth::check_json(body.as_bytes()).map_err(|why| MessageError::Unwritable(why.into()))?;
-        let (digest, (spec, due, key, deadline, sent)) = (Digest::of_bytes(&stored), Default::default());
+        let digest = Digest::of_bytes(&stored);
+        let (spec, due, key, deadline, sent) = Default::default();
         let row = OutsideRow { to, spec, name: request.into(), body: stored, due, key, digest, deadline, sent };
         Ok(OutsideMessage { row, number: 0, kind: Some(kind.into()) })
     }
@@ -263,7 +265,9 @@ impl OutsideMessage {
         else {
             return None;
         };
-        let (to, body, key) = (ChildKey::new(to), Bytes::copy_from_slice(body), key.map(Bytes::copy_from_slice));
+        let to = ChildKey::new(to);
+        let body = Bytes::copy_from_slice(body);
+        let key = key.map(Bytes::copy_from_slice);
         let row = OutsideRow { to, spec, name: name.into(), body, due, key, digest: Digest(digest), deadline, sent };
         is_valid(&row).then_some(OutsideMessage { row, number: 0, kind: None })
     }

@@ -34,7 +34,8 @@ impl Password {
     /// Polls the function on a thread of its own, in the context of the user's runtime. So it may block, and it needs no free worker.
     #[cfg(feature = "postgres")]
     pub(super) async fn fetch(&self, patience: std::time::Duration) -> Result<String, Arc<str>> {
-        let (Password { fetch, runtime }, (mut sender, password)) = (self.clone(), tokio::sync::oneshot::channel());
+        let Password { fetch, runtime } = self.clone();
+        let (mut sender, password) = tokio::sync::oneshot::channel();
         tokio::task::spawn_blocking(move || {
             let call = async {
                 tokio::select! {

@@ -134,7 +134,8 @@ impl PendingMessages {
     }
 
     async fn edit<T: Clone>(&self, all: Vec<T>, edit: fn(Vec<T>) -> Edit) -> Result<usize, StoreError> {
-        let (mut total, mut batches) = (0, Vec::from_iter(all.chunks(BATCH_MAX).rev()));
+        let mut total = 0;
+        let mut batches = Vec::from_iter(all.chunks(BATCH_MAX).rev());
         while let Some(batch) = batches.pop() {
             match self.store.run(&self.scope, Operation::EditMessages(edit(batch.to_vec())), TIMEOUT).await {
                 Ok(Answer::Edited(count)) => total += count,
@@ -256,7 +257,9 @@ impl PendingMessage {
             && (due..=TIME_MAX).contains(&next_at)
             && spec.as_ref().is_none_or(|spec| !spec.is_too_large());
         let content = Content { alarm: alarm.map(Arc::from), name: name.into(), body: Bytes::copy_from_slice(body) };
-        let (id, to, error) = (MessageId(id), ChildKey::new(to), error.map(Arc::from));
+        let id = MessageId(id);
+        let to = ChildKey::new(to);
+        let error = error.map(Arc::from);
         let row = MessageRow { id, to, content, due, next_at, attempts, error, fetched: None };
         is_valid.then_some(PendingMessage { row, spec, now: 0 })
     }
@@ -280,7 +283,8 @@ mod tests {
     async fn a_batch_that_keeps_conflicting_is_halved_down_to_one_message() {
         let conflict = StoreError::Database("40001: a message has just been acknowledged".into());
         for (len_max, expected) in [(3, Ok(600)), (0, Err(conflict.clone()))] {
-            let ((sender, mut jobs), conflict) = (tokio::sync::mpsc::unbounded_channel::<Queued>(), conflict.clone());
+            let (sender, mut jobs) = tokio::sync::mpsc::unbounded_channel::<Queued>();
+            let conflict = conflict.clone();
             tokio::spawn(async move {
                 while let Some((job, _)) = jobs.recv().await {
                     let Operation::EditMessages(Edit::Retry(ids)) = job.operation else { panic!("another operation") };

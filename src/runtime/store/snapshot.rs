@@ -65,8 +65,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_forgotten_snapshot_ends_its_transaction_and_says_so() {
-        let ((sender, jobs), transaction) = (tokio::sync::mpsc::unbounded_channel(), Arc::new(()));
-        let (store, open) = (Store::new((1, sender)), Arc::downgrade(&transaction));
+        let (sender, jobs) = tokio::sync::mpsc::unbounded_channel();
+        let transaction = Arc::new(());
+        let store = Store::new((1, sender));
+        let open = Arc::downgrade(&transaction);
         let read = async move |_: &ScopeName, _: &Operation| {
             let _held = &transaction;
             Ok(Answer::Scopes(Vec::new()))

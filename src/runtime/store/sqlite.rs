@@ -99,18 +99,22 @@ fn open(location: &Location, attempt: fn(&Location) -> Result<Database, StoreErr
 }
 
 fn serve(mut database: Database, mut jobs: Jobs) {
-    let (mut queue, mut turn) = (Queue::default(), Turn { began: now(), last_write: now() });
+    let mut queue = Queue::default();
+    let mut turn = Turn { began: now(), last_write: now() };
     let mut next_check = now();
     loop {
         if queue.is_empty() {
             let Some(job) = jobs.blocking_recv() else { return };
             queue.push(job);
         }
-        std::iter::from_fn(|| jobs.try_recv().ok()).for_each(|job| queue.push(job));
+        for job in std::iter::from_fn(|| jobs.try_recv().ok()) {
+            queue.push(job);
+        }
         let began = now();
         queue.advance(began);
         let Some((at, job)) = queue.choose() else { continue };
-        let (is_for_session, is_write) = (job.operation.is_for_session(), !is_read(&job.operation));
+        let is_for_session = job.operation.is_for_session();
+        let is_write = !is_read(&job.operation);
         let result = database.execute(&job.scope, &job.operation);
         if !matches!(result, Err(StoreError::Timeout)) {
             queue.complete(at, result);

@@ -76,7 +76,8 @@ impl StoredRows {
     /// [`StoreError`] if the database fails.
     pub async fn first_of_each(&self, of: &ChildId, count: usize) -> Result<Vec<StoredRow>, StoreError> {
         const TABLES_MAX: usize = 32;
-        let (mut rows, mut after) = (Vec::new(), None);
+        let mut rows = Vec::new();
+        let mut after = None;
         for _ in 0..TABLES_MAX {
             let page = self.list(Some(of), after, count.clamp(1, LISTED_MAX)).await?;
             let Some(first) = page.first().map(|row| row.0.position.clone()) else { break };
@@ -189,14 +190,19 @@ impl StoredRows {
 
 /// Returns the transactions that replace all tables by these rows.
 fn batches(rows: &[StoredRow]) -> Vec<RowChanges> {
-    let (mut batches, mut count, mut bytes) = (Vec::new(), 0, 0);
+    let mut batches = Vec::new();
+    let mut count = 0;
+    let mut bytes = 0;
     let mut batch = RowChanges { drops_all: true, ..RowChanges::default() };
     for StoredRow(ListedRow { position, kind, value }) in rows {
         if count >= COMMIT_WRITES_MAX || bytes >= ANSWER_BYTES_TARGET {
             batches.push(std::mem::take(&mut batch));
-            (count, bytes) = (0, 0);
+            count = 0;
+            bytes = 0;
         }
-        (count, bytes, batch.kind) = (count + 1, bytes + position.key.len() + value.len(), kind.clone());
+        count = count + 1;
+        bytes = bytes + position.key.len() + value.len();
+        batch.kind = kind.clone();
         batch.tables.entry(position.table.clone()).or_default().rows.insert(position.key.clone(), Some(value.clone()));
     }
     batches.push(batch);

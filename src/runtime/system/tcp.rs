@@ -115,7 +115,8 @@ impl DetachedStream {
             Self::Real(stream) => stream,
             Self::Simulated(stream) => return stream.keep_alive(PROBE_AFTER),
         };
-        let (socket, keepalive) = (SockRef::from(stream), TcpKeepalive::new().with_time(PROBE_AFTER));
+        let socket = SockRef::from(stream);
+        let keepalive = TcpKeepalive::new().with_time(PROBE_AFTER);
         #[cfg(any(target_os = "linux", target_os = "android", target_os = "macos", target_os = "freebsd"))]
         let keepalive = keepalive.with_interval(Duration::from_secs(1)).with_retries(5);
         // The connection works without either option, so errors are ignored.

@@ -92,7 +92,8 @@ impl Cluster {
     pub async fn chaos(&self, duration: Duration) {
         use Fault::*;
         assert!(!self.nodes().is_empty(), "chaos needs nodes: call start first");
-        let (seed, until) = (self.random(0..u64::MAX), self.world().schedule.now() + millis(duration));
+        let seed = self.random(0..u64::MAX);
+        let until = self.world().schedule.now() + millis(duration);
         let group = |name| Group { cluster: self, rng: Rng::new(seed, name), until };
         let with_store = |faults: &'static [Fault]| if self.store().database.is_used() { faults } else { &[] };
         let of_nodes = [&[Crash, PowerOff, Pause, Leave, Deploy], with_store(&[CrashAll, LeaveAll])].concat();
@@ -151,7 +152,9 @@ impl Group<'_> {
 
     /// Injects a fault and repairs it. Starts and leaves may fail because of other faults, which the report shows.
     async fn inject(&self, fault: Fault) {
-        let (cluster, store, nodes) = (self.cluster, self.cluster.store(), self.cluster.nodes());
+        let cluster = self.cluster;
+        let store = self.cluster.store();
+        let nodes = self.cluster.nodes();
         let node = self.rng.pick(&nodes);
         match fault {
             Fault::Crash => node.crash(),

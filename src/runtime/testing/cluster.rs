@@ -72,9 +72,11 @@ impl Cluster {
         service: impl AsyncFn(Host) -> Result<Supervisor, BoxError> + 'static,
     ) -> Result<(), BoxError> {
         self.note("a deploy begins");
-        let (service, (running, stopped)): (_, (Vec<_>, Vec<_>)) =
-            (erase(service), self.nodes().into_iter().partition(TestNode::is_running));
-        stopped.iter().for_each(|old| self.remove(old));
+        let service = erase(service);
+        let (running, stopped): (Vec<_>, Vec<_>) = self.nodes().into_iter().partition(TestNode::is_running);
+        for old in stopped.iter() {
+            self.remove(old);
+        }
         all_ready(&Vec::from_iter(stopped.iter().map(|_| self.add(service.clone())))).await?;
         for old in running {
             self.add(service.clone()).ready().await?;

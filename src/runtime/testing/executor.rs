@@ -37,7 +37,8 @@ pub(super) type Launches = Rc<RefCell<Vec<(Arc<Process>, Main<'static>)>>>;
 pub(super) fn run(world: &World, running: &mut Vec<Running<'_>>, launches: &Launches, until: u64) {
     let World { schedule, journal, .. } = world;
     while journal.result().is_none() && schedule.now() <= until {
-        let (now, mut has_test_acted) = (schedule.now(), false);
+        let now = schedule.now();
+        let mut has_test_acted = false;
         for process in running.iter_mut() {
             // The test comes first. Through a supervisor or a channel, it may have woken any task.
             process.has_input |= has_test_acted;
@@ -145,7 +146,8 @@ impl<'a> Running<'a> {
         // The clock jumps before any task is polled, and all timers that have expired meanwhile fire at once.
         pause.inspect(|pause| runtime.block_on(tokio::time::advance(Duration::from_millis(*pause))));
         *reached = (until, reached.1 + Duration::from_millis(until - reached.0));
-        let (mut end, mut was_polled) = (pin!(sleep_until(reached.1)), false);
+        let mut end = pin!(sleep_until(reached.1));
+        let mut was_polled = false;
         runtime.block_on(poll_fn(|cx| {
             if end.as_mut().poll(cx).is_ready() || journal.result().is_some() {
                 return Poll::Ready(());

@@ -27,8 +27,10 @@ pub struct Report {
 
 impl Report {
     pub(super) fn new(World { seed, journal, schedule, .. }: &World, test: Option<&str>) -> Self {
-        let (test, failure) = (test.map(str::to_owned), journal.result().cloned().and_then(Result::err));
-        let (digest, lines) = (journal.digest(), journal.lines());
+        let test = test.map(str::to_owned);
+        let failure = journal.result().cloned().and_then(Result::err);
+        let digest = journal.digest();
+        let lines = journal.lines();
         Report { seed: *seed, test, failure, ended_at: schedule.now(), digest, lines, repetition: None }
     }
 
@@ -88,12 +90,14 @@ fn write_line(f: &mut Formatter<'_>, Line { first_at, last_at, times, by, text, 
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (seed, time) = (self.seed, seconds(self.ended_at));
+        let seed = self.seed;
+        let time = seconds(self.ended_at);
         match &self.failure {
             Some(failure) => writeln!(f, "seed {seed} failed after {time} of virtual time: {failure}\n")?,
             None => writeln!(f, "seed {seed} passed after {time} of virtual time\n")?,
         }
-        let (selection, mut left_out) = (self.selection(), 0);
+        let selection = self.selection();
+        let mut left_out = 0;
         for (at, line) in self.lines.iter().enumerate() {
             if f.alternate() || line.by.is_empty() || selection.contains(&at) {
                 write_line(f, line)?;

@@ -137,16 +137,18 @@ impl Test {
             "haulout::testing has its own runtimes: use #[test], not #[tokio::test]"
         );
         trace_panics();
-        let (world, thread) = (World::new(seed), std::thread::current());
+        let world = World::new(seed);
+        let thread = std::thread::current();
         let test = thread.name().filter(|name| *name != "main");
         let has_stalled = watchdog::watch(&world, test, self.watchdog, || self.execute(&world, body));
         (Report::new(&world, test), has_stalled)
     }
 
     fn execute(self, world: &Arc<World>, body: Body<'_>) {
-        let (process, database) =
-            (Process::new(world.clone(), TEST_HOST, "the test".into()), Database::new(world.seed));
-        let ((handle, connection), launches) = (database.connect(process.clone()), Launches::default());
+        let process = Process::new(world.clone(), TEST_HOST, "the test".into());
+        let database = Database::new(world.seed);
+        let (handle, connection) = database.connect(process.clone());
+        let launches = Launches::default();
         let store = TestStore { database, journal: world.journal.clone(), handle };
         let cluster = Cluster::new(world.clone(), store.clone(), launches.clone());
         let main = async move {

@@ -29,7 +29,8 @@ impl Cluster {
         }
         let lines = requests.into_iter().filter_map(|((scope, child, started_as), requests)| {
             let kind = self.unknown_kind(ScopeId::of(&scope), &child, started_as)?;
-            let (count, first) = (requests.len(), requests.first()?);
+            let count = requests.len();
+            let first = requests.first()?;
             let what = if count == 1 { "its message".into() } else { format!("{count} messages, such as") };
             Some(format!(
                 "{child}: no node of the scope {scope} knows the kind {kind}, so none handles {what} \"{first}\""

@@ -36,7 +36,8 @@ pub(super) fn watch(world: &World, test: Option<&str>, limit: Duration, run: imp
 
 /// Waits for a step that lasts for `limit`, and explains it. Returns `None` when the run has ended.
 fn next_stall(world: &World, limit: Duration, ended: &Receiver<()>) -> Option<(Step, String)> {
-    let (mut last, mut unchanged) = (None::<Step>, 0);
+    let mut last = None::<Step>;
+    let mut unchanged = 0;
     while ended.recv_timeout(limit / SAMPLES) == Err(RecvTimeoutError::Timeout) {
         let Some(step) = world.activity.sample() else { continue };
         let before = last.replace(step.clone()).filter(|before| before.number == step.number);

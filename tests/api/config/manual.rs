@@ -39,8 +39,8 @@ fn the_manual_has_every_field_with_its_variable_and_default() {
         MANUAL.split("| field | variable | default | meaning |").nth(1).and_then(|rest| rest.split("\n\n").next());
     let rows: Vec<Vec<&str>> = table.unwrap().lines().map(|line| line.split('|').map(str::trim).collect()).collect();
     for (path, default) in &found {
-        let (field, variable) =
-            (format!("`{}`", path[path.len() - 1]), format!("`HAULOUT_{}`", path.join("_").to_uppercase()));
+        let field = format!("`{}`", path[path.len() - 1]);
+        let variable = format!("`HAULOUT_{}`", path.join("_").to_uppercase());
         let row = rows.iter().find(|row| row.len() > 4 && row[1..3] == [field.as_str(), variable.as_str()]);
         let row =
             row.unwrap_or_else(|| panic!("docs/configuration.md has no row | {field} | {variable} | `{default}` |"));

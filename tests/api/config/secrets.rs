@@ -70,7 +70,8 @@ fn no_field_shows_a_key() {
     let mut misplaced = 0;
     for seed in 0..6_000 {
         let mut random = Random(seed);
-        let ((key, text), field) = (written(&mut random), random.pick(&FIELDS));
+        let (key, text) = written(&mut random);
+        let field = random.pick(&FIELDS);
         let line = match random.below(5) {
             0 => format!("{field} = [\"{text}\"]"),
             1 => format!("{field} = {{ inner = [[\"{text}\"]] }}"),

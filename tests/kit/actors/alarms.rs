@@ -10,7 +10,8 @@ use crate::secs;
 #[test]
 fn alarms_and_delayed_messages_start_idle_actors_on_time() {
     seeds(3, async |cluster| {
-        let (a, timed) = (start(&cluster, 2).await?, || steps([NoteDelay]));
+        let a = start(&cluster, 2).await?;
+        let timed = || steps([NoteDelay]);
         let alarms =
             [('w', 0), ('x', 300), ('y', 4_321), ('z', 4_600)].map(|(name, delay)| Alarm(name, delay, timed()));
         a.call(steps(alarms.into_iter().chain([SendIn(450, 'b', timed()), SendIn(3_500, 'b', timed())]))).await?;
@@ -60,7 +61,8 @@ fn an_alarm_that_is_already_fetched_can_be_cancelled_or_replaced() {
 #[test]
 fn a_cancelled_or_deleted_alarm_starts_nothing() {
     seeds(1, async |cluster| {
-        let (a, client) = (start(&cluster, 1).await?, cluster.client("s").await?);
+        let a = start(&cluster, 1).await?;
+        let client = cluster.client("s").await?;
         let set = || steps([Alarm('x', 60_000, note(0))]);
         a.call(steps(['a', 'b', 'c', 'd'].map(|key| Send(key, set())))).await?;
         cluster.advance(secs(3)).await;

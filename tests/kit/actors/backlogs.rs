@@ -38,7 +38,9 @@ impl Handle<Renew> for Trial {
         match renew {
             Renew::Own(time) => tokio::time::sleep(millis(time)).await,
             Renew::All(count, time) => {
-                (0..count).for_each(|key| ctx.actor::<Self>(key).send_at(ctx.now() + secs(1), Renew::Own(time)));
+                for key in 0..count {
+                    ctx.actor::<Self>(key).send_at(ctx.now() + secs(1), Renew::Own(time));
+                }
             }
         }
         self.renewed += 1;
@@ -64,7 +66,8 @@ fn a_backlog_at_the_limit_delays_neither_callers_nor_other_kinds() {
             cluster.advance(millis(500)).await;
             client.actor::<Trial>(format!("person-{key}")).call(Renew::Own(0)).within(millis(600)).await?;
         }
-        let (delays, done) = (saved(&cluster, 'a').unwrap(), stats(&cluster).await.durable_messages_done);
+        let delays = saved(&cluster, 'a').unwrap();
+        let done = stats(&cluster).await.durable_messages_done;
         assert!(delays.len() == 3 && delays.iter().all(|delay| *delay < 300), "{delays:?}");
         assert!(done > 100, "the backlog progresses: {done}");
         Ok(())
@@ -89,7 +92,8 @@ fn a_kind_that_cannot_load_delays_no_other_and_starts_a_bounded_number_of_runs()
         let a = cluster.client("s").await?.actor::<Puppet>('a');
         a.call(steps([Alarm('x', 600, steps([NoteDelay])), Alarm('y', 1_200, steps([NoteDelay]))])).await?;
         cluster.advance(millis(1_500)).await;
-        let (delays, started) = (saved(&cluster, 'a').unwrap(), stats(&cluster).await.starts_on_demand);
+        let delays = saved(&cluster, 'a').unwrap();
+        let started = stats(&cluster).await.starts_on_demand;
         assert!(delays.len() == 2 && delays.iter().all(|delay| *delay < 300), "{delays:?}");
         assert!((500..1_200).contains(&started), "{started}");
         Ok(())
@@ -119,7 +123,8 @@ fn a_backlog_keeps_its_order_through_deploys_with_no_attempt_counted() {
 #[test]
 fn a_message_that_a_restart_aborts_has_failed_so_that_others_go_ahead() {
     seeds(1, async |cluster| {
-        let (a, client) = (start(&cluster, 1).await?, cluster.client("s").await?);
+        let a = start(&cluster, 1).await?;
+        let client = cluster.client("s").await?;
         a.call(steps([steps([Sleep(3_600_000)]), steps([Note(7), NoteAttempt])].map(|request| Send('b', request))))
             .await?;
         cluster.advance(secs(1)).await;

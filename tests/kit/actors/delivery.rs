@@ -40,7 +40,8 @@ fn a_message_takes_effect_once_if_sender_and_receiver_crash() {
 #[test]
 fn a_failing_message_backs_off_holds_up_no_other_and_is_reported() {
     seeds(1, async |cluster| {
-        let (a, messages) = (start(&cluster, 1).await?, pending(&cluster));
+        let a = start(&cluster, 1).await?;
+        let messages = pending(&cluster);
         let requests = [steps([FailBefore(4), NoteDelay]), steps([FailBefore(7), Note(2)]), steps([Panic]), note(1)];
         a.call(steps(requests.map(|request| Send('b', request)))).await?;
         cluster.advance(secs(40)).await;
@@ -77,7 +78,8 @@ fn a_slow_handler_gets_its_message_once_and_calls_take_turns_with_a_backlog() {
 #[test]
 fn a_message_that_is_deleted_while_it_is_handled_has_no_effect() {
     seeds(1, async |cluster| {
-        let (a, messages) = (start(&cluster, 1).await?, pending(&cluster));
+        let a = start(&cluster, 1).await?;
+        let messages = pending(&cluster);
         a.call(steps([Send('b', steps([Sleep(1_000), Note(1)])), Send('b', note(2))])).await?;
         cluster.advance(millis(500)).await;
         messages.delete([messages.page(None, None).await?[0].id()]).await?;
@@ -95,10 +97,13 @@ fn messages_start_more_actors_than_a_node_has_wake_calls_or_room_for() {
                 Ok(host.scope("s").await?.actor::<Puppet>().on_demand_max("puppet", 50).join().await?)
             })
             .await?;
-        let (a, keys) = (cluster.client("s").await?.actor::<Puppet>('a'), ('一'..).take(700));
+        let a = cluster.client("s").await?.actor::<Puppet>('a');
+        let keys = ('一'..).take(700);
         a.call(steps(keys.clone().map(|key| Send(key, note(1))))).await?;
         assert!(cluster.skip(secs(0)).await);
-        keys.for_each(|key| assert_eq!(saved(&cluster, key), Some(vec![1]), "puppet/{key}"));
+        for key in keys {
+            assert_eq!(saved(&cluster, key), Some(vec![1]), "puppet/{key}");
+        }
         Ok(())
     });
 }

@@ -27,7 +27,8 @@ fn a_failed_handler_leaves_no_trace_and_disturbs_no_other() {
         ];
         for (number, (failure, expected)) in (1..).zip(failures) {
             let effects = [Note(0), Send('b', note(0)), Alarm('x', 0, note(0)), Cancel('k')];
-            let (good, bad) = (begin(a.call(note(number))), begin(a.call(steps(effects.into_iter().chain(failure)))));
+            let good = begin(a.call(note(number)));
+            let bad = begin(a.call(steps(effects.into_iter().chain(failure))));
             let bad = bad.await?;
             assert!(
                 matches!(&bad, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains(expected)),
@@ -118,7 +119,8 @@ fn nobody_learns_of_a_change_whose_commit_fails() {
 fn a_commit_proceeds_while_a_later_handler_waits() {
     seeds(1, async |cluster| {
         let a = start(&cluster, 1).await?;
-        let (first, slow) = (begin(a.call(note(1))), begin(a.call(steps([Note(2), Sleep(3_000), Call('b', note(3))]))));
+        let first = begin(a.call(note(1)));
+        let slow = begin(a.call(steps([Note(2), Sleep(3_000), Call('b', note(3))])));
         assert_eq!((first.await??, saved(&cluster, 'a'), slow.is_finished()), (vec![1], Some(vec![1]), false));
         assert_eq!(slow.await??, [1, 2, 3]);
         Ok(())

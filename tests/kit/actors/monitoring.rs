@@ -111,7 +111,9 @@ pub(crate) fn warnings(phrase: &str) -> Vec<String> {
 
 #[track_caller]
 fn assert_has(text: &str, phrases: &[&str]) {
-    phrases.iter().for_each(|phrase| assert!(text.contains(phrase), "{phrase} is not in: {text}"));
+    for phrase in phrases.iter() {
+        assert!(text.contains(phrase), "{phrase} is not in: {text}");
+    }
 }
 
 async fn hangs(client: &Client) -> Result<Vec<Problem>, BoxError> {
@@ -184,7 +186,8 @@ fn many_hung_handlers_are_counted_and_hide_no_other() {
         }
         _ = client.actor::<Clerk>("late").subscribe(Watch {}).await;
         cluster.advance(secs(28)).await;
-        let (problems, handlers) = (hangs(&client).await?, client.handlers().await?);
+        let problems = hangs(&client).await?;
+        let handlers = client.handlers().await?;
         assert_has(&problems[1].text, &["clerk/late hangs"]);
         assert_eq!(problems[5].text, "296 more handlers are hung: see haulout handlers");
         assert_eq!((handlers.hung.len(), handlers.hung_count), (100, 301));
@@ -222,7 +225,8 @@ fn a_handler_that_exceeds_its_timeout_is_undone() {
 #[tokio::test]
 async fn a_handler_that_blocks_for_too_long_fails_when_it_returns() -> Result<(), BoxError> {
     async fn run(ctx: ChildContext) -> Result<(), BoxError> {
-        let (mut monitor, mut inbox) = (HandlerMonitor::new(&ctx, "k").timeout(Some(millis(5))), ctx.inbox());
+        let mut monitor = HandlerMonitor::new(&ctx, "k").timeout(Some(millis(5)));
+        let mut inbox = ctx.inbox();
         while let Some((_, reply)) = inbox.next().await.and_then(|mut received| received.read::<Ask>()) {
             #[allow(clippy::disallowed_methods, reason = "it is meant to block")]
             let block = async {
@@ -261,7 +265,8 @@ fn handlers_are_counted_by_kind_and_request_on_all_nodes() {
         let all = client.handlers().await?;
         let counts = all.stats.iter().map(|it| (&*it.kind, &*it.request, it.calls, it.errors, it.panics, it.aborts));
         assert_eq!(Vec::from_iter(counts), [("clerk", "ask", 1, 1, 0, 0), ("puppet", "do", 42, 21, 1, 0)]);
-        let (puppets, last) = (&all.stats[1], all.stats[1].last_error.clone().unwrap());
+        let puppets = &all.stats[1];
+        let last = all.stats[1].last_error.clone().unwrap();
         assert_eq!((puppets.time.as_millis() / 100, puppets.time_max.as_millis() / 100), (13, 3));
         assert_eq!((&*last.child.to_string(), &*last.text), ("puppet/b", "the handler has panicked: as asked"));
         let metrics = client.metrics_of(&last.node).await?;

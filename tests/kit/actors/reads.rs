@@ -60,7 +60,8 @@ impl Actor for Ledger {
 
 impl Handle<Add> for Ledger {
     async fn handle(&mut self, Add(value): Add, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        (self.count, self.is_used) = (self.count + 1, true);
+        self.count = self.count + 1;
+        self.is_used = true;
         ctx.table(ENTRIES).put(&self.count, &value);
         if value == 0 {
             ctx.alarm("look", ctx.now(), Look::Calmly);
@@ -106,7 +107,8 @@ fn a_read_sees_earlier_handlers_and_waits_for_their_commit() {
         cluster.start(1, service::<Ledger>).await?;
         let a = cluster.client("s").await?.actor::<Ledger>('a');
         for count in 1..=20 {
-            let (add, look) = (begin(a.call(Add(2))), begin(a.call(Look::Calmly)));
+            let add = begin(a.call(Add(2)));
+            let look = begin(a.call(Look::Calmly));
             assert_eq!((look.await??, saved_count(&cluster)), ((count, 2 * count, true), count));
             add.await??;
         }

@@ -302,7 +302,8 @@ fn a_migration_writes_nothing_and_an_older_version_never_overwrites_its_result()
 #[test]
 fn an_actor_with_a_newer_state_moves_to_a_node_that_can_read_it() {
     seeds(2, async |cluster| {
-        let (client, keys) = (start::<Split>(&cluster).await?, Vec::from_iter((0..12).map(|key| key.to_string())));
+        let client = start::<Split>(&cluster).await?;
+        let keys = Vec::from_iter((0..12).map(|key| key.to_string()));
         for key in &keys {
             call(&client, key, set("last", key)).await?;
         }
@@ -321,7 +322,8 @@ fn an_actor_with_a_newer_state_moves_to_a_node_that_can_read_it() {
 #[test]
 fn an_actor_whose_migration_fails_stays_up_on_a_node_of_the_old_version() {
     seeds(2, async |cluster| {
-        let (client, keys) = (start::<Lenient>(&cluster).await?, Vec::from_iter((0..12).map(|key| key.to_string())));
+        let client = start::<Lenient>(&cluster).await?;
+        let keys = Vec::from_iter((0..12).map(|key| key.to_string()));
         for key in &keys {
             call(&client, key, set("name", key)).await?;
         }
@@ -349,7 +351,8 @@ async fn declines(cluster: &Cluster) -> Result<u64, BoxError> {
 fn a_plain_child_does_not_load_a_state_with_a_version() {
     let (sender, results) = std::sync::mpsc::channel();
     seeds(1, async move |cluster| {
-        let (client, sender) = (start::<Split>(&cluster).await?, sender.clone());
+        let client = start::<Split>(&cluster).await?;
+        let sender = sender.clone();
         call(&client, "a", Op::ForceSave).await?;
         cluster.advance(secs(3)).await;
         let plain = async move |host: Host| -> Result<Supervisor, BoxError> {

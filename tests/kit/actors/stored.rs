@@ -35,7 +35,9 @@ impl<T: Field> Actor for Purse<T> {
 
 impl<T: Field> Handle<Pay> for Purse<T> {
     async fn handle(&mut self, Pay(count): Pay, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        (0..count).for_each(|_| ctx.actor::<Self>("bob").send_at(ctx.now() + secs(86_400), Pay(0)));
+        for _ in 0..count {
+            ctx.actor::<Self>("bob").send_at(ctx.now() + secs(86_400), Pay(0));
+        }
         Ok(())
     }
 }
@@ -84,7 +86,8 @@ fn a_state_that_cannot_be_loaded_stays_visible_until_it_is_repaired() {
 
         let alice = client.describe("purse/alice").await?;
         assert_eq!((alice.explanation, alice.saved_version), (None, Some(0)));
-        let (error, problems) = (alice.load_error.unwrap(), child_problems(&client).await?);
+        let error = alice.load_error.unwrap();
+        let problems = child_problems(&client).await?;
         assert!(error.contains("cents"), "{error}");
         assert_eq!(problems, [format!("purse/alice can't load its saved state: {error}")]);
 
@@ -99,8 +102,8 @@ fn a_state_that_cannot_be_loaded_stays_visible_until_it_is_repaired() {
 fn actors_that_cannot_load_for_one_reason_are_one_problem() {
     seeds(1, async |cluster| {
         cluster.start(1, service::<u64>).await?;
-        let (client, states) =
-            (cluster.client("bank").await?, cluster.store().handle().saved_states(&cluster.config().cluster, "bank"));
+        let client = cluster.client("bank").await?;
+        let states = cluster.store().handle().saved_states(&cluster.config().cluster, "bank");
         for key in ["a", "b", "c"] {
             states.put(&ChildId::new(format!("purse/{key}"))?, TEXT).await?;
             assert!(client.actor::<Purse<u64>>(key).call(Pay(0)).await.is_err());

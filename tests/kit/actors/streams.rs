@@ -39,15 +39,18 @@ fn a_stream_ends_with_its_handler() {
 #[test]
 fn subscribers_get_each_committed_item_once_and_no_other() {
     seeds(1, async |cluster| {
-        let (a, post) = (start(&cluster, 1).await?, |number| steps([Note(number), Publish(number)]));
-        let (first, stream, second) =
-            (begin(a.call(post(1))), begin(a.subscribe(Follow::KeepOpen)), begin(a.call(post(2))));
+        let a = start(&cluster, 1).await?;
+        let post = |number| steps([Note(number), Publish(number)]);
+        let first = begin(a.call(post(1)));
+        let stream = begin(a.subscribe(Follow::KeepOpen));
+        let second = begin(a.call(post(2)));
         assert_eq!((first.await??, second.await??), (vec![1], vec![1, 2]));
         assert!(a.call(steps([Publish(0), FailBefore(9)])).await.is_err());
         cluster.advance(secs(3)).await;
         a.call(post(3)).await?;
         cluster.store().down();
-        let (lost, late) = (begin(a.call(post(4))), begin(a.subscribe(Follow::KeepOpen)));
+        let lost = begin(a.call(post(4)));
+        let late = begin(a.subscribe(Follow::KeepOpen));
         let (items, error) = collect(stream.await??).await;
         assert_eq!((items, error.is_some_and(|it| it.is_temporary())), (vec![1, 2, 3], true));
         assert!(lost.await?.is_err() && late.await?.is_err());

@@ -97,7 +97,8 @@ fn a_client_keeps_working_while_keys_and_nodes_are_replaced() {
         let mut cluster = accounts(2, keyring(1)).await;
         let client = Client::connect(cluster.config.clone(), SCOPE).await.unwrap();
         client.start_child(account("a")).await.unwrap();
-        let (child, (stop, mut stopped)) = (client.child("a"), oneshot::channel());
+        let child = client.child("a");
+        let (stop, mut stopped) = oneshot::channel();
         let caller = tokio::spawn(async move {
             for balance in (1..).take_while(|_| stopped.try_recv().is_err()) {
                 assert_eq!(child.call(Deposit(1)).within(DEADLINE).await, Ok(Ok(balance)));

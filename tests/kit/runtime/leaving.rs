@@ -73,7 +73,8 @@ fn children_of_lower_stages_go_first() {
         let (consumers, writers): (Vec<_>, Vec<_>) =
             ran_there.partition(|run| ids.iter().step_by(2).any(|consumer| *consumer == run.id));
         let ends = |runs: &[Run]| runs.iter().map(|run| run.ended.expect("it has left")).collect::<Vec<_>>();
-        let (consumers, writers) = (ends(&consumers), ends(&writers));
+        let consumers = ends(&consumers);
+        let writers = ends(&writers);
         assert!(!consumers.is_empty() && !writers.is_empty(), "the node had children of one stage only");
         assert!(consumers.iter().max() < writers.iter().min(), "{consumers:?}, {writers:?}");
         cluster.end().await;

@@ -94,7 +94,9 @@ pub(crate) fn nested(levels: usize) -> Value {
 
 impl Handle<Do> for Clerk {
     async fn handle(&mut self, Do(all): Do, ctx: &mut ActorContext<Self>) -> Result<<Do as Request>::Reply, BoxError> {
-        let (mut reads, table, texts) = (Vec::new(), |at: usize| ctx.table(TABLES[at]), || ctx.table(TEXTS));
+        let mut reads = Vec::new();
+        let table = |at: usize| ctx.table(TABLES[at]);
+        let texts = || ctx.table(TEXTS);
         for step in all {
             match step {
                 Step::Put(at, key, value) => table(at).put(&key, &value),

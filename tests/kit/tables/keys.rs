@@ -122,7 +122,8 @@ fn queued_calls_share_a_lookup_and_each_key_still_counts_once() {
 #[test]
 fn a_call_with_a_key_outlasts_crashes_at_its_commit() {
     seeds(3, async |cluster| {
-        let (clerk, store) = (start(&cluster, 3).await?, cluster.store());
+        let clerk = start(&cluster, 3).await?;
+        let store = cluster.store();
         store.crash_before_next_save("clerk/a");
         assert_eq!(clerk.call(note(1)).key(1).await?.0, [1]);
         store.crash_after_next_save("clerk/a");

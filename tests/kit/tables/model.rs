@@ -15,7 +15,9 @@ struct Model([BTreeMap<Key, u64>; 2]);
 impl Model {
     /// Returns what the handler reads, or `None` if it fails.
     fn apply(&mut self, Do(steps): &Do) -> Option<Vec<Vec<Row>>> {
-        let (Model(mut tables), mut reads, mut deletes) = (self.clone(), Vec::new(), false);
+        let Model(mut tables) = self.clone();
+        let mut reads = Vec::new();
+        let mut deletes = false;
         let rows = |table: &BTreeMap<Key, u64>, holds: &dyn Fn(&Key) -> bool| {
             Vec::from_iter(table.clone().into_iter().filter(|it| holds(&it.0)))
         };
@@ -75,7 +77,8 @@ fn random_request(cluster: &Cluster) -> Do {
 
 /// Goal: W2 and W3. Method: bursts of calls, whose handlers read while the commits of earlier ones are on their way.
 async fn bursts(cluster: Cluster) -> Result<(), BoxError> {
-    let (clerk, mut model) = (start(&cluster, 1).await?, Model::default());
+    let clerk = start(&cluster, 1).await?;
+    let mut model = Model::default();
     for _ in 0..25 {
         cluster.store().slow(millis([0, 3, 30][cluster.random(0..3) as usize]));
         let mut calls = Vec::new();
@@ -111,7 +114,8 @@ async fn call_once(clerk: &ActorRef<Clerk>, request: &Do, key: u64) -> Option<Ve
 
 /// Goal: W1, W4 to W6 and O4. Method: keys make the outcome of each call known, so the model is exact through all faults.
 async fn faults(cluster: Cluster) -> Result<(), BoxError> {
-    let (clerk, mut model) = (start(&cluster, 3).await?, Model::default());
+    let clerk = start(&cluster, 3).await?;
+    let mut model = Model::default();
     let calls = async {
         for key in 0..50 {
             let request = random_request(&cluster);

@@ -134,7 +134,8 @@ fn messages_that_no_node_moves_are_a_problem_and_keep_only_their_own_key() {
 /// Goal: O3. Method: half of the messages have a key, and are sent until that succeeds, and once more.
 async fn sends_under_chaos(cluster: Cluster) -> Result<(), BoxError> {
     start(&cluster, 3).await?;
-    let (client, mut results) = (cluster.client("s").await?, Vec::new());
+    let client = cluster.client("s").await?;
+    let mut results = Vec::new();
     let sends = async {
         for number in 0..60 {
             let send = || client.actor::<Clerk>(number % 3).send(note(number));

@@ -240,12 +240,14 @@ impl Task<Foreman> for Job {
     type Output = String;
 
     async fn run(self, task: &TaskContext<Foreman>) -> Result<String, BoxError> {
-        let (outside, label) = (task.resource::<Outside>()?, format!("{}{}", task.name(), task.attempt()));
+        let outside = task.resource::<Outside>()?;
+        let label = format!("{}{}", task.name(), task.attempt());
         outside.ids.lock().unwrap().push(task.id().into());
         let begun = Begun { key: task.key().into(), name: task.name().into(), at: task.child_context().now() };
         outside.begun.lock().unwrap().push(begun);
         drop(Attempt(outside.clone(), label.clone(), "begins"));
-        let (mut attempt, mut output) = (Attempt(outside, label, "is dropped"), "done".to_owned());
+        let mut attempt = Attempt(outside, label, "is dropped");
+        let mut output = "done".to_owned();
         for step in self.steps {
             match step {
                 Step::Sleep(time) => tokio::time::sleep(millis(time)).await,
@@ -299,7 +301,8 @@ impl Finish<Job> for Foreman {
         result: Result<String, TaskError>,
         ctx: &mut ActorContext<Self>,
     ) -> Result<(), BoxError> {
-        let (name, outside) = (ctx.task_name().ok_or("no name")?, ctx.resource::<Outside>()?);
+        let name = ctx.task_name().ok_or("no name")?;
+        let outside = ctx.resource::<Outside>()?;
         let is_cancelled = result.as_ref().is_err_and(TaskError::is_cancelled);
         assert!(is_cancelled || outside.ids.lock().unwrap().iter().rev().any(|id| Some(&**id) == ctx.task_id()));
         if outside.crashes_in_finish.load(Ordering::Relaxed) {

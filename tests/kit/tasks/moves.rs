@@ -17,7 +17,8 @@ use crate::{millis, secs};
 #[test]
 fn a_deploy_with_the_defaults_repeats_no_task_of_a_minute_and_the_actors_answer() {
     seeds(2, async |cluster| {
-        let ((_, outside), client) = (start(&cluster, 2, TaskOptions::default()).await?, cluster.client("s").await?);
+        let (_, outside) = start(&cluster, 2, TaskOptions::default()).await?;
+        let client = cluster.client("s").await?;
         let all = Vec::from_iter((0..8).map(|key| client.actor::<Foreman>(key)));
         for foreman in &all {
             foreman.call(orders([task('a', [Sleep(60_000)])])).await?;
@@ -96,7 +97,8 @@ fn each_type_of_task_has_its_own_grace_period() {
 #[test]
 fn tasks_begin_again_if_the_move_is_called_off() {
     seeds(1, async |cluster| {
-        let ((_, outside), client) = (start(&cluster, 1, TaskOptions::default()).await?, cluster.client("s").await?);
+        let (_, outside) = start(&cluster, 1, TaskOptions::default()).await?;
+        let client = cluster.client("s").await?;
         for key in 0..8 {
             client.actor::<Foreman>(key).call(orders([task('a', [Sleep(80_000)])])).await?;
         }
@@ -126,7 +128,8 @@ fn after_a_crash_a_task_runs_again_without_a_caller_and_repeated_crashes_back_of
         let mut waits = Vec::new();
         for _ in 0..5 {
             cluster.crash_all();
-            let (began, before) = (cluster.elapsed(), outside.count("begins"));
+            let began = cluster.elapsed();
+            let before = outside.count("begins");
             cluster.restart_stopped().await?;
             while outside.count("begins") == before {
                 cluster.advance(millis(100)).await;
@@ -143,7 +146,8 @@ fn after_a_crash_a_task_runs_again_without_a_caller_and_repeated_crashes_back_of
 #[test]
 fn a_scan_finds_the_tasks_of_an_actor_that_nothing_else_would_start() {
     seeds(1, async |cluster| {
-        let ((f, _), client) = (start(&cluster, 3, TaskOptions::default()).await?, cluster.client("s").await?);
+        let (f, _) = start(&cluster, 3, TaskOptions::default()).await?;
+        let client = cluster.client("s").await?;
         // Each node scans when it becomes ready.
         cluster.advance(secs(2)).await;
         f.call(orders([task('a', [Sleep(2_000)])])).await?;
@@ -238,7 +242,8 @@ fn a_rollback_to_a_version_that_cannot_read_the_checkpoint_leaves_the_task_waiti
 #[test]
 fn a_handler_can_end_a_stored_task_before_the_run_has_read_it() {
     seeds(3, async |cluster| {
-        let ((f, outside), client) = (start(&cluster, 1, TaskOptions::default()).await?, cluster.client("s").await?);
+        let (f, outside) = start(&cluster, 1, TaskOptions::default()).await?;
+        let client = cluster.client("s").await?;
         f.call(orders(['a', 'b'].map(|name| task(name, [Count(5)])))).await?;
         cluster.advance(millis(1_500)).await;
         client.terminate_child("foreman/f").await?;

@@ -31,7 +31,8 @@ impl Child for Counter {
     const KIND: &'static str = "counter";
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        let (runs, mut inbox) = (ctx.inherited::<u64>()?.unwrap_or_default() + 1, ctx.inbox());
+        let runs = ctx.inherited::<u64>()?.unwrap_or_default() + 1;
+        let mut inbox = ctx.inbox();
         while let Some(mut received) = inbox.next().await {
             if let Some((Ask {}, reply)) = received.read() {
                 reply.send((runs, received.metadata().map(|(name, value)| (name.into(), value.into())).collect()));
@@ -106,7 +107,8 @@ async fn long_lists_are_whole() {
     .await;
     supervisor.apply("set", 1, (0..CHILDREN).map(|number| counter(format!("set/{number:04}")))).await.unwrap();
 
-    let (mut filter, status) = (ChildFilter::default(), supervisor.status().await.unwrap());
+    let mut filter = ChildFilter::default();
+    let status = supervisor.status().await.unwrap();
     assert_eq!((status.children[&Condition::Unplaced], status.problems().len()), (CHILDREN, 2));
     assert_eq!(supervisor.find_children(filter.clone()).await.unwrap().children.len(), CHILDREN);
     assert_eq!(supervisor.plan(Plan::default().with("b")).await.unwrap().len(), CHILDREN);

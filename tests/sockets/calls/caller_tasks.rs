@@ -20,7 +20,8 @@ async fn a_busy_child_yields_between_requests() {
     let done = Arc::new(AtomicUsize::new(0));
     let counted = done.clone();
     let worker = move |ctx: ChildContext, _| {
-        let (done, mut inbox) = (counted.clone(), ctx.inbox());
+        let done = counted.clone();
+        let mut inbox = ctx.inbox();
         async move {
             while let Some(mut received) = inbox.next().await {
                 #[allow(clippy::disallowed_methods, reason = "simulates work")]
@@ -88,7 +89,8 @@ fn block_on<F: IntoFuture>(future: F) -> F::Output {
         }
     }
 
-    let (mut future, waker) = (std::pin::pin!(future.into_future()), Waker::from(Arc::new(Unpark(thread::current()))));
+    let mut future = std::pin::pin!(future.into_future());
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
             Poll::Ready(output) => return output,
@@ -122,7 +124,9 @@ async fn a_child_sends_to_itself_without_waiting() {
     let sender = move |ctx: ChildContext, _| {
         let results = results.clone();
         async move {
-            let (me, mut inbox, mut taken) = (ctx.child(ctx.id()), ctx.inbox(), Vec::new());
+            let me = ctx.child(ctx.id());
+            let mut inbox = ctx.inbox();
+            let mut taken = Vec::new();
             me.send(UnknownRequest).detach()?;
             let refused = (0..2_000).find_map(|n| me.send(Deposit(n)).detach().err().map(|error| (n, error)));
             while let Some(mut received) = inbox.next().await {

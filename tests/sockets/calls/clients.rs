@@ -49,7 +49,8 @@ async fn a_client_starts_updates_lists_and_terminates() {
         require(cluster[0].list().await.values().eq(&listed), || format!("it lists {}", listed.len()))
     })
     .await;
-    let (mut replies, mut sum) = (client.call_each(Deposit(1)).with_prefix("set/").within(DEADLINE).await.unwrap(), 0);
+    let mut replies = client.call_each(Deposit(1)).with_prefix("set/").within(DEADLINE).await.unwrap();
+    let mut sum = 0;
     while let Some((_, balance)) = replies.next().await {
         sum += balance.unwrap().unwrap();
     }

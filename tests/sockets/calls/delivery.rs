@@ -74,7 +74,8 @@ async fn a_request_that_a_failed_run_took_is_not_redelivered() {
 async fn the_outcome_of_a_stopped_run_decides_over_its_unread_request() {
     let (taken, mut takes) = mpsc::unbounded_channel();
     let keeper = move |ctx: ChildContext, args: bytes::Bytes| {
-        let (taken, mut inbox) = (taken.clone(), ctx.inbox());
+        let taken = taken.clone();
+        let mut inbox = ctx.inbox();
         async move {
             let mut kept = inbox.next().await.ok_or("no request")?;
             if args == "replies" {
@@ -162,7 +163,9 @@ async fn every_call_ends_in_time() {
 async fn slow_calls_end_whenever_they_are_made() {
     let cluster = accounts(1, Security::default()).await;
     cluster[0].start_running(account("a")).await;
-    let (child, mut answered, mut unanswered) = (cluster[0].supervisor.child("a"), Vec::new(), Vec::new());
+    let child = cluster[0].supervisor.child("a");
+    let mut answered = Vec::new();
+    let mut unanswered = Vec::new();
     for delay in (0..300).step_by(10).map(Duration::from_millis) {
         answered.push(tokio::spawn(child.call(Odd::Later(delay)).within(DEADLINE).into_future()));
         unanswered.push(tokio::spawn(child.call(Odd::Later(DEADLINE)).within(Duration::from_secs(1)).into_future()));
@@ -220,7 +223,8 @@ async fn deposit_until(member: Member, enough: u64) {
 async fn many_children_are_asked_a_few_at_a_time() {
     let (taken, mut requests) = mpsc::unbounded_channel();
     let clerk = move |ctx: ChildContext, _| {
-        let (taken, mut inbox) = (taken.clone(), ctx.inbox());
+        let taken = taken.clone();
+        let mut inbox = ctx.inbox();
         async move {
             while let Some(mut received) = inbox.next().await {
                 taken.send((ctx.id().to_string(), received.read::<Picky>().ok_or("another request")?.1)).ok();
@@ -243,7 +247,9 @@ async fn many_children_are_asked_a_few_at_a_time() {
                 open.extend(requests.recv().await);
             }
             assert!(requests.is_empty(), "more than two are asked");
-            open.pop_first().filter(|_| number < 4).into_iter().for_each(|(_, reply)| reply.send(number));
+            if let Some((_, reply)) = open.pop_first().filter(|_| number < 4) {
+                reply.send(number);
+            }
         };
         let (replied, ()) = soon("a reply", async { tokio::join!(replies.next(), reply) }).await;
         let expected = if number < 4 { Ok(number) } else { Err(InDoubt::Dropped.into()) };

@@ -55,12 +55,15 @@ async fn calls_that_race_the_end_go_to_the_next_run() {
         let mut posted = 0;
         while ended_idle(&rooms).iter().filter(|ended| *ended == id).count() < 30 {
             assert!(posted < 30_000, "the room is never idle");
-            (0..2).for_each(|at| room.send(Post { number: posted + at }).detach().unwrap());
+            for at in 0..2 {
+                room.send(Post { number: posted + at }).detach().unwrap();
+            }
             room.call(Post { number: posted + 2 }).within(DEADLINE).await.unwrap();
             posted += 3;
             sleep(Duration::from_millis(posted as u64 / 3 % 8)).await;
         }
-        let (mut is_running, mut next) = (false, 0);
+        let mut is_running = false;
+        let mut next = 0;
         for entry in rooms.log_of(id) {
             assert_eq!(is_running, entry != Entry::Began, "{:?}", rooms.log_of(id));
             is_running = !matches!(entry, Entry::Ended(_));

@@ -31,7 +31,9 @@ async fn a_dropped_request_is_retried_twice_if_it_is_idempotent() {
             drop(rooms.next_held().await);
         }
         let (_, reply) = rooms.next_held().await;
-        last.into_iter().zip([reply]).for_each(|(text, reply)| reply.send(text.into()));
+        for (text, reply) in last.into_iter().zip([reply]) {
+            reply.send(text.into());
+        }
         assert_eq!(query.await.unwrap(), expected);
     }
 }

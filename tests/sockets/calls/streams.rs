@@ -24,7 +24,8 @@ async fn open(rooms: &mut Rooms, room: &ChildRef) -> (StreamSender<Hold>, Subscr
 
 /// Returns the items of a stream, and its error.
 async fn rest(subscription: &mut Subscription<Hold>) -> (Vec<String>, Option<StreamError>) {
-    let (mut items, mut error) = (Vec::new(), None);
+    let mut items = Vec::new();
+    let mut error = None;
     while let Some(next) = soon("the stream goes on", subscription.next()).await {
         assert_eq!(error, None);
         next.map_or_else(|end| error = Some(end), |item| items.push(item));
@@ -60,7 +61,8 @@ async fn items_arrive_in_order() {
 async fn a_slow_subscriber_holds_up_nothing_else() {
     let mut rooms = Rooms::of(1, |scope| scope).await;
     for room in handles(&rooms).await {
-        let ((mut slow, mut unread), item) = (open(&mut rooms, &room).await, "x".repeat(1_000));
+        let (mut slow, mut unread) = open(&mut rooms, &room).await;
+        let item = "x".repeat(1_000);
         let sent = (0..1_000).take_while(|_| slow.try_send(&item).is_ok()).count();
         assert!((240..256).contains(&sent), "{sent}");
         room.call(Post { number: 0 }).await.unwrap();
@@ -194,7 +196,8 @@ async fn open_many(rooms: &mut Rooms, handles: &[ChildRef]) -> (Vec<StreamSender
 /// Method: the runtime has one thread, so nothing is transmitted during the broadcast.
 #[tokio::test]
 async fn try_send_shares_32_mib_among_the_subscribers_behind_one_node() {
-    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(ITEM_BYTES));
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    let item = "x".repeat(ITEM_BYTES);
     let [local, behind_one_node @ ..] = handles(&rooms).await;
     let (mut senders, mut subscriptions) = open_many(&mut rooms, &behind_one_node).await;
     let (mut to_own_node, _subscription) = open(&mut rooms, &local).await;
@@ -215,7 +218,8 @@ async fn try_send_shares_32_mib_among_the_subscribers_behind_one_node() {
 /// Goal: `send` waits once 2 MiB are queued for a node. Method: as above, and each send is polled once.
 #[tokio::test]
 async fn send_shares_2_mib_among_the_subscribers_behind_one_node() {
-    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(ITEM_BYTES));
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    let item = "x".repeat(ITEM_BYTES);
     let [_, behind_one_node @ ..] = handles(&rooms).await;
     let (mut senders, _subscriptions) = open_many(&mut rooms, &behind_one_node).await;
     let mut cx = Context::from_waker(Waker::noop());
@@ -227,8 +231,10 @@ async fn send_shares_2_mib_among_the_subscribers_behind_one_node() {
 /// Goal: subscribers on the child's own node, and that node's clients, do not have the limit of 32 MiB. Method: as above.
 #[tokio::test]
 async fn a_broadcast_within_the_own_node_may_exceed_32_mib() {
-    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(ITEM_BYTES));
-    let (host, client) = (&rooms.cluster[0], client_of_the_host(&rooms).await);
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    let item = "x".repeat(ITEM_BYTES);
+    let host = &rooms.cluster[0];
+    let client = client_of_the_host(&rooms).await;
     for room in [host.supervisor.on_demand(spec("room", LASTING)), client.on_demand(spec("room", LASTING))] {
         let (mut senders, mut subscriptions) = open_many(&mut rooms, &[room]).await;
         assert!(senders.iter_mut().all(|sender| sender.try_send(&item).is_ok()));
@@ -241,9 +247,12 @@ async fn a_broadcast_within_the_own_node_may_exceed_32_mib() {
 /// Goal: a node ends the streams of a client once 288 MiB of items are queued for it. Method: as above, with items of 1 MiB.
 #[tokio::test]
 async fn a_client_loses_its_streams_when_288_mib_are_queued_for_it() {
-    let (mut rooms, item) = (Rooms::of(1, |scope| scope).await, "x".repeat(1 << 20));
+    let mut rooms = Rooms::of(1, |scope| scope).await;
+    let item = "x".repeat(1 << 20);
     let client = client_of_the_host(&rooms).await;
     let (mut senders, mut subscriptions) = open_many(&mut rooms, &[client.on_demand(spec("room", LASTING))]).await;
-    senders[..288].iter_mut().for_each(|sender| sender.try_send(&item).unwrap());
+    for sender in senders[..288].iter_mut() {
+        sender.try_send(&item).unwrap();
+    }
     assert_eq!(rest(&mut subscriptions[0]).await.1, Some(StreamError::Lost));
 }

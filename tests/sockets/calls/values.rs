@@ -32,7 +32,8 @@ impl Child for Keeper {
     const KIND: &'static str = "keeper";
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        let (mut kept, mut inbox) = (ctx.inherited()?.unwrap_or(self.value), ctx.inbox());
+        let mut kept = ctx.inherited()?.unwrap_or(self.value);
+        let mut inbox = ctx.inbox();
         while let Some(mut received) = inbox.next().await {
             if let Some((Swap { value }, reply)) = received.read() {
                 reply.send(std::mem::replace(&mut kept, value));
@@ -99,7 +100,8 @@ async fn order_raw_bytes_and_refusals() {
     assert_eq!(client.start_child(spec(["unpack", "run"])).await, Ok(Started::New));
     assert_eq!(cluster[0].supervisor.start_child(spec(["run", "unpack"])).await, Ok(Started::Existing));
 
-    let (child, cleared) = (client.child("keeper"), Value::Patch(Patch { derived: Some(None), by_hand: None }));
+    let child = client.child("keeper");
+    let cleared = Value::Patch(Patch { derived: Some(None), by_hand: None });
     assert_eq!(child.call(Swap { value: cleared }).await, Ok(steps(["unpack", "run"])));
     let reply = child.call_raw("swap", &b"\x81\xa5value\xa5Empty"[..], DEADLINE).await.unwrap();
     assert_eq!(reply, b"\x81\xa5Patch\x81\xa7derived\xc0"[..]);

@@ -35,7 +35,8 @@ async fn which_children_agrees_on_every_node_and_is_complete() {
     for member in &cluster.members {
         let local = member.supervisor.which_children(Which::Local).await.unwrap();
         let here = listed.values().filter(|child| child.node.as_deref() == Some(member.name()));
-        let (mut local, mut here): (Vec<_>, Vec<_>) = (local, here.cloned().collect());
+        let mut local: Vec<_> = local;
+        let mut here: Vec<_> = here.cloned().collect();
         local.sort_by(|a, b| a.id.cmp(&b.id));
         here.sort_by(|a, b| a.id.cmp(&b.id));
         assert_eq!(local, here);

@@ -14,7 +14,8 @@ async fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothin
     for _ in 0..2 {
         let mut calls = tokio::task::JoinSet::new();
         for (id, member) in ids.iter().flat_map(|id| cluster.members.iter().map(move |member| (id, member))) {
-            let (supervisor, spec) = (member.supervisor.clone(), cluster.journal.spec(id, Act::Live));
+            let supervisor = member.supervisor.clone();
+            let spec = cluster.journal.spec(id, Act::Live);
             calls.spawn(async move { supervisor.start_child(spec).running(DEADLINE).await });
         }
         for started in soon("all starts are answered", calls.join_all()).await {
@@ -36,7 +37,8 @@ fn moves(cluster: &Cluster, id: &str) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_same_spec_again_is_a_no_op_and_another_one_is_refused_and_shows_the_existing() {
     let mut cluster = Cluster::of(3).await;
-    let (spec, other) = (cluster.journal.spec("seal", Act::Live), cluster.journal.noted("seal", Act::Live, "other"));
+    let spec = cluster.journal.spec("seal", Act::Live);
+    let other = cluster.journal.noted("seal", Act::Live, "other");
     assert_eq!(cluster[0].supervisor.start_child(spec.clone()).running(DEADLINE).await, Ok(Started::New));
     cluster.quiet(&["seal"]).await;
     for member in &cluster.members {

@@ -82,7 +82,8 @@ async fn terminate_works_right_after_start_here_and_elsewhere() {
     let mut cluster = Cluster::of(3).await;
     let ids = ids(30);
     for (number, id) in ids.iter().enumerate() {
-        let (starter, terminator) = (&cluster[number % 3], &cluster[(number + number / 3) % 3]);
+        let starter = &cluster[number % 3];
+        let terminator = &cluster[(number + number / 3) % 3];
         starter.supervisor.start_child(cluster.journal.spec(id, Act::Live)).await.unwrap();
         terminator.supervisor.terminate_child(id.as_str()).await.unwrap();
     }

@@ -224,7 +224,8 @@ async fn a_process_paused_longer_than_failure_detection_rejoins_and_no_child_is_
     processes.pause_until_taken_over("p2").await;
     processes.quiet_as(&before).await;
     for id in &ids {
-        let (runs, moves) = (processes.journal.runs_of(id).len(), if lost.contains(id) { 3 } else { 1 });
+        let runs = processes.journal.runs_of(id).len();
+        let moves = if lost.contains(id) { 3 } else { 1 };
         assert!(runs <= moves, "{id} ran {runs} times");
     }
     processes.end().await;

@@ -69,7 +69,8 @@ async fn an_occupied_port_is_refused_by_name() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_joins_although_other_seeds_do_not_resolve_or_are_not_haulout() {
     let mut cluster = Cluster::of(1).await;
-    let (http, silent) = (stranger(b"HTTP/1.1 400 Bad Request\r\n\r\n").await, stranger(b"").await);
+    let http = stranger(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+    let silent = stranger(b"").await;
     // A label of 64 letters is not a valid name, so no DNS query is sent.
     let unresolvable = format!("{}.invalid:7946", "a".repeat(64));
     let closed = crate::support::free_addr();
@@ -99,7 +100,8 @@ async fn stranger(greeting: &'static [u8]) -> SocketAddr {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_seeds_are_all_wrong_settles_alone() {
     let mut cluster = Cluster::empty();
-    let (http, silent) = (stranger(b"HTTP/1.1 400 Bad Request\r\n\r\n").await, stranger(b"").await);
+    let http = stranger(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+    let silent = stranger(b"").await;
     cluster.config.seeds = vec![http.to_string(), silent.to_string()];
     cluster.grow(1).await;
     cluster[0].start_running(cluster.journal.spec("seal", Act::Live)).await;

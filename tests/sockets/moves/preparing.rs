@@ -42,7 +42,9 @@ impl Child for Model {
     }
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        let (id, node, reason) = (ctx.id().to_string(), ctx.node().to_owned(), ctx.start_reason().clone());
+        let id = ctx.id().to_string();
+        let node = ctx.node().to_owned();
+        let reason = ctx.start_reason().clone();
         self.records.lock().unwrap().runs.push((id, node, ctx.epoch(), reason, ctx.inherited()?));
         ctx.stopping().await;
         ctx.hand_over(ctx.node())?;
@@ -51,7 +53,8 @@ impl Child for Model {
 }
 
 async fn add(cluster: &mut Cluster, number: usize, records: &Arc<Mutex<Records>>) {
-    let (config, records) = (cluster.config_of(number), records.clone());
+    let config = cluster.config_of(number);
+    let records = records.clone();
     let equip = move |model: &mut Model| model.records = records.clone();
     let member = Member::start(config, |scope| scope.kind::<Worker>().kind_with(equip)).await;
     cluster.members.push(member);

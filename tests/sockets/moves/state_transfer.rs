@@ -26,7 +26,8 @@ async fn wander(ctx: ChildContext, routes: Routes) -> Result<(), BoxError> {
 }
 
 async fn add(cluster: &mut Cluster, number: usize, routes: &Routes) {
-    let (config, routes) = (cluster.config_of(number), routes.clone());
+    let config = cluster.config_of(number);
+    let routes = routes.clone();
     let member = Member::start(config, |scope| {
         scope.kind::<Worker>().kind_fn("wanderer", move |ctx, _| wander(ctx, routes.clone()))
     });
@@ -65,7 +66,8 @@ async fn a_child_that_moves_keeps_its_state() {
 /// Goal: the state timeout is configurable. Method: a node with a timeout of zero leaves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_moves_without_its_state_if_the_timeout_is_zero() {
-    let (routes, mut cluster) = (Routes::default(), Cluster::empty());
+    let routes = Routes::default();
+    let mut cluster = Cluster::empty();
     let node = Node::builder(cluster.config_of(0)).state_timeout(Duration::ZERO).start().await.unwrap();
     let supervisor =
         node.scope(SCOPE).kind_fn("wanderer", |ctx, _| wander(ctx, Routes::default())).join().await.unwrap();

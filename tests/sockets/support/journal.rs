@@ -143,7 +143,9 @@ impl Entry {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let key = (std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let epoch = (ctx.epoch().birth, ctx.epoch().run);
-        let (id, node, note) = (ctx.id().to_string(), ctx.node().to_owned(), note.to_owned());
+        let id = ctx.id().to_string();
+        let node = ctx.node().to_owned();
+        let note = note.to_owned();
         let why = ctx.start_reason().to_string();
         write(journal, &Line::Began { key, at: now(), id, node, epoch, note, why });
         Entry { journal: journal.to_owned(), key, ctx: ctx.clone() }
@@ -223,12 +225,14 @@ impl Journal {
         for line in whole.lines() {
             match serde_json::from_str(line).expect("a journal is JSON") {
                 Line::Began { key, at, id, node, epoch, note, why } => {
-                    let (start_reason, stop_reason) = (why, None);
+                    let start_reason = why;
+                    let stop_reason = None;
                     runs.insert(key, Run { id, node, epoch, note, began: at, ended: None, start_reason, stop_reason });
                 }
                 Line::Ended { key, at, why } => {
                     let run = runs.get_mut(&key).expect("it began");
-                    (run.ended, run.stop_reason) = (Some(at), why);
+                    run.ended = Some(at);
+                    run.stop_reason = why;
                 }
                 Line::Killed { pid, at } => {
                     for (_, run) in runs.range_mut((pid, 0)..=(pid, u64::MAX)).filter(|(_, run)| run.ended.is_none()) {

@@ -27,7 +27,9 @@ struct Faults {
 
 impl Relay {
     pub(crate) async fn to(node: SocketAddr) -> Relay {
-        let (addr, faults, mut tasks) = (free_addr(), Arc::<Faults>::default(), JoinSet::new());
+        let addr = free_addr();
+        let faults = Arc::<Faults>::default();
+        let mut tasks = JoinSet::new();
         tasks.spawn(pass_datagrams(UdpSocket::bind(addr).await.unwrap(), node));
         tasks.spawn(pass_connections(TcpListener::bind(addr).await.unwrap(), node, faults.clone()));
         Relay { addr, faults, _tasks: tasks }
@@ -52,7 +54,8 @@ impl Relay {
 }
 
 async fn pass_datagrams(socket: UdpSocket, node: SocketAddr) {
-    let (mut buffer, mut other) = (vec![0; 65_536], None);
+    let mut buffer = vec![0; 65_536];
+    let mut other = None;
     while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
         other = Some(from).filter(|from| *from != node).or(other);
         if let Some(to) = if from == node { other } else { Some(node) } {

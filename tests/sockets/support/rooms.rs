@@ -106,9 +106,12 @@ pub(crate) struct Rooms {
 impl Rooms {
     /// Starts `hosts` nodes that run rooms, followed by one that only calls them.
     pub(crate) async fn of(hosts: usize, set_up: impl Fn(ScopeBuilder) -> ScopeBuilder) -> Rooms {
-        let (mut cluster, log, (sender, held)) = (Cluster::empty(), Log::default(), mpsc::unbounded_channel());
+        let mut cluster = Cluster::empty();
+        let log = Log::default();
+        let (sender, held) = mpsc::unbounded_channel();
         for number in 0..=hosts {
-            let (log, sender) = (log.clone(), sender.clone());
+            let log = log.clone();
+            let sender = sender.clone();
             let run = move |ctx, args: bytes::Bytes| {
                 room(ctx, String::from_utf8_lossy(&args).into(), log.clone(), sender.clone())
             };
@@ -150,8 +153,8 @@ impl Rooms {
     pub(crate) async fn are_gone(&self) {
         for Member { supervisor, .. } in &self.cluster.members {
             until("no room is left", async || {
-                let (children, stats) =
-                    (supervisor.which_children(Which::Global).await, supervisor.stats().await.unwrap());
+                let children = supervisor.which_children(Which::Global).await;
+                let stats = supervisor.stats().await.unwrap();
                 require(stats.records == stats.members, || format!("{children:?}"))
             })
             .await;

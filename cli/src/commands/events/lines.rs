@@ -37,7 +37,8 @@ fn over(first: SystemTime, last: SystemTime) -> String {
 
 /// Takes entries with their scopes, the oldest first.
 pub(super) fn folded<'a>(entries: &'a [(&'a str, HistoryEntry)]) -> Vec<Line<'a>> {
-    let (mut lines, mut open) = (Vec::<Line>::new(), BTreeMap::<_, usize>::new());
+    let mut lines = Vec::<Line>::new();
+    let mut open = BTreeMap::<_, usize>::new();
     for (scope, entry) in entries {
         // The moves after a planned change of the members have another cause.
         if matches!(
@@ -70,7 +71,8 @@ impl Line<'_> {
     }
 
     pub(super) fn text(&self) -> String {
-        let (first, count) = (self.first, self.counts.values().sum::<u64>());
+        let first = self.first;
+        let count = self.counts.values().sum::<u64>();
         if count == first.count {
             return sentence(first, with_id(&first.to_string(), first.child.as_ref(), id_text));
         }
@@ -100,7 +102,9 @@ mod tests {
         assert_eq!(lines[0].text(), "602 children were taken over from c, over 10s: 301 by a, 301 by b");
 
         let mut deploy = entries.clone();
-        deploy.iter_mut().for_each(|(_, entry)| entry.event = HistoryEvent::Moved);
+        for (_, entry) in deploy.iter_mut() {
+            entry.event = HistoryEvent::Moved;
+        }
         deploy[1].1.event = HistoryEvent::MemberJoined;
         assert_eq!(folded(&deploy).len(), 4, "a join separates the moves before and after it");
     }

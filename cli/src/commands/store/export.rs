@@ -43,7 +43,8 @@ pub(super) async fn export(
     scopes: &[String],
     with_messages: bool,
 ) -> Result {
-    let (mut format, mut count) = (FORMAT, 0);
+    let mut format = FORMAT;
+    let mut count = 0;
     for scope in scopes {
         format = format.max(format_of((store, cluster), scope, with_messages).await?);
     }
@@ -149,7 +150,8 @@ async fn print_pages<T>(
     page: impl AsyncFn(Option<&T>) -> std::result::Result<Vec<T>, StoreError>,
     line: impl Fn(&T) -> Value,
 ) -> Result<usize> {
-    let (mut items, mut count) = (page(None).await?, 0);
+    let mut items = page(None).await?;
+    let mut count = 0;
     while let Some(last) = items.last().filter(|_| !out.is_closed()) {
         count += items.len();
         items.iter().try_for_each(|item| out.json(&line(item)))?;

@@ -70,8 +70,12 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
         true => Box::new(std::io::stdin()),
         false => Box::new(std::fs::File::open(path).map_err(|error| failed(&format_args!("can't be read: {error}")))?),
     };
-    let (mut records, mut progress) = (Records::new(BufReader::new(source)), Progress::new(out));
-    let (mut entries, mut is_open, mut has_ended, mut first_entry) = (Vec::new(), false, false, 0);
+    let mut records = Records::new(BufReader::new(source));
+    let mut progress = Progress::new(out);
+    let mut entries = Vec::new();
+    let mut is_open = false;
+    let mut has_ended = false;
+    let mut first_entry = 0;
     let mut hasher = XxHash3_64::new();
     while let Some((number, line)) = records.next().map_err(|error| failed(&format_args!("can't be read: {error}")))? {
         if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
@@ -109,7 +113,9 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
                 }
                 let changed = line["changed"].as_array().into_iter().flatten().filter_map(Value::as_str);
                 entries.extend(changed.map(|scope| (scope.into(), Entry::Changed)));
-                (is_open, has_ended, first_entry) = (false, true, entries.len());
+                is_open = false;
+                has_ended = true;
+                first_entry = entries.len();
             }
             _ => entries.push(entry(&line).map_err(in_line)?),
         }
@@ -147,7 +153,8 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
         (Some("child"), Some(bytes)) => Entry::Child(StoredChild::from_bytes(id, &bytes).ok_or("has a damaged child")?),
         (Some("message"), bytes) => {
             let message = bytes.and_then(|it| PendingMessage::from_bytes(id, &it)).ok_or("has a damaged message")?;
-            let (stored, mut shown) = (shown_message(&message), line["message"].as_object().into_iter().flatten());
+            let stored = shown_message(&message);
+            let mut shown = line["message"].as_object().into_iter().flatten();
             if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_untouched(stored, shown))) {
                 return Err("has a message that differs from its base64: messages can't be edited".into());
             }
@@ -224,7 +231,9 @@ async fn import_states(
     overwrites: bool,
 ) -> Result<Tally> {
     let earlier = if overwrites { fingerprints::record(store, cluster, all).await? } else { BTreeMap::new() };
-    let (mut writes, mut progress, total) = (JoinSet::new(), Progress::new(out), all.states.len());
+    let mut writes = JoinSet::new();
+    let mut progress = Progress::new(out);
+    let total = all.states.len();
     let mut tally = Tally::default();
     progress.begin(total, "states");
     loop {
@@ -232,8 +241,10 @@ async fn import_states(
             && let Some((of, state)) = all.states.pop_first()
         {
             let before = earlier.get(&of).copied();
-            let (rows, (scope, id)) = (all.rows.remove(&of).unwrap_or_default(), of);
-            let (to, count) = ((store.saved_states(cluster, &scope), store.rows(cluster, &scope)), rows.len());
+            let rows = all.rows.remove(&of).unwrap_or_default();
+            let (scope, id) = of;
+            let to = (store.saved_states(cluster, &scope), store.rows(cluster, &scope));
+            let count = rows.len();
             let stage = all.messages.get(&scope).and_then(ScopeMessages::interrupted);
             if let Some(Stage::Messages { has_all_states: true, .. }) = stage {
                 tally.unchanged += 1 + count;

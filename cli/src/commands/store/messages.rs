@@ -114,7 +114,8 @@ impl Cursor {
 }
 
 pub(in crate::commands) async fn run(context: &Context, command: Messages) -> Result {
-    let (out, deletes) = (&context.out, matches!(command, Messages::Delete { .. }));
+    let out = &context.out;
+    let deletes = matches!(command, Messages::Delete { .. });
     match command {
         Messages::Send(message) => send::run(context, message).await,
         Messages::List { filter, summary: true, database, .. } => {
@@ -148,7 +149,8 @@ async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bo
     if count == 0 {
         return Err(Failure::new(Exit::NotFound, format_args!("no such message is {state}")));
     }
-    let (noun, left_out) = (if count == 1 { "message" } else { "messages" }, selected.saturating_sub(count));
+    let noun = if count == 1 { "message" } else { "messages" };
+    let left_out = selected.saturating_sub(count);
     let mut text = match deletes {
         true => format!("Deleted {count} {noun}. Saved states are unchanged. {KEYS_STAY}"),
         false => format!("{count} {noun} will be tried again now."),
@@ -176,7 +178,9 @@ async fn list_summary(out: &Output, mut cursor: Cursor) -> Result {
 }
 
 async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) -> Result {
-    let (mut values, mut summary, mut count) = (Vec::new(), Summary::default(), 0);
+    let mut values = Vec::new();
+    let mut summary = Summary::default();
+    let mut count = 0;
     while count < limit
         && !out.is_closed()
         && let Some(message) = cursor.next().await?

@@ -18,7 +18,8 @@ const STATE_BYTES_MAX: usize = 16 << 20;
 pub(super) fn complete(line: &mut Value, state: &SavedState) {
     let (version, bytes) = state_header::split(state.bytes());
     if version > 0 {
-        (line["type"], line["version"]) = (VERSIONED.into(), version.into());
+        line["type"] = VERSIONED.into();
+        line["version"] = version.into();
     }
     let Some(value) = show(bytes) else { return };
     // An edit removes `base64`, so what JSON loses needs a field of its own.

@@ -74,7 +74,8 @@ fn through_f64(value: &Value) -> Value {
 
 #[track_caller]
 fn check(edit: fn(&mut Value), change: fn(&mut State)) {
-    let (original, mut changed) = (rmp_serde::to_vec_named(&state()).unwrap(), state());
+    let original = rmp_serde::to_vec_named(&state()).unwrap();
+    let mut changed = state();
     change(&mut changed);
     let saved: Value = serde_json::from_str(&show(&original).unwrap().to_string()).unwrap();
     for mut value in [through_f64(&saved), saved] {
@@ -145,7 +146,8 @@ fn marks_and_keys_with_the_same_text_are_kept() {
     let state = |first: &[u8], second: &[u8], last: u8| {
         [&EXTENDED[..], b"\x94", first, second, b"\x82\x01\x01\xa11\x02", &[last]].concat()
     };
-    let (some, forms) = (b"\xc1\x01\xc0", b"\xc1\x02\xa1a\x91\x07");
+    let some = b"\xc1\x01\xc0";
+    let forms = b"\xc1\x02\xa1a\x91\x07";
     let original = state(some, forms, 5);
     assert_eq!(show(&original), Some(json!([null, "a", {"1": 2}, 5])));
     assert_eq!(encode(&json!([null, "a", {"1": 2}, 6]), &original).bytes, state(some, forms, 6));

@@ -18,8 +18,8 @@ async fn children_are_found_and_shown_exactly() {
     }
     cluster.run(r#"haulout start zed job '{"target": "", "error": "broken"}'"#).await.expect(0, &[]);
     cluster.run(r#"haulout call job-1 count '{"by": 9007199254740993}'"#).await.expect(0, &[]);
-    let ((_console, urls), mut browser) =
-        (start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
+    let (_console, urls) = start(&cluster, "--show-state").await;
+    let mut browser = Browser::start(&cluster.folder).await;
     let phone = json!({"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": true});
     browser.send("Emulation.setDeviceMetricsOverride", phone).await;
     browser.open(urls["url"].as_str().unwrap()).await;
@@ -65,8 +65,8 @@ async fn the_page_of_an_actor_shows_its_first_rows_as_text() {
     let mut cluster = Cluster::without_nodes();
     cluster.add("node-a", "diaries").await;
     cluster.run(r#"haulout call --actor diary/ann write '{"text": "<b>x</b>", "times": 11}'"#).await.expect(0, &[]);
-    let ((_console, urls), mut browser) =
-        (start(&cluster, "--show-state").await, Browser::start(&cluster.folder).await);
+    let (_console, urls) = start(&cluster, "--show-state").await;
+    let mut browser = Browser::start(&cluster.folder).await;
     browser.open(&format!("{}#/child?id=diary/ann", urls["url"].as_str().unwrap())).await;
     browser.shows(r#"10 "<b>x</b>" These are the first 10."#).await;
     assert_eq!(browser.errors, [Value::Null; 0]);

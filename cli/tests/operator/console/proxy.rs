@@ -28,7 +28,8 @@ async fn nginx(cluster: &Cluster, console: &str) -> (Child, String) {
 #[ignore = "needs chromium and nginx"]
 async fn behind_nginx_it_works_with_a_token_and_refuses_without() {
     let cluster = Cluster::start(&[("node-a", "jobs")]).await;
-    let ((_console, urls), mut browser) = (start(&cluster, "").await, Browser::start(&cluster.folder).await);
+    let (_console, urls) = start(&cluster, "").await;
+    let mut browser = Browser::start(&cluster.folder).await;
     let (_nginx, addr) = nginx(&cluster, parts(&urls["url"]).0).await;
     for path in ["default", "host"] {
         assert_eq!(status((&addr, ""), &format!("GET /{path}/api/scopes"), "").await, 403);
@@ -40,8 +41,8 @@ async fn behind_nginx_it_works_with_a_token_and_refuses_without() {
     let (console, token) = parts(&urls["url_for_changes"]);
     let (_nginx, addr) = nginx(&cluster, console).await;
     for path in ["default", "host"] {
-        let (request, headers) =
-            (format!("POST /{path}/api/change"), "host: ops.example:81\r\norigin: http://ops.example:81");
+        let request = format!("POST /{path}/api/change");
+        let headers = "host: ops.example:81\r\norigin: http://ops.example:81";
         for (token, expected) in [("", 401), (token, 200)] {
             assert_eq!(status((&addr, token), &request, headers).await, expected, "{path}");
         }

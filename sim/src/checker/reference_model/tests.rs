@@ -90,7 +90,8 @@ impl Both {
     }
 
     fn step(&mut self, random: &mut Random) -> String {
-        let (node, key) = (random.below(NODES), random.below(KEYS) as u64);
+        let node = random.below(NODES);
+        let key = random.below(KEYS) as u64;
         match random.below(12) {
             0 | 1 => {
                 let real = &mut self.real[node];
@@ -104,7 +105,9 @@ impl Both {
                 let removed = real.rules.remove(&mut real.store, &Place(key)).map(|record| record.dot);
                 let expected = self.model[node].remove(key).map(|held| held.dot);
                 assert_eq!(removed, expected);
-                removed.into_iter().for_each(|dot| self.sent.push(Sent::Del(key, dot, self.model[node].top)));
+                if let Some(dot) = removed {
+                    self.sent.push(Sent::Del(key, dot, self.model[node].top));
+                }
                 format!("{node} removes {key}")
             }
             3..7 => self.deliver(node, random),
@@ -114,7 +117,8 @@ impl Both {
 
     fn deliver(&mut self, node: usize, random: &mut Random) -> String {
         let Some(sent) = random.pick(&self.sent).cloned() else { return String::new() };
-        let (real, model) = (&mut self.real[node], &mut self.model[node]);
+        let real = &mut self.real[node];
+        let model = &mut self.model[node];
         match &sent {
             // A node never accepts its own write from the network.
             Sent::Put(_, held) if real.rules.is_forged(held.dot) => {}
@@ -152,17 +156,20 @@ impl Both {
     }
 
     fn begin_pull(&mut self, node: usize, from: usize) {
-        let (seen, top) = (compared(&self.real[node], &self.real[from]), self.real[from].rules.top());
+        let seen = compared(&self.real[node], &self.real[from]);
+        let top = self.real[from].rules.top();
         self.real[node].rules.begin_pull(seen);
         self.real[node].rules.open_pull(top);
-        let (seen, top) = (self.model[from].seen.clone(), self.model[from].top);
+        let seen = self.model[from].seen.clone();
+        let top = self.model[from].top;
         self.model[node].open_pull(seen, top);
         self.pulls[node] = Some((from, 0));
     }
 
     fn take_key(&mut self, node: usize, from: usize, key: u64) {
         let positions = Place(key).position()..=Place(key + 1).position() - 1;
-        let (mine, peer) = (self.real[node].rules.seen(), &self.real[from]);
+        let mine = self.real[node].rules.seen();
+        let peer = &self.real[from];
         let span = peer.rules.list(&peer.store, positions, |dot| mine.contains(dot), |_| true);
         let real = &mut self.real[node];
         assert!(real.rules.take_span(&mut real.store, span).is_some(), "the peer left out a body");
@@ -202,7 +209,8 @@ impl Both {
 fn the_replica_does_what_the_rules_say_whatever_the_order() {
     for seed in 0..150 {
         let mut random = Random::stream(seed, "reference");
-        let (mut both, mut done) = (Both::new(), Vec::new());
+        let mut both = Both::new();
+        let mut done = Vec::new();
         for _ in 0..80 {
             done.push(both.step(&mut random));
             both.assert_equal(seed, &done);
@@ -217,11 +225,15 @@ fn pulls_bring_everybody_to_the_same_state() {
     for seed in 0..100 {
         let mut random = Random::stream(seed, "reference");
         let mut both = Both::new();
-        (0..60).for_each(|_| drop(both.step(&mut random)));
+        for _ in 0..60 {
+            drop(both.step(&mut random));
+        }
         for node in (0..NODES).chain(0..NODES) {
             for from in (0..NODES).filter(|from| *from != node) {
                 both.begin_pull(node, from);
-                (0..KEYS as u64).for_each(|key| both.take_key(node, from, key));
+                for key in 0..KEYS as u64 {
+                    both.take_key(node, from, key);
+                }
                 both.finish_pull(node);
             }
         }

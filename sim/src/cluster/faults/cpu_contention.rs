@@ -86,7 +86,9 @@ fn weight(codec: &Codec, input: &Input) -> u32 {
 
 /// Returns how many bytes the deltas in a packet saved. Deltas save bytes, but little processing.
 fn saved(codec: &Codec, packet: &[u8]) -> usize {
-    let (mut opened, mut whole, mut saved) = (Vec::new(), 0usize, 0);
+    let mut opened = Vec::new();
+    let mut whole = 0usize;
+    let mut saved = 0;
     let mut rest = codec.peek(packet, &mut opened).map_or(&[][..], |packet| packet.messages);
     while let Ok((message, after)) = postcard::take_from_bytes(rest) {
         let bytes = std::mem::replace(&mut rest, after).len() - after.len();
@@ -184,7 +186,8 @@ mod tests {
     #[test]
     fn inputs_keep_their_order() {
         let mut cluster = Cluster::new(Options::seeded(1));
-        let (node, other) = (cluster.add_node("a"), cluster.add_node("b"));
+        let node = cluster.add_node("a");
+        let other = cluster.add_node("b");
         cluster.run_for(Duration::from_secs(5));
         cluster.share_processor(&[node], 0.01);
         let spec = ChildSpec::raw("x", "kind", "").expect("a spec");

@@ -25,7 +25,8 @@ impl Cluster {
     pub fn add_twin(&mut self, of: NodeIdx) -> NodeIdx {
         let of = self.network.machine(of);
         let Self { slots, options, .. } = self;
-        let (name, node_options) = (slots[of.0].name.clone(), slots[of.0].options.clone());
+        let name = slots[of.0].name.clone();
+        let node_options = slots[of.0].options.clone();
         let addr = slots[of.0].addr;
         let twin = NodeIdx(slots.len());
         let random = || Random::numbered(options.seed, "twins", of.0 as u64);

@@ -48,7 +48,9 @@ impl Cluster {
     /// Cuts every link between these nodes and all others.
     pub fn split(&mut self, side: &[NodeIdx]) {
         for other in self.nodes().filter(|node| !side.contains(node)) {
-            side.iter().for_each(|&node| self.cut(node, other));
+            for &node in side.iter() {
+                self.cut(node, other);
+            }
         }
     }
 
@@ -185,7 +187,8 @@ impl Cluster {
     /// Records the quality of the default link as faults: one for loss, and one for anything else that is worse than a good local
     /// network.
     pub(in crate::cluster) fn note_weather(&mut self) {
-        let (now, link) = (self.now, self.network.default_link());
+        let now = self.now;
+        let link = self.network.default_link();
         self.history.end_faults(now, |kind| matches!(kind, FaultKind::Loss(_) | FaultKind::Weather(_)));
         if link.loss > 0.0 {
             self.history.begin_fault(FaultKind::Loss(link.loss), now);

@@ -41,8 +41,10 @@ impl Cluster {
 
     /// Records until when lookups of a node may report names as missing. Lookups in flight are answered `late` later.
     pub(in crate::cluster) fn note_names(&mut self, node: NodeIdx, late: Duration) {
-        let (now, names) = (self.now, &self.slots[node.0].host_network.names);
-        let (kind, is_missing) = (FaultKind::Nameless(node), names.missing_until > now);
+        let now = self.now;
+        let names = &self.slots[node.0].host_network.names;
+        let kind = FaultKind::Nameless(node);
+        let is_missing = names.missing_until > now;
         let until = names.missing_until.max(now) + names.late.max(late);
         let mut faults = self.history.faults.iter_mut().rev();
         match faults.find(|fault| fault.kind == kind && fault.to.is_some_and(|to| to >= now)) {
@@ -54,9 +56,12 @@ impl Cluster {
 
     /// Answers a node's lookup of all its seeds.
     pub(in crate::cluster) fn answer_lookups(&mut self, at: NodeIdx) {
-        let (now, slot) = (self.now, &mut self.slots[at.0]);
+        let now = self.now;
+        let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut() else { return };
-        let (local, seeds, names) = (process.local(now), &slot.options.config.seeds, &slot.host_network.names);
+        let local = process.local(now);
+        let seeds = &slot.options.config.seeds;
+        let names = &slot.host_network.names;
         let lookup = |seed: usize| names.knows(seed, now).then(|| seeds[seed].parse().ok()).flatten();
         let found: Vec<Option<SocketAddr>> = (0..seeds.len()).map(lookup).collect();
         let addrs: Vec<SocketAddr> = found.iter().flatten().copied().collect();

@@ -139,7 +139,8 @@ impl Cluster {
 
 /// Returns the topics that a packet contains.
 fn topics(codec: &Codec, bytes: &[u8]) -> Vec<Topic> {
-    let (mut topics, mut opened) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut opened = Vec::new();
     if let Ok(packet) = codec.peek(bytes, &mut opened) {
         if !packet.swim.is_empty() {
             topics.push(Topic::Gossip);

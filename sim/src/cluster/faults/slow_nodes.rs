@@ -30,7 +30,8 @@ impl Cluster {
     /// Delays an input of a live process.
     pub(in crate::cluster) fn feed_late(&mut self, at: NodeIdx, boot: u32, input: Input) {
         let Some(input) = self.as_heard(at, boot, input) else { return };
-        let (now, slot) = (self.now, &mut self.slots[at.0]);
+        let now = self.now;
+        let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut() else { return };
         let delay = slot.slow.map_or(Duration::ZERO, |range| slot.slowness.duration(range));
         let due = process.late_until.max(now + delay);

@@ -26,7 +26,8 @@ impl Cluster {
     /// Authorises the run that has just begun, if it has a token.
     pub(in crate::cluster) fn authorise(&mut self, token: Option<u64>) {
         let (Some(token), Some(last)) = (token, self.journal.runs().last()) else { return };
-        let (run, authorities) = (self.journal.runs().len() - 1, &mut self.stores.log.authorities);
+        let run = self.journal.runs().len() - 1;
+        let authorities = &mut self.stores.log.authorities;
         let lease = self.stores.leases.0.entry((last.instance, last.scope)).or_default();
         lease.runs.insert(run, authorities.len());
         authorities.push(Authority { run, token, from: self.now, to: lease.until.max(self.now) });
@@ -34,7 +35,8 @@ impl Cluster {
 
     pub(super) fn set_lease(&mut self, at: NodeIdx, scope: ScopeId, until: Time) {
         let Some(process) = &self.slots[at.0].process else { return };
-        let (now, authorities) = (self.now, &mut self.stores.log.authorities);
+        let now = self.now;
+        let authorities = &mut self.stores.log.authorities;
         let lease = self.stores.leases.0.entry((process.instance, scope)).or_default();
         lease.until = process.clock.when(until).max(now);
         lease.runs.retain(|run, _| self.journal.runs()[*run].is_alive());

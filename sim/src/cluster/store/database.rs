@@ -91,7 +91,8 @@ impl Cluster {
 
     /// Sets whether transactions of users have locked the rows with the locks and states of all children.
     pub fn lock_store_rows(&mut self, are_locked: bool) {
-        let (locked, faults) = (&mut self.stores.databases.locked, &mut self.stores.log.faults);
+        let locked = &mut self.stores.databases.locked;
+        let faults = &mut self.stores.log.faults;
         if let Some(fault) = locked.take() {
             faults[fault].to = self.now;
         }
@@ -116,7 +117,9 @@ impl Cluster {
 
     /// Carries out an operation on those tables, whatever the faults.
     pub(in crate::cluster) fn execute_for_operator(&mut self, operation: &Operation) -> Option<Answer> {
-        let (scope, clock, databases) = (self.scope(), self.store_clock() - TOKEN_EPOCH, &mut self.stores.databases);
+        let scope = self.scope();
+        let clock = self.store_clock() - TOKEN_EPOCH;
+        let databases = &mut self.stores.databases;
         Some(databases.by_id.get_mut(&databases.main?)?.execute(scope, (clock, self.options.sabotage), operation))
     }
 
@@ -134,7 +137,8 @@ impl Cluster {
         let token_of = |tables: &MemoryScope, key| tables.slots.get(key).map(|(slot, _)| slot.token);
         let loads = if let Operation::Load { loads, .. } = operation { &loads[..] } else { &[] };
         let tokens_before: Vec<_> = loads.iter().map(|load| token_of(tables, &load.key)).collect();
-        let (clock, databases) = (self.store_clock() - TOKEN_EPOCH, &mut self.stores.databases);
+        let clock = self.store_clock() - TOKEN_EPOCH;
+        let databases = &mut self.stores.databases;
         let store = databases.by_id.entry(id).or_default();
         store.id = id;
         store.generation = databases.generation;
@@ -169,7 +173,8 @@ impl Cluster {
         operation: &Operation,
         answer: &Answer,
     ) {
-        let (now, log) = (self.now, &mut self.stores.log);
+        let now = self.now;
+        let log = &mut self.stores.log;
         let mut end_session =
             |id: &u64| log.sessions.get_mut(id).into_iter().for_each(|it| it.ended = it.ended.min(now));
         match (operation, answer) {
@@ -193,7 +198,9 @@ impl Cluster {
                 let named = renewal.expire.iter().map(|(id, _)| id);
                 named.filter(|id| renewed.sessions.iter().all(|it| it.id != **id)).for_each(end_session);
                 let own = log.sessions.get_mut(&renewal.session).filter(|_| renewal.is_settled);
-                own.into_iter().for_each(|own| own.renewals.push(now));
+                if let Some(own) = own {
+                    own.renewals.push(now);
+                }
             }
             (Operation::Close(id), _) => end_session(id),
             _ => {}

@@ -66,8 +66,11 @@ impl Cluster {
         ) {
             return execute(self);
         }
-        let (waiting, whole) = (self.waiting_outside(), self.accounts_with_right_rows(operation));
-        let (before, answer, after) = (self.read_accounts(operation), execute(self), self.read_accounts(operation));
+        let waiting = self.waiting_outside();
+        let whole = self.accounts_with_right_rows(operation);
+        let before = self.read_accounts(operation);
+        let answer = execute(self);
+        let after = self.read_accounts(operation);
         let left = self.waiting_outside();
         let still_whole = self.accounts_with_right_rows(operation);
         let moved = waiting.iter().filter(|(number, _)| !left.contains_key(number));
@@ -173,16 +176,20 @@ impl Cluster {
             sent[index].to == *of.id() && sent[index].alarm.as_ref().is_some_and(|it| cancels(index, it))
         };
         let cancelled: Vec<usize> = pending.iter().copied().filter(is_named).collect();
-        cancelled.iter().for_each(|index| sent[*index].fate.cancelled = Some(self.now));
+        for index in cancelled.iter() {
+            sent[*index].fate.cancelled = Some(self.now);
+        }
         cancelled
     }
 
     fn record_fetch(&mut self, save: &Save, rows: &[MessageRow]) {
-        let (request, store_clock) = ((save.token, save.number), self.store_clock());
+        let request = (save.token, save.number);
+        let store_clock = self.store_clock();
         for row in rows {
             let fetches = &mut self.messages.sent[index_of(row)].fate.fetches;
             if fetches.iter().all(|fetch| fetch.request != request) {
-                let (is_alone, attempt) = (rows.len() == 1, row.attempts);
+                let is_alone = rows.len() == 1;
+                let attempt = row.attempts;
                 fetches.push(Fetch { at: self.now, request, store_clock, is_alone, attempt, is_returned: false });
             }
         }
@@ -200,7 +207,9 @@ impl Cluster {
         for id in &commit.exchange.returns {
             let Some(index) = self.main_tables().messages.rows().get(id).map(index_of) else { continue };
             let last = self.messages.sent[index].fate.fetches.last_mut();
-            last.filter(|fetch| fetch.request.0 == commit.save.token).into_iter().for_each(|it| it.is_returned = true);
+            if let Some(it) = last.filter(|fetch| fetch.request.0 == commit.save.token) {
+                it.is_returned = true;
+            }
         }
     }
 
@@ -247,7 +256,8 @@ impl Cluster {
         const ATTEMPTS_MAX: u32 = 20;
         let from = self.store_clock();
         loop {
-            let ((awaited, others), now) = (self.upcoming_messages(), self.store_clock());
+            let (awaited, others) = self.upcoming_messages();
+            let now = self.store_clock();
             let is_late = |row: &&MessageRow| {
                 now > row.next_at.max(from) + micros(healing + WAKE_MAX) || row.attempts > ATTEMPTS_MAX
             };

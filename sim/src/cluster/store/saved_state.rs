@@ -91,7 +91,8 @@ impl Cluster {
         shutdown: Shutdown,
         reason: &StopReason,
     ) {
-        let ((at, _, run), now) = (place, self.now);
+        let (at, _, run) = place;
+        let now = self.now;
         let Some(entry) = self.entry_of(at, run) else { return };
         let Stores { savers, log, .. } = &mut self.stores;
         if *reason == StopReason::LeaseEnding {
@@ -123,7 +124,9 @@ impl Cluster {
             return;
         };
         change(simulated, self.now);
-        simulated.due().into_iter().for_each(|due| self.queue.push(due, Scheduled::Child(at, boot, run)));
+        if let Some(due) = simulated.due() {
+            self.queue.push(due, Scheduled::Child(at, boot, run));
+        }
     }
 
     fn access_after(&mut self, after: Duration, (at, boot, run): (NodeIdx, u32, RunId)) {
@@ -147,7 +150,8 @@ impl Cluster {
         if !self.is_authorised(entry) {
             return self.change_stop((at, boot, run), SimulatedRun::end_last_save);
         }
-        let (Savers { random, interval, runs }, accesses) = (&mut self.stores.savers, &mut self.stores.log.accesses);
+        let Savers { random, interval, runs } = &mut self.stores.savers;
+        let accesses = &mut self.stores.log.accesses;
         let Some(saver) = runs.get_mut(&entry).filter(|saver| saver.pending.is_none()) else { return };
         let is_last = std::mem::take(&mut saver.is_last_due);
         let save = || ChildEvent::Save(Some(encode(accesses.len(), saver.state, saver.state_bytes).into()));
@@ -197,7 +201,9 @@ impl Cluster {
         let index = saver.pending.take().unwrap_or_else(|| panic!("{at} answered {run:?}, which has not asked"));
         self.trace.numbered(self.now, at, "accessed", index as u64, &(run, result));
         let access = &mut self.stores.log.accesses[index];
-        (access.answered, access.result, access.has_store_failed) = (Some(self.now), result, has_store_failed);
+        access.answered = Some(self.now);
+        access.result = result;
+        access.has_store_failed = has_store_failed;
         Some((index, saver))
     }
 
@@ -205,7 +211,9 @@ impl Cluster {
     pub(super) fn note_repeated(&mut self, operation: &Operation) {
         let saves = saves_of(operation);
         let is_in_it = |saver: &&mut Saver| saves.iter().any(|save| Some(save.token) == saver.token);
-        self.stores.savers.runs.values_mut().filter(is_in_it).for_each(|saver| saver.repeated = saver.pending);
+        for saver in self.stores.savers.runs.values_mut().filter(is_in_it) {
+            saver.repeated = saver.pending;
+        }
     }
 
     fn access_later(&mut self, place: (NodeIdx, u32, RunId)) {
@@ -228,7 +236,8 @@ impl Cluster {
                 let Some((index, saver)) = self.end_access((at, boot, run), AccessResult::Loaded(state), false) else {
                     return;
                 };
-                (saver.token, saver.state) = (Some(token), state);
+                saver.token = Some(token);
+                saver.state = state;
                 self.stores.log.accesses[index].token = Some(token);
                 self.access_later((at, boot, run));
             }

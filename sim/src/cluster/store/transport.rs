@@ -150,7 +150,8 @@ impl Transport {
 impl Cluster {
     /// Sets the path between a node and its store.
     pub fn set_store_path(&mut self, node: NodeIdx, path: StorePath) {
-        let (transport, faults) = (&mut self.stores.transport, &mut self.stores.log.faults);
+        let transport = &mut self.stores.transport;
+        let faults = &mut self.stores.log.faults;
         if transport.path(node) == path {
             return;
         }
@@ -168,7 +169,9 @@ impl Cluster {
             faults.push(StoreFault { node: Some(node), effect: path.effect(), from: self.now, to: NEVER });
         }
         let waiting: Vec<_> = transport.clogged.extract_if(.., |message| message.node == node).collect();
-        waiting.into_iter().for_each(|message| self.travel_store_path(message, Duration::ZERO));
+        for message in waiting {
+            self.travel_store_path(message, Duration::ZERO);
+        }
     }
 
     /// Passes every request to a store and every answer from now on to `hook`, which decides its fate. This is not recorded as a fault, so
@@ -215,14 +218,17 @@ impl Cluster {
         if delays.len() > 1 && message.result.is_none() {
             self.note_repeated(&message.request.operation);
         }
-        delays.into_iter().for_each(|delay| self.travel_store_path(message.clone(), delay));
+        for delay in delays {
+            self.travel_store_path(message.clone(), delay);
+        }
     }
 
     fn travel_store_path(&mut self, mut message: Message, extra: Duration) {
         let transport = &mut self.stores.transport;
         let StorePath { link, requests, answers, states } = transport.path(message.node);
         let requests = if is_for_states(&message.request.operation) { requests.max(states) } else { requests };
-        let (passage, random) = (if message.result.is_some() { answers } else { requests }, &mut transport.random);
+        let passage = if message.result.is_some() { answers } else { requests };
+        let random = &mut transport.random;
         if passage == Passage::Held {
             return transport.clogged.push(message);
         }

@@ -99,7 +99,8 @@ impl Cluster {
     /// If the id is invalid.
     #[track_caller]
     pub fn terminate(&mut self, node: NodeIdx, id: &str) -> Request {
-        let (scope, id) = (self.scope(), child_id(id));
+        let scope = self.scope();
+        let id = child_id(id);
         self.send(node, Command::Terminate { scope, id, replicated: 0 })
     }
 
@@ -145,7 +146,8 @@ impl Cluster {
     /// If the id is invalid.
     #[track_caller]
     pub fn ask_where(&mut self, node: NodeIdx, id: &str) -> Request {
-        let (scope, id) = (self.scope(), child_id(id));
+        let scope = self.scope();
+        let id = child_id(id);
         self.send(node, Command::Whereis { scope, id })
     }
 
@@ -155,7 +157,8 @@ impl Cluster {
     /// If the node gives another reply, or none.
     #[track_caller]
     pub fn whereis(&mut self, node: NodeIdx, id: &str) -> Option<Location> {
-        let (scope, id) = (self.scope(), child_id(id));
+        let scope = self.scope();
+        let id = child_id(id);
         match self.call(node, Command::Whereis { scope, id }) {
             Reply::Whereis(location) => location,
             other => panic!("{} answered whereis with {other:?}", self.name(node)),
@@ -168,7 +171,8 @@ impl Cluster {
     /// If the id is invalid.
     #[track_caller]
     pub fn wait_until_running(&mut self, node: NodeIdx, id: &str) -> Request {
-        let (scope, id) = (self.scope(), child_id(id));
+        let scope = self.scope();
+        let id = child_id(id);
         self.send(node, Command::WaitUntilRunning { scope, id })
     }
 

@@ -55,7 +55,9 @@ impl Cluster {
         if !simulated.block(self.now, WITHIN) {
             return;
         }
-        let (scope, run, number) = (start.scope, start.run, self.init_calls.len());
+        let scope = start.scope;
+        let run = start.run;
+        let number = self.init_calls.len();
         self.init_calls.push(InitCall { node, instance, scope, to, from: self.now, ended: None, boot, run });
         self.queue.push(self.now, Scheduled::InitCall(node, boot, number, false));
         self.queue.push(self.now + WITHIN, Scheduled::InitCall(node, boot, number, true));
@@ -63,7 +65,8 @@ impl Cluster {
 
     /// Begins a call, or times it out.
     pub(in crate::cluster) fn init_call_step(&mut self, number: usize, is_late: bool) {
-        let (call, request) = (self.init_calls[number].clone(), RequestId(INIT_CALLS + number as u64));
+        let call = self.init_calls[number].clone();
+        let request = RequestId(INIT_CALLS + number as u64);
         if is_late {
             self.init_calls[number].ended.get_or_insert(self.now);
         }

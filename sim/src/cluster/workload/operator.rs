@@ -71,7 +71,8 @@ impl Cluster {
 
     /// Records a node's explanation of every child in the main scope, and what the drained nodes still run.
     pub(crate) fn inspect(&mut self, at: NodeIdx) {
-        let (scope, children) = (self.scope(), self.listing(at));
+        let scope = self.scope();
+        let children = self.listing(at);
         let Some((node, children)) = self.node(at).zip(children) else { return };
         let explain = |id: ChildId| Explained {
             stays: node.spec(scope, &id).is_some_and(|spec| spec.stays() || spec.restart == Restart::Temporary),

@@ -202,7 +202,10 @@ impl Cluster {
     /// Records a call and schedules its timeouts. Returns the boot of the node and the index of the call.
     fn record_ask(&mut self, node: NodeIdx, to: (ScopeId, ChildId), within: Duration) -> Option<(u32, usize)> {
         let process = self.slots[node.0].process.as_ref()?;
-        let (instance, boot, number, until) = (process.instance, process.boot, self.asks.len(), self.now + within);
+        let instance = process.instance;
+        let boot = process.boot;
+        let number = self.asks.len();
+        let until = self.now + within;
         self.asks.push(Ask { node, instance, to, asked: self.now, until, heard: 0, taken: Vec::new(), ended: None });
         self.queue.push(until - within / 10, Scheduled::Call(node, boot, Due::Withdraw(number)));
         self.queue.push(until, Scheduled::Call(node, boot, Due::GiveUp(number)));
@@ -238,7 +241,9 @@ impl Cluster {
         let due = |due| Scheduled::Call(at, boot, due);
         match output {
             CallOutput::Seek { to, not, pause, start, by } => {
-                by.into_iter().for_each(|by| self.queue.push(now + pause, due(Due::Await(to.clone(), by))));
+                if let Some(by) = by {
+                    self.queue.push(now + pause, due(Due::Await(to.clone(), by)));
+                }
                 self.queue.push(now + pause, due(Due::Seek(to, not, start)));
             }
             CallOutput::Awaited { to, by } => self.queue.push(now, due(Due::Await(to, by))),
@@ -373,10 +378,13 @@ impl Cluster {
     }
 
     fn receive_call_frame(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
-        let (mut is_broken, mut has_wake_call) = (false, false);
+        let mut is_broken = false;
+        let mut has_wake_call = false;
         self.with_calls(at, |rpc_state, local, check_mark| {
             let Some((ciphers, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
-            let (mut opened, mut questions, mut answers) = (Vec::new(), Vec::new(), Vec::new());
+            let mut opened = Vec::new();
+            let mut questions = Vec::new();
+            let mut answers = Vec::new();
             let read = ciphers.hearing.open(frame, &mut opened).and_then(|()| match conn.is_accepted() {
                 true => incoming.read(&opened, |question: Question| questions.push(question)),
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
@@ -384,10 +392,12 @@ impl Cluster {
             is_broken = read.is_err();
             has_wake_call =
                 questions.iter().any(|it| matches!(it, Question::Ask { request, .. } if request.is_wake_call()));
-            questions
-                .into_iter()
-                .for_each(|question| rpc_state.calls.handle_question(local, conn, question, check_mark));
-            answers.into_iter().for_each(|answer| rpc_state.calls.handle_answer(local, conn, answer));
+            for question in questions {
+                rpc_state.calls.handle_question(local, conn, question, check_mark);
+            }
+            for answer in answers {
+                rpc_state.calls.handle_answer(local, conn, answer);
+            }
         });
         if has_wake_call {
             self.note_wake_call_received(at);
@@ -495,8 +505,10 @@ impl Cluster {
     }
 
     fn make_call(&mut self, at: NodeIdx, number: usize) {
-        let (to, until) = (self.asks[number].to.clone(), self.asks[number].until);
-        let (left, options) = (until.since(self.now), self.on_demand.options.remove(&number).unwrap_or_default());
+        let to = self.asks[number].to.clone();
+        let until = self.asks[number].until;
+        let left = until.since(self.now);
+        let options = self.on_demand.options.remove(&number).unwrap_or_default();
         self.asks_heard += 1;
         self.asks[number].heard = self.asks_heard;
         self.trace.show(self.now, at, "ask", &(number, &to));
@@ -550,7 +562,9 @@ impl Cluster {
             return;
         }
         let Some(process) = &self.slots[at.0].process else { return };
-        let (mut taken, allowed_until, reply_bytes) = (None, process.node.requests_allowed_until(), self.reply_bytes);
+        let mut taken = None;
+        let allowed_until = process.node.requests_allowed_until();
+        let reply_bytes = self.reply_bytes;
         let mut stream = None;
         self.with_calls(at, |rpc_state, local, _| {
             let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops)
@@ -576,7 +590,9 @@ impl Cluster {
             self.asks[number].taken.push((self.now, entry));
             self.follow_steps(entry, number);
             self.ask_for_job(at, boot, entry);
-            stream.into_iter().for_each(|back| self.open_stream(at, number, back));
+            if let Some(back) = stream {
+                self.open_stream(at, number, back);
+            }
             if stream.is_some() || !self.call_from_run(entry) {
                 self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
             }
@@ -591,7 +607,8 @@ impl Cluster {
         let Some(entry) = process.entry_of(run) else { return };
         let Run { scope, id, spec, .. } = &self.journal.runs()[entry];
         let Some(mark) = process.node.own_run(*scope, id) else { return };
-        let (to, spec) = (Target::new(*scope, id.clone()), spec.clone());
+        let to = Target::new(*scope, id.clone());
+        let spec = spec.clone();
         self.with_calls(at, |rpc_state, local, _| {
             rpc_state.runs.insert(to.clone(), Reader { entry, mark, busy: None, stops: false });
             match spec.is_on_demand() {
@@ -640,7 +657,9 @@ impl Cluster {
                 rpc_state.calls.end_streams(local, &to, reader.mark.epoch, &error);
                 rpc_state.runs.remove(&to);
                 let reply = |bytes| if finishes { Ok(body(entry, bytes).into()) } else { Err(Ended::Dropped) };
-                busy.into_iter().for_each(|(back, bytes)| rpc_state.calls.reply(local, back, reply(bytes)));
+                if let Some((back, bytes)) = busy {
+                    rpc_state.calls.reply(local, back, reply(bytes));
+                }
             }
         });
     }

@@ -37,7 +37,9 @@ impl Cluster {
     /// Watches a child through a node, for as long as the node's process lives.
     pub fn watch_child(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId) {
         let Some(process) = &self.slots[node.0].process else { return };
-        let (instance, boot, of) = (process.instance, process.boot, (scope, id.clone()));
+        let instance = process.instance;
+        let boot = process.boot;
+        let of = (scope, id.clone());
         self.queue.push(self.now, Scheduled::Call(node, boot, Due::Watch(self.watches.len())));
         self.watches.push(Watch { node, instance, of, told: Vec::new(), is_refused: false, boot });
     }

@@ -157,19 +157,28 @@ fn fail_over(cluster: &mut Cluster, lost: &[NodeIdx]) -> Failover {
     cluster.on_packet(move |packet| {
         if !packet.is_stream {
             let (all, lately) = &mut seen.borrow_mut()[packet.to.0];
-            (*all, *lately) = (*all + 1, *lately + 1);
+            *all = *all + 1;
+            *lately = *lately + 1;
         }
         Treatment::Pass
     });
-    let (from, voided, mut burst_max) = (cluster.now(), cluster.total_stats().rounds_voided, 0);
-    lost.iter().for_each(|&node| cluster.crash(node));
+    let from = cluster.now();
+    let voided = cluster.total_stats().rounds_voided;
+    let mut burst_max = 0;
+    for &node in lost.iter() {
+        cluster.crash(node);
+    }
     let up = cluster.up();
     while cluster.journal().alive().filter(|run| run.started.is_some()).count() < running {
         assert!(cluster.now().since(from) < CONVERGE_TIMEOUT, "not all children run again");
         cluster.run_for(BURST);
         let mut sent = sent.borrow_mut();
-        up.iter().for_each(|node| burst_max = burst_max.max(sent[node.0].1));
-        sent.iter_mut().for_each(|(_, lately)| *lately = 0);
+        for node in up.iter() {
+            burst_max = burst_max.max(sent[node.0].1);
+        }
+        for (_, lately) in sent.iter_mut() {
+            *lately = 0;
+        }
     }
     cluster.no_hook();
     let sent = sent.borrow();

@@ -114,7 +114,8 @@ pub struct Phase {
 impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cost = self.cost();
-        let (simulated, wall) = (self.simulated.as_secs_f64(), self.wall.as_secs_f64());
+        let simulated = self.simulated.as_secs_f64();
+        let wall = self.wall.as_secs_f64();
         write!(f, "{simulated:.2} s, {cost} per node; simulated in {wall:.1} s")
     }
 }
@@ -142,15 +143,21 @@ pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) 
     let mut failover = Duration::ZERO;
     let loss = measured.phase("loss", |cluster| {
         let from = cluster.now();
-        (0..nodes).step_by(10).for_each(|node| cluster.crash(NodeIdx(node)));
+        for node in (0..nodes).step_by(10) {
+            cluster.crash(NodeIdx(node));
+        }
         until_running(cluster, children);
         failover = cluster.now().since(from);
         cluster.converge(CONVERGE_TIMEOUT);
     });
-    (0..nodes).step_by(10).for_each(|node| measured.cluster.restart(NodeIdx(node)));
+    for node in (0..nodes).step_by(10) {
+        measured.cluster.restart(NodeIdx(node));
+    }
     measured.settle();
     let rolling = measured.phase("rolling", |cluster| {
-        (1..nodes).step_by(10).take(ROLLED_MAX).for_each(|node| roll(cluster, NodeIdx(node)));
+        for node in (1..nodes).step_by(10).take(ROLLED_MAX) {
+            roll(cluster, NodeIdx(node));
+        }
     });
     measured.settle();
     let load = measured.phase("load", |cluster| work(cluster, Case { nodes, children, duration: MEASURED }));
@@ -172,7 +179,9 @@ pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) 
 
 impl<R: FnMut(&str, &Phase)> Measured<R> {
     fn phase(&mut self, name: &str, run: impl FnOnce(&mut Cluster)) -> Phase {
-        let (from, before, watch) = (self.cluster.now(), self.cluster.traffic(), Stopwatch::start());
+        let from = self.cluster.now();
+        let before = self.cluster.traffic();
+        let watch = Stopwatch::start();
         run(&mut self.cluster);
         let (wall, cpu) = watch.read();
         let after = self.cluster.traffic();

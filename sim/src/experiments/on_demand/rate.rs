@@ -40,8 +40,10 @@ pub fn first_calls(nodes: usize, calls: usize, in_flight: usize) -> FirstCalls {
     (0..nodes).for_each(|number| _ = cluster.add_node(&format!("node-{number}")));
     cluster.converge(Duration::from_secs(90));
     let packets = |cluster: &Cluster| cluster.total_stats().datagrams_sent + cluster.total_stats().frames_sent;
-    let (began, packets_before, stopwatch, mut open) =
-        (cluster.now(), packets(&cluster), Stopwatch::start(), Vec::new());
+    let began = cluster.now();
+    let packets_before = packets(&cluster);
+    let stopwatch = Stopwatch::start();
+    let mut open = Vec::new();
     while cluster.asks().len() < calls || !open.is_empty() {
         while open.len() < in_flight && cluster.asks().len() < calls {
             let number = cluster.asks().len();

@@ -54,14 +54,16 @@ pub fn page(grid: &Grid, rows: &[Row], command: &str) -> String {
 fn plots(grid: &Grid, rows: &[Row], place: usize, measure: &Measure) -> String {
     let most = rows.iter().filter_map(|row| row.median(place)).fold(0.0, f64::max);
     let step = LEFT + PLOT_WIDTH;
-    let (width, height) = (step * grid.nodes.len() as f64 + 20.0, TOP + PLOT_HEIGHT + BOTTOM);
+    let width = step * grid.nodes.len() as f64 + 20.0;
+    let height = TOP + PLOT_HEIGHT + BOTTOM;
     let mut svg = format!("<svg viewBox=\"0 0 {width} {height}\" role=\"img\" aria-label=\"{}\">\n", measure.name);
     for (number, &nodes) in grid.nodes.iter().enumerate() {
         let left = step * number as f64 + LEFT;
         let bottom = TOP + PLOT_HEIGHT;
         add(&mut svg, format_args!("<text x=\"{left}\" y=\"13\">{nodes} nodes</text>\n"));
         for (share, y) in [(0.0, bottom), (0.5, bottom - PLOT_HEIGHT / 2.0), (1.0, TOP)] {
-            let (right, label) = (left + PLOT_WIDTH - 20.0, format_value(Some(most * share)));
+            let right = left + PLOT_WIDTH - 20.0;
+            let label = format_value(Some(most * share));
             add(&mut svg, format_args!("<line class=\"axis\" x1=\"{left}\" y1=\"{y}\" x2=\"{right}\" y2=\"{y}\"/>\n"));
             add(
                 &mut svg,
@@ -69,7 +71,9 @@ fn plots(grid: &Grid, rows: &[Row], place: usize, measure: &Measure) -> String {
             );
         }
         for (at, sync_interval) in grid.sync_intervals.iter().enumerate() {
-            let (x, y, label) = (x(grid, left, at), bottom + 15.0, span::format(*sync_interval));
+            let x = x(grid, left, at);
+            let y = bottom + 15.0;
+            let label = span::format(*sync_interval);
             add(&mut svg, format_args!("<text x=\"{x}\" y=\"{y}\" text-anchor=\"middle\">{label}</text>\n"));
         }
         for (which, &loss) in grid.losses.iter().enumerate() {
@@ -120,12 +124,17 @@ fn x(grid: &Grid, left: f64, at: usize) -> f64 {
 
 fn table(rows: &[Row]) -> String {
     let mut text = String::from("<table><tr><th>nodes<th>loss<th>sync_interval");
-    MEASURES.iter().for_each(|measure| add(&mut text, format_args!("<th>{} ({})", measure.name, measure.unit)));
+    for measure in MEASURES.iter() {
+        add(&mut text, format_args!("<th>{} ({})", measure.name, measure.unit));
+    }
     for row in rows {
-        let (nodes, loss, sync_interval) =
-            (row.case.nodes, percent(row.case.loss), span::format(row.case.sync_interval));
+        let nodes = row.case.nodes;
+        let loss = percent(row.case.loss);
+        let sync_interval = span::format(row.case.sync_interval);
         add(&mut text, format_args!("\n<tr><td>{nodes}<td>{loss}<td>{sync_interval}"));
-        (0..MEASURES.len()).for_each(|place| add(&mut text, format_args!("<td>{}", format_value(row.median(place)))));
+        for place in 0..MEASURES.len() {
+            add(&mut text, format_args!("<td>{}", format_value(row.median(place))));
+        }
     }
     text.push_str("</table>");
     text

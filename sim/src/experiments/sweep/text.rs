@@ -13,11 +13,14 @@ const EIGHTHS: [char; 9] = [' ', '▏', '▎', '▍', '▌', '▋', '▊', '▉'
 /// Returns a Markdown table of medians, with one row per combination.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from("| nodes | loss | sync_interval |");
-    MEASURES.iter().for_each(|measure| add(&mut text, format_args!(" {} ({}) |", measure.name, measure.unit)));
+    for measure in MEASURES.iter() {
+        add(&mut text, format_args!(" {} ({}) |", measure.name, measure.unit));
+    }
     text.push_str("\n|---:|---:|---:|");
     text.push_str(&"---:|".repeat(MEASURES.len()));
     for row in rows {
-        let (loss, sync_interval) = (percent(row.case.loss), span::format(row.case.sync_interval));
+        let loss = percent(row.case.loss);
+        let sync_interval = span::format(row.case.sync_interval);
         add(&mut text, format_args!("\n| {:>5} | {loss:>4} | {sync_interval:>13} |", row.case.nodes));
         for (place, measure) in MEASURES.iter().enumerate() {
             let value = format_value(row.median(place));
@@ -47,9 +50,9 @@ pub fn bars(grid: &Grid, rows: &[Row]) -> String {
             ),
         );
         add(&mut text, format_args!("{:>10}", "nodes/loss"));
-        columns.iter().for_each(|(nodes, loss)| {
+        for (nodes, loss) in columns.iter() {
             add(&mut text, format_args!(" {:<width$}", format!("{nodes}/{}", percent(*loss)), width = width - 1));
-        });
+        }
         text.push('\n');
         for &sync_interval in &grid.sync_intervals {
             add(&mut text, format_args!("{:>10}", span::format(sync_interval)));
@@ -96,7 +99,9 @@ pub(crate) fn percent(loss: f64) -> String {
 
 /// Returns a line with the parameters that all results share.
 pub fn head(grid: &Grid) -> String {
-    let (children, split, seeds) = (grid.children, span::format(SPLIT), grid.seeds);
+    let children = grid.children;
+    let split = span::format(SPLIT);
+    let seeds = grid.seeds;
     let timings = format!("{:?}", grid.timings).to_lowercase();
     format!("{children} children, timings {timings}, a split of {split}; medians of {seeds} clusters")
 }

@@ -57,8 +57,10 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
 
 /// Returns a run of another child with the same requirements, on a member that could have taken this one.
 fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
-    let (first, last) = (failed.first()?, failed.last()?);
-    let (from, to) = (first.began, last.began);
+    let first = failed.first()?;
+    let last = failed.last()?;
+    let from = first.began;
+    let to = last.began;
     facts.journal.runs().iter().find(|run| {
         let is_alike = run.spec.kind == first.spec.kind && run.spec.node_selector == first.spec.node_selector;
         let ran = run.started.is_some_and(|started| started <= from)

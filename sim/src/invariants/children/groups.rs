@@ -72,7 +72,8 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
         };
         for member in &able {
             let has = children.values().filter(|run| run.instance == member.instance).count();
-            let (share, had) = (children.len() * usize::from(member.weight), has * weight);
+            let share = children.len() * usize::from(member.weight);
+            let had = has * weight;
             if share.abs_diff(had) >= weight
                 && let Some(id) = children.keys().next()
             {

@@ -70,7 +70,8 @@ fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
         return Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id));
     }
     // A case is a run that follows one on another node. It is excused if an overlap of the two would have been.
-    let (runs, mut cases) = (facts.journal.runs(), Cases::default());
+    let runs = facts.journal.runs();
+    let mut cases = Cases::default();
     let mut last: BTreeMap<&ChildId, usize> = BTreeMap::new();
     for (place, run) in runs.iter().enumerate() {
         if let Some(before) = last.insert(&run.id, place).filter(|before| runs[*before].instance != run.instance) {
@@ -115,7 +116,8 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
         let places = std::iter::successors(Some(place), |&place: &usize| chains[place]);
         places.take(LINKS_MAX).map(|place| &runs[place]).collect()
     };
-    let (ones, others) = (chain(places.0), chain(places.1));
+    let ones = chain(places.0);
+    let others = chain(places.1);
     if ones[0].instance == others[0].instance {
         return None;
     }

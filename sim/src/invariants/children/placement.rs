@@ -103,7 +103,9 @@ impl<'a> Runs<'a> {
         let mut declined: BTreeMap<&ChildId, Vec<(&Run, &MemberInfo)>> = BTreeMap::new();
         for run in runs.iter().filter(|run| run.ending == Some(Ending::Declined)) {
             let by = members.iter().find(|member| member.instance == run.instance);
-            by.into_iter().for_each(|member| declined.entry(&run.id).or_default().push((run, member)));
+            if let Some(member) = by {
+                declined.entry(&run.id).or_default().push((run, member));
+            }
         }
         // A node that stays cut off may run another version of the child.
         let is_ours = |run: &&Run| members.iter().any(|member| member.instance == run.instance);
@@ -234,7 +236,8 @@ impl Snapshot {
 /// # Errors
 /// Returns the first child that moved unnecessarily, or did not move.
 pub fn minimum_moves(before: &Snapshot, after: &Snapshot) -> Result<(), Violation> {
-    let (members, later) = (Members::new(&before.members), Members::new(&after.members));
+    let members = Members::new(&before.members);
+    let later = Members::new(&after.members);
     let now: BTreeMap<&ChildId, &ChildInfo> = after.children.iter().map(|child| (&child.id, child)).collect();
     for was in &before.children {
         // A child that did not run can't move.

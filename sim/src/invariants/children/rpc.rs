@@ -22,7 +22,8 @@ struct Asked<'a> {
 
 impl<'a> Asked<'a> {
     fn of(evidence: &Evidence<'a>) -> Self {
-        let (cluster, scope) = (evidence.view.cluster, evidence.view.scope);
+        let cluster = evidence.view.cluster;
+        let scope = evidence.view.scope;
         let asks = cluster.asks().iter().filter(|ask| ask.to.0 == scope).collect();
         Asked { asks, runs: cluster.journal().runs() }
     }
@@ -33,7 +34,9 @@ impl<'a> Asked<'a> {
         for ask in &self.asks {
             by_caller.entry((ask.instance, &ask.to)).or_default().push(ask);
         }
-        by_caller.values_mut().for_each(|asks| asks.sort_by_key(|ask| ask.heard));
+        for asks in by_caller.values_mut() {
+            asks.sort_by_key(|ask| ask.heard);
+        }
         by_caller
     }
 }
@@ -144,7 +147,8 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
         for pair in replies.windows(2) {
             let [(_, before, _), (at, now, ask)] = pair else { continue };
             cases.judged += 1;
-            let (before, now) = (&asked.runs[*before], &asked.runs[*now]);
+            let before = &asked.runs[*before];
+            let now = &asked.runs[*now];
             let is_same_version = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
             let is_older = is_same_version && now.epoch.run < before.epoch.run;
             // Regardless of epochs, this run ended before the other one began.
@@ -159,7 +163,8 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
 }
 
 pub(in crate::invariants) fn no_reply_from_the_down(evidence: &Evidence<'_>) -> Checked {
-    let (cluster, asked) = (evidence.view.cluster, Asked::of(evidence));
+    let cluster = evidence.view.cluster;
+    let asked = Asked::of(evidence);
     let stale = cluster.replies_of_the_down.iter().map(|number| &cluster.asks()[*number]);
     for ask in stale.filter(|ask| ask.to.0 == evidence.view.scope) {
         if let Some((at, Ok(run))) = ask.ended {

@@ -120,8 +120,12 @@ mod tests {
             let mut fixture = Fixture::new(3);
             fixture.run("x", 0, 100, 200).run("x", 1, 201, 300).run("x", 2, 301, 0);
             fixture.journal.explain(2, StartReason::Moved { from: "n1".into() });
-            [0, 1].into_iter().for_each(|place| fixture.journal.leave(place));
-            inherited.into_iter().for_each(|from| fixture.journal.inherit(2, from));
+            for place in [0, 1] {
+                fixture.journal.leave(place);
+            }
+            if let Some(from) = inherited {
+                fixture.journal.inherit(2, from);
+            }
             states_are_of_the_run_before(&fixture.facts(), &fixture.journal, |_| true).is_ok()
         };
         assert_eq!([Some(1), Some(0), None].map(check), [true, false, false]);

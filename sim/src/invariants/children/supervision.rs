@@ -296,7 +296,8 @@ impl Wrong {
 /// not have learnt of that. Versions created on two nodes that did not know each other may share a logical clock. Their specs
 /// distinguish them, unless those are equal too.
 fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Checked {
-    let (awareness, mut cases) = (Awareness::new(facts), Cases::default());
+    let awareness = Awareness::new(facts);
+    let mut cases = Cases::default();
     let mut versions: BTreeMap<(&ChildId, u64), Vec<&Run>> = BTreeMap::new();
     for later in facts.journal.runs() {
         let earlier = versions.entry((&later.id, later.epoch.birth)).or_default();

@@ -190,11 +190,14 @@ pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Chec
 /// both another start and an end.
 fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
-    let (knowledge, mut cases) = (Knowledge::new(facts), Cases::default());
+    let knowledge = Knowledge::new(facts);
+    let mut cases = Cases::default();
     // A Temporary child is done once it stops running, however it ended, and its node may have been lost with it.
     let is_done = |run: &&Run| run.succeeded() || run.is_done() || run.spec.restart == Restart::Temporary;
     let mut done: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
-    facts.journal.runs().iter().filter(is_done).for_each(|run| done.entry(&run.id).or_default().push(run));
+    for run in facts.journal.runs().iter().filter(is_done) {
+        done.entry(&run.id).or_default().push(run);
+    }
     let losses: Vec<&Report<'_>> =
         facts.reports.iter().filter(|report| matches!(report.event, Event::StartLost { .. })).collect();
     let calls = by_child(facts.history);
@@ -256,7 +259,8 @@ fn reports_loss(report: &Report<'_>, child: &ChildId, start: &Entry<'_>) -> bool
 fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     let AtEnd { listed, startup, core } = end;
     let knowledge = Knowledge::new(facts);
-    let (calls, ever_listed) = (by_child(facts.history), startup_specs(facts.history));
+    let calls = by_child(facts.history);
+    let ever_listed = startup_specs(facts.history);
     let sets = applied(facts.history);
     let mut cases = Cases::default();
     for id in listed.iter().chain(calls.keys()).copied().collect::<BTreeSet<_>>() {
@@ -298,7 +302,9 @@ fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
     let knowledge = Knowledge::new(facts);
     let calls = by_child(facts.history);
     let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
-    facts.journal.runs().iter().for_each(|run| runs.entry(&run.id).or_default().push(run));
+    for run in facts.journal.runs().iter() {
+        runs.entry(&run.id).or_default().push(run);
+    }
     for (id, entries) in calls.iter().filter(|(id, _)| !has_entry_changed(facts.history, id)) {
         let of_child = runs.get(id).map_or(&[][..], Vec::as_slice);
         for end in entries.iter().filter(|entry| entry.what == What::Terminate && entry.removed()) {
@@ -401,7 +407,8 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             let [first] = others.map(|(_, entry)| entry).collect::<Vec<_>>()[..] else { continue };
             let is_permanent = first.may_have_made().is_some_and(|made| made.restart == Restart::Permanent);
             let stays = first.made() && first.done() <= life.from && is_permanent && spec.restart == Restart::Permanent;
-            let (from, to) = (first.call.called, second.done());
+            let from = first.call.called;
+            let to = second.done();
             let others = || {
                 let lives = facts.history.lives.iter().filter(|other| other.instance != second.instance);
                 lives.filter(|other| other.from <= to && other.to.is_none_or(|end| end >= life.from))
@@ -502,7 +509,8 @@ fn contradiction(write: &Entry<'_>, read: &Entry<'_>) -> Option<&'static str> {
 
 /// Checks that the spec of every run was requested before the run began.
 fn specs_were_asked_for(history: &History, runs: &[Run]) -> Checked {
-    let (calls, startup) = (by_child(history), startup_specs(history));
+    let calls = by_child(history);
+    let startup = startup_specs(history);
     let sets = applied(history);
     let listed = |run: &Run| {
         let children = || sets.values().flatten().flat_map(|(set, _)| set.children());

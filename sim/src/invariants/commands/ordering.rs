@@ -246,7 +246,9 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
         }
     }
     for (id, op) in ends(facts) {
-        children.entry(id).or_default().iter_mut().for_each(|ops| ops.push(op));
+        for ops in children.entry(id).or_default().iter_mut() {
+            ops.push(op);
+        }
     }
     let unrest = Disturbances::new(facts);
     for (id, ops) in children {
@@ -292,7 +294,8 @@ fn describe_ops(ops: &[Op<'_>], facts: &Facts<'_>) -> String {
         Did::Awaited => "seen running".to_owned(),
     };
     let all = ops.iter().map(|op| {
-        let (called, answered) = (op.called.since(Time::ZERO), op.answered.since(Time::ZERO));
+        let called = op.called.since(Time::ZERO);
+        let answered = op.answered.since(Time::ZERO);
         format!("{} by {} ({called:?} to {answered:?})", word(&op.did), facts.name(op.on.0))
     });
     all.collect::<Vec<_>>().join(", ")

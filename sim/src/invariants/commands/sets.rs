@@ -30,7 +30,8 @@ fn may_have_written(call: &Call) -> bool {
 pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
-    let (view, now) = (evidence.view, evidence.view.cluster.now());
+    let view = evidence.view;
+    let now = evidence.view.cluster.now();
     let facts = Facts::of(view, evidence.bounds);
     let unrest = Disturbances::new(&facts);
     for calls in applied(&view.history).into_values() {

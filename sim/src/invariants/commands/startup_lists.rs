@@ -35,7 +35,8 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
 /// Whether nodes whose list lacks a child stopped it while a node of 0.1.0 was hidden from them. When that node is gone, nobody can
 /// tell this from a terminate.
 fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
-    let (view, facts) = (evidence.view, Facts::of(evidence.view, evidence.bounds));
+    let view = evidence.view;
+    let facts = Facts::of(evidence.view, evidence.bounds);
     let lacks_it = |instance| {
         view.history.calls.iter().filter(|call| call.instance == Some(instance)).any(|call| {
             matches!(&call.command, Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)
@@ -60,10 +61,13 @@ fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
 
 pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
-    let (view, now) = (evidence.view, evidence.view.cluster.now());
+    let view = evidence.view;
+    let now = evidence.view.cluster.now();
     let lives = &view.history.lives;
     let last_change = lives.iter().map(|life| life.to.unwrap_or(life.from)).max();
-    let (lists, calls, ever) = (lists(evidence), by_child(&view.history), startup_specs(&view.history));
+    let lists = lists(evidence);
+    let calls = by_child(&view.history);
+    let ever = startup_specs(&view.history);
     if view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
         return Ok(Cases::excused(ever.len()));
     }

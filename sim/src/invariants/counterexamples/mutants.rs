@@ -147,7 +147,8 @@ fn is_detected(&(invariant, rule, name): &Mutant) -> bool {
     let first = mutant.seed;
     // Healing takes most of the time, and few violations need it.
     (first..first + SEEDS).flat_map(|seed| [(seed, false), (seed, true)]).any(|(seed, heal)| {
-        (mutant.seed, mutant.end.heal) = (seed, heal);
+        mutant.seed = seed;
+        mutant.end.heal = heal;
         mutant.run().violations.iter().any(|violation| violation.invariant == invariant)
     })
 }

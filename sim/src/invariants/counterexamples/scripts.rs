@@ -84,7 +84,9 @@ fn the_other_invariants_detect_their_scripts() {
 
 /// Checks one invariant, as at the end of a run that has converged on this listing.
 fn violation(name: &str, cluster: &Cluster, listing: &[ChildInfo]) -> Option<Violation> {
-    let (view, bounds, core) = (&View::of(cluster, cluster.scope()), &bounds(cluster), &cluster.up());
+    let view = &View::of(cluster, cluster.scope());
+    let bounds = &bounds(cluster);
+    let core = &cluster.up();
     let evidence = Evidence { view, bounds, startup: &[], core, converged: Some(listing) };
     if name == "limits-hold" {
         return sizes_are_within(&evidence, |size| if size.name == "desired children" { Some(8) } else { size.max })
@@ -206,10 +208,14 @@ fn join_with_other_weights(cluster: &mut Cluster) {
 }
 
 fn list_on_another_node(cluster: &Cluster, listing: &mut [ChildInfo]) {
-    listing.iter_mut().for_each(|child| child.node = Some(cluster.name(A).into()));
+    for child in listing.iter_mut() {
+        child.node = Some(cluster.name(A).into());
+    }
 }
 
 fn forget_what_stays(cluster: &mut Cluster) {
     let lists = cluster.operator.inspections.iter_mut().flat_map(|inspection| inspection.drained.values_mut());
-    lists.for_each(|stuck| stuck.clear());
+    for stuck in lists {
+        stuck.clear();
+    }
 }

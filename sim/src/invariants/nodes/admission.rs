@@ -45,7 +45,8 @@ fn may_run_nothing<'a>(
     life: &Life,
     at: Time,
 ) -> Option<String> {
-    let (cluster, node) = (view.cluster, life.node);
+    let cluster = view.cluster;
+    let node = life.node;
     let is_stranger = cluster.is_stranger(node);
     if !is_stranger && !cluster.takes_part(node, view.scope) {
         return Some("which does not take part in the scope".into());

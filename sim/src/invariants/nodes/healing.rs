@@ -86,7 +86,8 @@ pub(in crate::invariants) fn calls_are_answered(evidence: &Evidence<'_>) -> Chec
 
 /// Whether a node was cut off permanently before it settled. It keeps waiting for the members it knows, and so do its callers.
 fn is_stranded(evidence: &Evidence<'_>, node: NodeIdx) -> bool {
-    let (cluster, scope) = (evidence.view.cluster, evidence.view.scope);
+    let cluster = evidence.view.cluster;
+    let scope = evidence.view.scope;
     let has_settled = |member: &MemberInfo| *member.name == *cluster.name(node) && member.settled;
     !evidence.core.contains(&node) && !cluster.members_in(node, scope).iter().any(has_settled)
 }

@@ -53,7 +53,8 @@ pub(in crate::invariants) fn blocked_paths_are_reported_truthfully(evidence: &Ev
 /// Checks that each member is listed in a scope with the settings that it joined that scope with.
 pub(in crate::invariants) fn members_are_as_they_joined(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
-    let (view, core) = (evidence.view, if evidence.converged.is_some() { evidence.core } else { &[] });
+    let view = evidence.view;
+    let core = if evidence.converged.is_some() { evidence.core } else { &[] };
     let joins = view.history.calls.iter().filter_map(|call| match &call.command {
         Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => {
             let mut setup = setup.clone();
@@ -116,7 +117,9 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
             deaths.entry(*instance).or_default().push(*at);
         }
     }
-    deaths.values_mut().for_each(|times| times.sort_unstable());
+    for times in deaths.values_mut() {
+        times.sort_unstable();
+    }
     for (instance, renewals) in facts.renewals() {
         let Some(life) = facts.life(instance) else { continue };
         let inherited = inherited(facts, life.node, life.from) + usize::from(facts.newcomers_present_themselves());

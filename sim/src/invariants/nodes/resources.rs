@@ -64,7 +64,9 @@ mod tests {
         ) -> Evidence<'a> {
             Evidence { view, bounds, startup: &[], core, converged: Some(children) }
         }
-        let (bounds, children, core) = (&bounds, &children[..], &core);
+        let bounds = &bounds;
+        let children = &children[..];
+        let core = &core;
         let check = |evidence: &Evidence<'_>| nothing_left_over(evidence).is_ok() && limits_hold(evidence).is_ok();
         assert!(check(&evidence(&View::of(&cluster, cluster.scope()), bounds, core, children)));
         for number in 0..10 {

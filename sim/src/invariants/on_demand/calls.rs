@@ -125,7 +125,8 @@ pub(in crate::invariants) fn kinds_do_not_mix(evidence: &Evidence<'_>) -> Checke
 /// Faults of the store excuse nothing here, except a restore.
 pub(in crate::invariants) fn deletes_are_final(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        let (history, log) = (all.cluster.history(), all.cluster.store_log());
+        let history = all.cluster.history();
+        let log = all.cluster.store_log();
         for (_, ask, _) in all.calls() {
             let deletes = all.ends.get(&ask.to.1).into_iter().flatten().filter(|call| {
                 matches!((&call.command, &call.answer), (Command::Delete { .. }, Some((_, Reply::Terminated(Ok(()))))))

@@ -21,7 +21,9 @@ use crate::invariants::{Cases, Checked, Evidence};
 pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Checked {
     let mut cases = check(evidence, |all, cases| {
         let mut calls: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        all.calls().for_each(|(_, ask, demand)| calls.entry(&ask.to.1).or_default().push((ask.asked, &demand.spec)));
+        for (_, ask, demand) in all.calls() {
+            calls.entry(&ask.to.1).or_default().push((ask.asked, &demand.spec));
+        }
         for sent in &all.cluster.messages.sent {
             calls.entry(&sent.to).or_default().extend(sent.spec.iter().map(|spec| (sent.at, spec)));
         }
@@ -120,7 +122,8 @@ pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>)
     /// An answer may be on its way when the outage begins.
     const IN_FLIGHT: Duration = Duration::from_millis(20);
     check(evidence, |all, cases| {
-        let (history, log) = (all.cluster.history(), all.cluster.store_log());
+        let history = all.cluster.history();
+        let log = all.cluster.store_log();
         for (run, at, _) in stops(all).filter(|(.., reason)| **reason == StopReason::Idle) {
             let Some(lease) = all.cluster.lease_of(run.instance) else { continue };
             let faults = || log.faults_of(run.node, at - lease, at);

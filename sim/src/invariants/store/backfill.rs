@@ -41,7 +41,8 @@ fn promises(view: &View<'_>, life: &Life) -> Vec<(&'static str, Time, Time)> {
 }
 
 pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let log = view.cluster.store_log();
     for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
         for (what, at, running_at) in promises(view, life) {

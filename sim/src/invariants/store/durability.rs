@@ -81,8 +81,12 @@ impl<'a> Model<'a> {
                 }
                 Command::Terminate { id, .. } => model.add(call, id, None),
                 Command::Apply { set, .. } => {
-                    set.children().iter().for_each(|child| model.add(call, child.id(), Some(child.spec())));
-                    applied.iter().filter(|id| set.lacks(id)).for_each(|id| model.add(call, id, None));
+                    for child in set.children().iter() {
+                        model.add(call, child.id(), Some(child.spec()));
+                    }
+                    for id in applied.iter().filter(|id| set.lacks(id)) {
+                        model.add(call, id, None);
+                    }
                 }
                 _ => {}
             }
@@ -105,7 +109,8 @@ impl<'a> Model<'a> {
     }
 
     fn add(&mut self, call: &Call, id: &'a ChildId, spec: Option<&'a Spec>) {
-        let (fate, called) = (fate_of(call), call.called);
+        let fate = fate_of(call);
+        let called = call.called;
         let effects = self.effects.entry(id).or_default();
         let answered = call.answer.as_ref().map(|(at, _)| *at).filter(|_| fate != Fate::InDoubt);
         let log = self.view.cluster.store_log();
@@ -192,7 +197,8 @@ fn check_removals(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
 }
 
 pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Checked {
-    let (view, now) = (evidence.view, evidence.view.cluster.now());
+    let view = evidence.view;
+    let now = evidence.view.cluster.now();
     if !view.cluster.has_store() {
         return Ok(Cases::default());
     }
@@ -223,7 +229,8 @@ fn versions_like(view: &View<'_>, run: &Run) -> usize {
 }
 
 pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
         let mut reports: BTreeMap<&ChildId, usize> = BTreeMap::new();
         let events = view.events(life.node).skip_while(|(before, ..)| *before < life.told_before);
@@ -231,7 +238,8 @@ pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) ->
             let Event::ChildCompleted { id, .. } = event else { continue };
             let reported = *reports.entry(id).and_modify(|count| *count += 1).or_insert(1);
             let is_done = |run: &Run| run.instance == life.instance && run.is_done() && run.ended <= Some(at);
-            let (journal, rows) = (view.cluster.journal(), rows_of(view, id));
+            let journal = view.cluster.journal();
+            let rows = rows_of(view, id);
             let runs = journal.runs().iter().enumerate().filter(|(_, run)| run.scope == view.scope && run.id == *id);
             let done = Vec::from_iter(runs.filter(|(_, run)| is_done(run)));
             let first_end = done.first().and_then(|(_, run)| run.ended).unwrap_or(at);
@@ -250,7 +258,8 @@ pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) ->
 }
 
 pub(in crate::invariants) fn temporaries_run_once(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let is_recorded = |run: &&Run| {
         run.spec.restart == Restart::Temporary
             && run.ending != Some(Ending::Declined)

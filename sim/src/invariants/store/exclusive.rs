@@ -31,7 +31,8 @@ impl Holder<'_> {
 
 /// Returns the periods of authority of each child, in the order in which they began.
 pub(super) fn holders<'a>(view: &View<'a>) -> BTreeMap<&'a ChildId, Vec<Holder<'a>>> {
-    let (log, mut by_child) = (view.cluster.store_log(), BTreeMap::<_, Vec<_>>::new());
+    let log = view.cluster.store_log();
+    let mut by_child = BTreeMap::<_, Vec<_>>::new();
     for period in &log.authorities {
         let run = &view.cluster.journal().runs()[period.run];
         if run.scope == view.scope && view.cluster.lease_of(run.instance).is_some() {
@@ -43,8 +44,10 @@ pub(super) fn holders<'a>(view: &View<'a>) -> BTreeMap<&'a ChildId, Vec<Holder<'
 }
 
 pub(in crate::invariants) fn one_authorised_run(evidence: &Evidence<'_>) -> Checked {
-    let (cluster, mut cases) = (evidence.view.cluster, Cases::default());
-    let (log, runs) = (cluster.store_log(), cluster.journal().runs());
+    let cluster = evidence.view.cluster;
+    let mut cases = Cases::default();
+    let log = cluster.store_log();
+    let runs = cluster.journal().runs();
     let wrong =
         |run: &Run, at, detail: String| Violation::safety("one-authorised-run", at, detail).of(&run.id).on(run.node);
     for (index, run) in runs.iter().enumerate().filter(|(_, run)| run.spec.is_exclusive()) {
@@ -70,7 +73,8 @@ pub(in crate::invariants) fn one_authorised_run(evidence: &Evidence<'_>) -> Chec
 }
 
 pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let log = view.cluster.store_log();
     for holders in holders(view).values() {
         // A grant may arrive after a later one has been used. Such a run is never authorised.
@@ -97,7 +101,8 @@ pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
 
 /// A completion that the store never learns of is lost with its node's session. Until then, the lock must stay with that node.
 pub(in crate::invariants) fn jobs_are_granted_once(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let log = view.cluster.store_log();
     for (id, holders) in holders(view) {
         let rows = log.rows.get(&(view.scope, id.clone())).map_or(&[][..], Vec::as_slice);

@@ -62,7 +62,8 @@ fn is_replaced(view: &View<'_>, run: &Run, at: Time) -> bool {
 }
 
 pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     for (entry, stop) in view.cluster.store_log().own_stops.iter().filter(|(_, stop)| stop.has_loaded) {
         let run = &view.cluster.journal().runs()[*entry];
         let deadline = leave_deadline(view, run);
@@ -82,7 +83,9 @@ pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> C
 }
 
 pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> Checked {
-    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    let view = evidence.view;
+    let log = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for (entry, stop) in &log.own_stops {
         let run = &view.cluster.journal().runs()[*entry];
         let Some(save) = stop.last_save.map(|index| &log.accesses[index]) else { continue };
@@ -112,11 +115,14 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
 }
 
 pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checked {
-    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    let view = evidence.view;
+    let log = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for access in &log.accesses {
         let run = &view.cluster.journal().runs()[access.run];
         let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
-        let (from, to) = (access.asked - lease * 2 - TIMEOUT_MAX, access.answered.unwrap_or(view.cluster.now()));
+        let from = access.asked - lease * 2 - TIMEOUT_MAX;
+        let to = access.answered.unwrap_or(view.cluster.now());
         if log.faults_of(run.node, access.asked, to).next().is_none() {
             continue;
         }
@@ -134,10 +140,14 @@ pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checke
 }
 
 pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidence<'_>) -> Checked {
-    let (view, log, mut cases) = (evidence.view, evidence.view.cluster.store_log(), Cases::default());
+    let view = evidence.view;
+    let log = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     let runs = view.cluster.journal().runs();
     for load in log.accesses.iter().filter(|it| it.kind == AccessKind::Load && it.token.is_none()) {
-        let (run, from, to) = (&runs[load.run], load.asked, load.asked + SERVES_WITHIN);
+        let run = &runs[load.run];
+        let from = load.asked;
+        let to = load.asked + SERVES_WITHIN;
         let is_blocked =
             log.faults_of(run.node, from, to).any(|it| it.effect == Effect::NoStates && it.from <= from && to <= it.to);
         let has_loaded = |until: Time, is_relevant: &dyn Fn(&Run) -> bool| {
@@ -222,7 +232,8 @@ pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Check
 
 /// Whether the child of a run may move, another node has a working store from `from` to `to`, and nothing else happens.
 fn has_somewhere_to_go(evidence: &Evidence<'_>, run: &Run, from: Time, to: Time) -> bool {
-    let (view, log) = (evidence.view, evidence.view.cluster.store_log());
+    let view = evidence.view;
+    let log = evidence.view.cluster.store_log();
     let since = from - evidence.bounds.reach;
     let mut lives = view.history.lives.iter().filter(|life| life.from <= to && life.to.is_none_or(|end| end >= since));
     let is_healthy = |node| view.cluster.takes_part(node, run.scope) && log.faults_of(node, since, to).next().is_none();

@@ -73,7 +73,8 @@ pub(crate) fn difference(
 }
 
 pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
-    let (view, cluster) = (evidence.view, evidence.view.cluster);
+    let view = evidence.view;
+    let cluster = evidence.view.cluster;
     let Some(children) = evidence.converged.filter(|_| cluster.has_store()) else { return Ok(Cases::default()) };
     difference(cluster, view.scope, evidence.core, children)
         .map_or(Ok(Cases::judged(1)), |detail| Err(Violation::liveness("store-agrees", cluster.now(), detail)))
@@ -81,8 +82,10 @@ pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
 
 /// Only a node that knows the token of a slot deletes it. So one whose node has died, or has not received the token, stays.
 pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
-    let (cluster, log) = (view.cluster, view.cluster.store_log());
+    let view = evidence.view;
+    let mut cases = Cases::default();
+    let cluster = view.cluster;
+    let log = view.cluster.store_log();
     if evidence.converged.is_none() || !cluster.has_store() {
         return Ok(cases);
     }
@@ -111,7 +114,8 @@ pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked 
 }
 
 pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let log = view.cluster.store_log();
     for founding in log.foundings.iter().filter(|it| it.scope == view.scope && !it.had_members) {
         let Some(life) = life_of(view, founding.instance) else { continue };
@@ -135,7 +139,9 @@ pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
-    let (cluster, rest, mut cases) = (evidence.view.cluster, evidence.bounds.rest, Cases::default());
+    let cluster = evidence.view.cluster;
+    let rest = evidence.bounds.rest;
+    let mut cases = Cases::default();
     for &node in evidence.core.iter().filter(|_| evidence.converged.is_some()) {
         let Some((instance, lease)) = cluster.instance(node).and_then(|it| Some((it, cluster.lease_of(it)?))) else {
             continue;
@@ -156,12 +162,16 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let log = view.cluster.store_log();
     for holder in holders(view).values().flatten() {
-        let (run, stopped) = (holder.run, log.lease_stops.get(&holder.period.run));
-        let (at, lease) = (stopped.copied().or(run.ended), view.cluster.lease_of(run.instance).unwrap_or_default());
-        let (from, at) = (at.unwrap_or(view.cluster.now()) - lease * 2, at.unwrap_or(view.cluster.now()));
+        let run = holder.run;
+        let stopped = log.lease_stops.get(&holder.period.run);
+        let at = stopped.copied().or(run.ended);
+        let lease = view.cluster.lease_of(run.instance).unwrap_or_default();
+        let from = at.unwrap_or(view.cluster.now()) - lease * 2;
+        let at = at.unwrap_or(view.cluster.now());
         let outage_max = if lease >= crate::STORE.lease { OUTAGE_MAX } else { Duration::ZERO };
         let is_survivable = match log.faults_of(run.node, from, at).collect::<Vec<_>>()[..] {
             [fault] if fault.effect == Effect::Outage => fault.to.since(fault.from) <= outage_max,
@@ -177,7 +187,8 @@ pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
-    let (view, mut cases) = (evidence.view, Cases::default());
+    let view = evidence.view;
+    let mut cases = Cases::default();
     let all = holders(view);
     let pairs = all.values().flat_map(|holders| holders.windows(2)).map(|pair| (pair[0].run, pair[1].run));
     for (old, new) in pairs.filter(|(old, new)| old.node != new.node && old.epoch.birth == new.epoch.birth) {
@@ -198,9 +209,11 @@ pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
 
 /// Whether anything but the end of one run may have delayed the next.
 fn is_disturbed(evidence: &Evidence<'_>, old: &Run, new: &Run) -> bool {
-    let (view, log) = (evidence.view, evidence.view.cluster.store_log());
+    let view = evidence.view;
+    let log = evidence.view.cluster.store_log();
     let ended = old.ended.unwrap_or(NEVER);
-    let (from, to) = (ended - CALM_FOR, new.began);
+    let from = ended - CALM_FOR;
+    let to = new.began;
     let is_other_end = |life: &crate::history::Life| {
         let is_expected = life.instance == old.instance && life.end != Some(LifeEnd::PowerLost);
         life.to.is_some_and(|end| from <= end && end <= to) && !is_expected

@@ -26,7 +26,8 @@ fn violation(view: &View<'_>, access: &Access, detail: String) -> Violation {
 }
 
 pub(in crate::invariants) fn saves_are_kept(evidence: &Evidence<'_>) -> Checked {
-    let (view, log) = (evidence.view, evidence.view.cluster.store_log());
+    let view = evidence.view;
+    let log = evidence.view.cluster.store_log();
     let mut by_child: BTreeMap<&ChildId, Vec<Placed<'_>>> = BTreeMap::new();
     for (index, access) in log.accesses.iter().enumerate().filter(|(_, it)| it.result != AccessResult::Failed) {
         let run = &view.cluster.journal().runs()[access.run];
@@ -63,7 +64,8 @@ fn may_be_deleted(view: &View<'_>, load: &Access, since: Time) -> bool {
 fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -> Result<(), Violation> {
     // The states that the next load may return; `None` if a restore has made that unknown.
     let mut possible = Some(vec![None]);
-    let (mut last_asked, mut last_known) = (Time::ZERO, Time::ZERO);
+    let mut last_asked = Time::ZERO;
+    let mut last_known = Time::ZERO;
     for &Placed { place: (_, index), access, is_excused } in accesses {
         let written = (access.kind == AccessKind::Save).then_some(index);
         if !is_excused && access.result != AccessResult::InDoubt {

@@ -52,7 +52,8 @@ fn title(cluster: &Cluster, child: &str) -> String {
 
 /// Explains one child in one scope. Returns `None` if it had neither commands nor runs there.
 fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<String> {
-    let (cluster, scope) = (view.cluster, view.scope);
+    let cluster = view.cluster;
+    let scope = view.scope;
     let runs: Vec<&Run> = view.journal.of(id).collect();
     let calls: Vec<&Call> = view.history.calls.iter().filter(|call| is_about(call, id)).collect();
     if runs.is_empty() && calls.is_empty() {
@@ -71,11 +72,17 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     story.add_lives(cluster, &nodes);
     story.add_faults(cluster, &nodes);
     add_members(&mut story, view, &nodes);
-    calls.iter().for_each(|call| add_call(&mut story, cluster, call));
-    runs.iter().for_each(|run| add_run(&mut story, view, run));
+    for call in calls.iter() {
+        add_call(&mut story, cluster, call);
+    }
+    for run in runs.iter() {
+        add_run(&mut story, view, run);
+    }
     add_events(&mut story, view, id);
     let absences: Vec<Absence> = absences(cluster).into_iter().filter(|it| it.id == *id && it.scope == scope).collect();
-    absences.iter().for_each(|absence| add_absence(&mut story, absence));
+    for absence in absences.iter() {
+        add_absence(&mut story, absence);
+    }
     for overlap in view.journal.overlaps().iter().filter(|it| it.id == *id) {
         add_overlap(&mut story, view, overlap);
     }

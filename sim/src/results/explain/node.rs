@@ -65,7 +65,8 @@ fn add_opinions(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
     for viewer in cluster.nodes().filter(|viewer| *viewer != node) {
         for (at, scope, event) in cluster.events(viewer) {
             if subject(cluster, event).is_some_and(|(about, _)| about == node) {
-                let (name, scope) = (cluster.name(viewer), describe::in_scope(cluster, *scope));
+                let name = cluster.name(viewer);
+                let scope = describe::in_scope(cluster, *scope);
                 story.add(*at, format!("{name} {}{scope}.", describe::event(cluster, event).2));
             }
         }

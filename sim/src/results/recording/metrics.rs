@@ -66,14 +66,18 @@ impl Figures {
         absences: &[Absence],
         moves: &[Move],
     ) -> Self {
-        let (now, traffic) = (cluster.now(), cluster.traffic());
-        let (runs, history) = (cluster.journal().runs(), cluster.history());
+        let now = cluster.now();
+        let traffic = cluster.traffic();
+        let runs = cluster.journal().runs();
+        let history = cluster.history();
         let lasted = |from_run: bool| {
             let of_kind = absences.iter().filter(move |absence| absence.after.is_some() == from_run);
             Spread::of(of_kind.filter_map(|absence| Some(absence.to?.since(absence.from))))
         };
         let mut by_reason = BTreeMap::new();
-        moves.iter().for_each(|moved| *by_reason.entry(moved.why).or_default() += 1);
+        for moved in moves.iter() {
+            *by_reason.entry(moved.why).or_default() += 1;
+        }
         let calls = history.calls.iter().filter(|call| super::key_of(&call.command).is_some());
         let mut figures = Figures {
             simulated: micros(now),
@@ -147,7 +151,9 @@ fn faults(cluster: &Cluster, bands: &[Band]) -> BTreeMap<&'static str, usize> {
         LifeEnd::Left => "leave",
     });
     let mut counts = BTreeMap::new();
-    bands.iter().map(|band| band.kind).chain(ends).for_each(|kind| *counts.entry(kind).or_default() += 1);
+    for kind in bands.iter().map(|band| band.kind).chain(ends) {
+        *counts.entry(kind).or_default() += 1;
+    }
     counts
 }
 

@@ -56,7 +56,9 @@ pub(crate) fn desires(cluster: &Cluster) -> Steps {
             add(key, ended, Step::Undesired);
         }
     }
-    steps.values_mut().for_each(|steps| steps.sort());
+    for steps in steps.values_mut() {
+        steps.sort();
+    }
     steps
 }
 
@@ -67,12 +69,15 @@ pub(crate) fn absences(cluster: &Cluster) -> Vec<Absence> {
         let mut open: Option<Absence> = None;
         // Start-up children have no start command, so a child that runs before any command about it is desired. A later run proves
         // nothing, because its node may not have learnt of the terminate.
-        let (mut desired, mut spoken_of, mut running) = (false, false, 0_usize);
+        let mut desired = false;
+        let mut spoken_of = false;
+        let mut running = 0_usize;
         let absent = |from, after| Absence { scope, id: id.clone(), from, to: None, after };
         for (at, step) in steps {
             match step {
                 Step::Desired if !desired => {
-                    (desired, spoken_of) = (true, true);
+                    desired = true;
+                    spoken_of = true;
                     open = (running == 0).then(|| absent(at, None));
                 }
                 Step::Desired => {}
@@ -89,7 +94,8 @@ pub(crate) fn absences(cluster: &Cluster) -> Vec<Absence> {
                     open = (desired && running == 0).then(|| absent(at, Some(run)));
                 }
                 Step::Undesired => {
-                    (desired, spoken_of) = (false, true);
+                    desired = false;
+                    spoken_of = true;
                     open = None;
                 }
             }

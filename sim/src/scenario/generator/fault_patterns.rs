@@ -242,8 +242,10 @@ impl Pattern<'_> {
         self.sift(Duration::ZERO, [writer, ""], &[Topic::Starts, Topic::Asks], Sifting::Delay, late, ms(500));
         for id in self.ids(6) {
             let after = self.moment(1, 30);
-            let (start, end) = (id.clone(), after + self.moment(1, 3));
-            let (on, spec) = (writer.clone(), Self::lingering());
+            let start = id.clone();
+            let end = after + self.moment(1, 3);
+            let on = writer.clone();
+            let spec = Self::lingering();
             self.push(after, Act::Start { id: start, on: on.clone(), replicated: 0, spec });
             self.push(end, Act::Terminate { id, on, replicated: up.len() });
         }
@@ -255,10 +257,13 @@ impl Pattern<'_> {
     /// update. The second dies before the first comes back.
     fn replaced(&mut self, up: &[String]) {
         let [starter, updater, terminator, ..] = up else { return };
-        let (starter, updater, terminator) = (starter.clone(), updater.clone(), terminator.clone());
+        let starter = starter.clone();
+        let updater = updater.clone();
+        let terminator = terminator.clone();
         // This must happen before the owner's requests are relayed through others.
         let gap = self.moment(1, 40);
-        let (update, end) = (ms(5) + gap, ms(5) + gap + self.moment(30, 150));
+        let update = ms(5) + gap;
+        let end = ms(5) + gap + self.moment(30, 150);
         let crash = end + self.moment(5, 40);
         if !self.nodes.take_away(&updater, self.at + crash, self.at + ms(25_000)) {
             return;
@@ -272,7 +277,8 @@ impl Pattern<'_> {
         for id in self.ids(12) {
             let on = [&starter, &updater, &terminator].map(String::clone);
             let [starter, updater, terminator] = on;
-            let (old, new) = (Self::variant("0"), Self::variant("1"));
+            let old = Self::variant("0");
+            let new = Self::variant("1");
             self.push(ms(5), Act::Start { id: id.clone(), on: starter, replicated: 0, spec: old });
             self.push(update, Act::Update { id: id.clone(), on: updater, replicated: up.len(), spec: new.clone() });
             // Where the update is known, this starts nothing, and its reply proves that.
@@ -318,7 +324,8 @@ impl Pattern<'_> {
             let spec = Self::variant("0");
             self.push(Duration::ZERO, Act::Start { id: id.clone(), on: first.clone(), replicated: up.len(), spec });
             let after = end + self.moment(1, 20);
-            let (on, spec) = (second.clone(), Self::variant("1"));
+            let on = second.clone();
+            let spec = Self::variant("1");
             self.push(after, Act::Terminate { id: id.clone(), on: on.clone(), replicated: 0 });
             let again = after + self.moment(0, 2);
             self.push(again, Act::Start { id, on, replicated: 0, spec });

@@ -38,7 +38,8 @@ impl Draw {
             self.add_faults_of_messages(&mut scenario);
         }
         let mut random = self.stream("messages: users");
-        let (retention, has_rows) = (self.retention(), self.retention().is_some());
+        let retention = self.retention();
+        let has_rows = self.retention().is_some();
         let accounts: Vec<_> = (0..setup.ids).map(|number| account(&setup, &mut random, (number, has_rows))).collect();
         scenario.events.extend(Users { setup: &setup, accounts: accounts.clone(), random }.events(self.duration));
         if let Some(retention) = retention {
@@ -86,7 +87,8 @@ impl Draw {
     }
 
     fn messages_setup(&self) -> Setup {
-        let (usual, random) = (self.on_demand_setup(), &mut self.stream("messages"));
+        let usual = self.on_demand_setup();
+        let random = &mut self.stream("messages");
         Setup {
             ids: self.children.unwrap_or(pick(random, &[2, 5, 20])).max(1),
             faults: if random.chance(0.6) { Faults::All } else { usual.faults },
@@ -100,7 +102,8 @@ impl Draw {
 
     /// In some seeds, a node is of an older release until it is restarted, and the store's clock is stepped.
     fn add_faults_of_messages(&self, scenario: &mut Scenario) {
-        let (mut random, during) = (self.stream("messages: faults"), Range::new(Duration::ZERO, self.duration));
+        let mut random = self.stream("messages: faults");
+        let during = Range::new(Duration::ZERO, self.duration);
         if random.chance(0.25) {
             let at = round(random.duration(during)).min(self.duration);
             set_label(scenario, "node-0", (MESSAGES_LABEL, at));
@@ -162,7 +165,8 @@ struct Users<'a> {
 
 impl Users<'_> {
     fn events(mut self, duration: Duration) -> Vec<Timed> {
-        let (mut events, mut at) = (Vec::new(), FORMED.min(duration / 2));
+        let mut events = Vec::new();
+        let mut at = FORMED.min(duration / 2);
         for Account { id, spec, .. } in self.accounts.clone().into_iter().filter(|account| !account.is_on_demand) {
             // A fault may defeat the first start.
             for at in [at, duration / 2] {
@@ -182,7 +186,8 @@ impl Users<'_> {
 
     /// Returns the messages from outside. Most are sent twice.
     fn sends(mut self, duration: Duration) -> Vec<Timed> {
-        let (mut events, mut at) = (Vec::new(), FORMED.min(duration / 2));
+        let mut events = Vec::new();
+        let mut at = FORMED.min(duration / 2);
         while at < duration {
             let Account { id, spec, is_on_demand } = pick(&mut self.random, &self.accounts);
             let [after, within, again] = [
@@ -204,7 +209,8 @@ impl Users<'_> {
     }
 
     fn action(&mut self) -> Action {
-        let (Account { id, spec, is_on_demand }, on) = (pick(&mut self.random, &self.accounts), self.node());
+        let Account { id, spec, is_on_demand } = pick(&mut self.random, &self.accounts);
+        let on = self.node();
         let mut steps = self.steps(0);
         match self.random.below(40) {
             0 if self.setup.has_deletes && is_on_demand => return Action::Delete { id, on, with_keys: false },
@@ -243,8 +249,8 @@ impl Users<'_> {
 
     fn message(&mut self, to: String, after: Option<Duration>, depth: usize) -> MessagePlan {
         let then = if depth < DEPTH_MAX && self.random.chance(0.25) { self.steps(depth + 1) } else { Vec::new() };
-        let (plan, times) =
-            (MessagePlan { to, after, then, ..MessagePlan::default() }, Some(self.random.between(1, 3)));
+        let plan = MessagePlan { to, after, then, ..MessagePlan::default() };
+        let times = Some(self.random.between(1, 3));
         match self.random.below(100) {
             0..5 if self.setup.has_failing => MessagePlan { fails: times, ..plan },
             5 if self.setup.has_failing => MessagePlan { crashes: times, ..plan },

@@ -133,9 +133,10 @@ fn others(names: &[String], one: &str) -> Vec<String> {
 /// Returns a link that is degraded in one or more ways.
 fn worse(random: &mut Random) -> Link {
     let slowest = round(random.duration(Range::millis(5, 300)));
-    let (loss, burst) =
-        (*random.pick(&[0.0, 0.1, 0.25, 0.4]).unwrap_or(&0.25), *random.pick(&[0.0, 0.0, 0.8]).unwrap_or(&0.0));
-    let (duplicate, tail) = (*random.pick(&[0.0, 0.2]).unwrap_or(&0.0), *random.pick(&[0.0, 0.1]).unwrap_or(&0.0));
+    let loss = *random.pick(&[0.0, 0.1, 0.25, 0.4]).unwrap_or(&0.25);
+    let burst = *random.pick(&[0.0, 0.0, 0.8]).unwrap_or(&0.0);
+    let duplicate = *random.pick(&[0.0, 0.2]).unwrap_or(&0.0);
+    let tail = *random.pick(&[0.0, 0.1]).unwrap_or(&0.0);
     Link {
         delay: Range::new(Duration::from_micros(500), slowest),
         loss,

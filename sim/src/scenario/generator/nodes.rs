@@ -259,7 +259,9 @@ impl Nodes {
 fn plan(draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, number: usize) -> NodePlan {
     let mut random = Random::numbered(draw.seed, "node", number as u64);
     let weight = *random.pick(&[100, 100, 100, 50, 300]).unwrap_or(&100);
-    let (special, offset, drift) = (random.chance(0.5), far(&mut random), random.below(4_001) as i32 - 2_000);
+    let special = random.chance(0.5);
+    let offset = far(&mut random);
+    let drift = random.below(4_001) as i32 - 2_000;
     let ahead = round(random.duration(Range::millis(0, 100_000_000)));
     let mut plan = NodePlan::named(name);
     if draw.profile != super::Profile::Rest {

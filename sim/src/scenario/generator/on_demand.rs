@@ -210,7 +210,8 @@ impl Draw {
         if setup.is_large {
             scenario.cluster.fanout = 1;
         }
-        let (mut random, mut at) = (self.stream("on demand: deploy"), FORMED);
+        let mut random = self.stream("on demand: deploy");
+        let mut at = FORMED;
         while setup.faults == Faults::Deploy && at < self.duration {
             let node = format!("node-{}", random.below(setup.nodes));
             scenario.events.push(Timed::new(at, Act::leave(&node, Duration::from_millis(1))));
@@ -235,7 +236,8 @@ struct Users<'a> {
 
 impl Users<'_> {
     fn events(mut self, duration: Duration) -> Vec<Timed> {
-        let (mut events, mut at) = (Vec::new(), FORMED.min(duration / 2));
+        let mut events = Vec::new();
+        let mut at = FORMED.min(duration / 2);
         while at < duration {
             events.extend(self.burst(at));
             let pause = if self.random.chance(0.03) { Range::millis(0, 4_000) } else { Range::millis(0, 150) };
@@ -265,7 +267,9 @@ impl Users<'_> {
         if self.random.chance(0.7) {
             callers = vec![(pick(&mut self.random, &callers).0, if self.random.chance(0.2) { 5 } else { 1 })];
         }
-        let ((id, words), mut at, mut events) = (self.child(), at, Vec::new());
+        let (id, words) = self.child();
+        let mut at = at;
+        let mut events = Vec::new();
         if id.starts_with("deleted") && self.random.chance(0.3) {
             let on = pick(&mut self.random, &self.nodes).name;
             events.push(Action::Delete { id: id.clone(), on, with_keys: false }.at(at));
@@ -280,7 +284,8 @@ impl Users<'_> {
 
     /// Picks a child, and returns its id and the words that its arguments have for it.
     fn child(&mut self) -> (String, String) {
-        let (setup, number) = (self.setup, self.random.below(self.setup.ids));
+        let setup = self.setup;
+        let number = self.random.below(self.setup.ids);
         match self.random.below(10) {
             0 if setup.has_failing => {
                 (format!("failing-{}", number % 8), ["fails:init ", "fails:run "][number % 2].into())
@@ -294,7 +299,9 @@ impl Users<'_> {
     }
 
     fn call(&mut self, id: &str, words: &str, on: String, count: usize) -> Action {
-        let (setup, random, id) = (self.setup, &mut self.random, id.to_owned());
+        let setup = self.setup;
+        let random = &mut self.random;
+        let id = id.to_owned();
         let spec = SpecPlan {
             kind: KINDS[usize::from(id.starts_with("shared") && random.chance(0.5))].into(),
             args: format!("{SAVES} {on} idle:{} {words}", span::format(setup.idle_timeout)),

@@ -40,15 +40,20 @@ impl Draw {
     /// Draw::seeded(7).plans_scenario().run().assert_passed();
     /// ```
     pub fn plans_scenario(&self) -> Scenario {
-        let (mut scenario, mut random) = (Scenario::new(self.seed), self.stream("plans"));
+        let mut scenario = Scenario::new(self.seed);
+        let mut random = self.stream("plans");
         scenario.config.profile = self.timings.unwrap_or(scenario.config.profile);
         scenario.config.sync_interval = self.sync_interval.unwrap_or(scenario.config.sync_interval);
-        let (nodes, children) =
-            (self.nodes.unwrap_or(random.between(2, 6)), self.children.unwrap_or(random.between(10, 80)));
-        let (up, drained, gone) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let nodes = self.nodes.unwrap_or(random.between(2, 6));
+        let children = self.children.unwrap_or(random.between(10, 80));
+        let up = Vec::new();
+        let drained = BTreeMap::new();
+        let gone = Vec::new();
         let mut operator = Operator { scenario, random, now: Duration::ZERO, children, up, drained, gone };
         operator.set_up(nodes.max(1));
-        (0..(self.duration.as_secs_f64() / 60.0 * STEPS_PER_MINUTE).ceil() as usize).for_each(|_| operator.step());
+        for _ in 0..(self.duration.as_secs_f64() / 60.0 * STEPS_PER_MINUTE).ceil() as usize {
+            operator.step();
+        }
         operator.finish()
     }
 
@@ -134,8 +139,8 @@ impl Operator {
     }
 
     fn plan(&mut self, with: Option<&str>, like: Option<&str>, without: Option<&str>) {
-        let (on, [with, like, without]) =
-            (self.any_node().name, [with, like, without].map(|name| name.map(String::from)));
+        let on = self.any_node().name;
+        let [with, like, without] = [with, like, without].map(|name| name.map(String::from));
         self.push(Action::Plan { on, with, like, without });
         self.now += TICK;
     }

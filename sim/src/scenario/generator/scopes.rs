@@ -113,7 +113,9 @@ mod tests {
             let mut alike = two.clone();
             alike.events = one.events.clone();
             alike.cluster.scopes.clear();
-            alike.cluster.nodes.iter_mut().for_each(|node| node.scopes = None);
+            for node in alike.cluster.nodes.iter_mut() {
+                node.scopes = None;
+            }
             assert_eq!(alike, one);
             assert_eq!(two.check(), Ok(()));
         }
@@ -122,7 +124,9 @@ mod tests {
     /// Goal: ids are used in either scope and in both, with equal and different specs. Method: inspect the starts of some seeds.
     #[test]
     fn some_ids_are_in_use_in_both_scopes() {
-        let (mut first, mut second, mut marked) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut first = BTreeSet::new();
+        let mut second = BTreeSet::new();
+        let mut marked = BTreeSet::new();
         for seed in 0..10 {
             let scenario = Draw { scopes: Some(2), ..Draw::seeded(seed) }.scenario();
             for mut timed in scenario.events {

@@ -79,7 +79,8 @@ impl Setting<'_> {
         let newcomers = (0..2).filter(|_| self.has("join")).map(|number| format!("newcomer-{number}"));
         let mut nodes: Vec<NodePlan> = self.names.iter().cloned().chain(newcomers).map(NodePlan::named).collect();
         for (number, node) in nodes.iter_mut().enumerate() {
-            let (at, drift) = (round(random.duration(during)), pick(&mut random, &[-4, -4, -1, 0, 2, 4, 4]));
+            let at = round(random.duration(during));
+            let drift = pick(&mut random, &[-4, -4, -1, 0, 2, 4, 4]);
             let lease = span::format(Duration::from_secs(pick(&mut random, &[1, 2, 5, 10])));
             node.at = if number < self.names.len() { Duration::ZERO } else { at };
             node.drift_ppm = if self.has("drift") { drift * DRIFT_PPM_MAX / 4 } else { 0 };
@@ -118,7 +119,8 @@ impl Draw {
     /// ```
     pub fn store_scenario(&self) -> Scenario {
         let mut random = self.stream("store: sizes");
-        let (count, ids) = (pick(&mut random, &[1, 2, 2, 3, 3, 3, 4, 5]), pick(&mut random, &[2, 4, 6, 10]));
+        let count = pick(&mut random, &[1, 2, 2, 3, 3, 3, 4, 5]);
+        let ids = pick(&mut random, &[2, 4, 6, 10]);
         let setting = Setting {
             draw: self,
             faults: self.store_faults(),
@@ -132,7 +134,8 @@ impl Draw {
         events.sort_by_key(|timed| timed.at);
         let usual = Link::default().delay;
         let delay = pick(&mut random, &[usual, usual, usual, Range::millis(0, 10), Range::millis(1, 30)]);
-        let (joins, leaves) = (random.chance(0.3), random.chance(0.3));
+        let joins = random.chance(0.3);
+        let leaves = random.chance(0.3);
         let mut scenario = Scenario {
             duration: self.duration,
             cluster: setting.cluster(),
@@ -152,7 +155,9 @@ impl Draw {
         }
         let mut scenario = scenario.with_store(setting.lease);
         let store = scenario.cluster.nodes.iter_mut().filter(|node| node.name == STORE_HOST);
-        store.for_each(|store| store.at = setting.added_at());
+        for store in store {
+            store.at = setting.added_at();
+        }
         scenario
     }
 

@@ -92,7 +92,8 @@ fn ordinary_commands(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
     let mut events = Vec::new();
     for at in times(&mut random, rate, draw.duration) {
         let up = nodes.up(at);
-        let (on, other) = (one_of(&mut random, &up), one_of(&mut random, &up));
+        let on = one_of(&mut random, &up);
+        let other = one_of(&mut random, &up);
         let id = format!("child-{}", random.below(ids.count));
         let variants = [random.below(2), random.below(2)].map(|variant| ids.spec(&id, variant));
         let soon = at + round(random.duration(Range::millis(0, 500)));
@@ -124,14 +125,18 @@ fn call_bursts(
     mut push: impl FnMut(Duration, Act),
 ) {
     for _ in 0..6 {
-        let (id, on) = (format!("child-{}", random.below(ids.count)), one_of(random, up));
+        let id = format!("child-{}", random.below(ids.count));
+        let on = one_of(random, up);
         let within = round(random.duration(Range::millis(50, 6_000)));
-        let (count, every) = (count * 2, round(random.duration(Range::millis(0, 20))));
+        let count = count * 2;
+        let every = round(random.duration(Range::millis(0, 20)));
         push(Duration::ZERO, Act::Ask { id, on, count, every, within });
     }
     // These calls continue through whatever happens next.
     for on in up {
-        let (id, on, within) = (id.to_owned(), (*on).to_owned(), Duration::from_secs(1));
+        let id = id.to_owned();
+        let on = (*on).to_owned();
+        let within = Duration::from_secs(1);
         push(Duration::ZERO, Act::Ask { id, on, count: count * 10, every: Duration::from_millis(150), within });
     }
 }
@@ -139,7 +144,8 @@ fn call_bursts(
 /// Adds one occurrence of an unusual user behaviour.
 fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut Random, events: &mut Vec<Timed>) {
     let up = nodes.up(at);
-    let (on, other) = (one_of(random, &up), one_of(random, &up));
+    let on = one_of(random, &up);
+    let other = one_of(random, &up);
     let id = format!("child-{}", random.below(ids.count));
     let count = random.between(3, 30);
     let every = round(random.duration(Range::millis(1, 200)));
@@ -157,13 +163,15 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
         "storm" => push(Duration::ZERO, Act::Storm { spec: ids.spec(&id, 0), id, on: vec![on, other], count, every }),
         // Use a separate child, so that its whole history is known.
         "errands" => {
-            let (on, users) = (up.iter().map(|&name| name.to_owned()).collect(), random.between(1, 3));
+            let on = up.iter().map(|&name| name.to_owned()).collect();
+            let users = random.between(1, 3);
             push(Duration::ZERO, Act::Errands { spec: ids.spec(&unique, 0), id: unique, on, users, count });
         }
         // Some are concurrent, and some sequential.
         "sets" => {
             for _ in 0..count.min(8) {
-                let (on, after) = (one_of(random, &up), round(random.duration(Range::millis(0, 20))));
+                let on = one_of(random, &up);
+                let after = round(random.duration(Range::millis(0, 20)));
                 let revision = random.between(1, 5) as u64;
                 push(after * random.below(4) as u32, Act::Apply { id: unique.clone(), on, revision, count: 5 });
             }

@@ -78,7 +78,8 @@ impl Bridge {
     /// Connects another host, with the address of this number.
     pub(crate) async fn connect(&self, host: u8) -> Result<Host, BoxError> {
         let number = self.number;
-        let (netns, port) = (format!("host{number}-{host}"), format!("port{number}-{host}"));
+        let netns = format!("host{number}-{host}");
+        let port = format!("port{number}-{host}");
         let host = Host { addr: Ipv4Addr::new(10, 0, number, host), netns, port };
         let Host { netns, port, .. } = &host;
         let cable = format!(

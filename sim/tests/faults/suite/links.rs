@@ -86,7 +86,8 @@ fn worsen(links: &mut Links, ends: Ends, link: &Link) -> Result<(), String> {
     }
     for ends in ends {
         let way = links.entry(ends).or_default();
-        (way.loss, way.delay) = (loss, Some(delay));
+        way.loss = loss;
+        way.delay = Some(delay);
     }
     Ok(())
 }

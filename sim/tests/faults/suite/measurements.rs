@@ -69,7 +69,8 @@ impl Measurements {
             ("had not converged", self.convergence, expect.converge_max),
         ];
         let beyond = |(what, is, limit): (&str, Option<Duration>, Option<Duration>)| {
-            let (is, limit) = (is?, limit?);
+            let is = is?;
+            let limit = limit?;
             (is > limit).then(|| format!("monitors {what} for {}, at most {} expected", show(is), show(limit)))
         };
         limits.into_iter().filter_map(beyond).collect()

@@ -81,7 +81,8 @@ impl Record {
     pub(crate) fn linked(&mut self, links: &Links, after: u64, before: u64) {
         self.end_all(before, |kind| matches!(kind, FaultKind::Cut(..) | FaultKind::Degraded(..)));
         for ((from, to), way) in links {
-            let (from, to) = (self.node(from), self.node(to));
+            let from = self.node(from);
+            let to = self.node(to);
             self.begin(FaultKind::Degraded(from, to), after);
             if let Some(class) = way.cut {
                 self.begin(FaultKind::Cut(from, to, class), after);

@@ -85,7 +85,8 @@ fn steps_of(act: &Act, at: Duration, nodes: &[String]) -> Option<Vec<(Duration, 
         }
         Act::Storm { id, on, count, every, .. } => {
             let calls = (0..*count).zip(on.iter().cycle()).map(|(number, on)| {
-                let (id, on) = (id.clone(), on.clone());
+                let id = id.clone();
+                let on = on.clone();
                 let call = if number % 2 == 0 { Step::Start { id, on } } else { Step::Terminate { id, on } };
                 (at + *every * number as u32, call)
             });

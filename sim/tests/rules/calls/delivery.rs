@@ -196,7 +196,9 @@ fn calls_wait_for_the_run_that_survives() {
 fn a_node_that_was_paused_holds_requests_back() {
     needs(Rule::PauseHoldsRequests, |rules| {
         let (mut cluster, id) = with_child(rules, &["a", "b", "c"]);
-        (0..200).for_each(|_| ask(&mut cluster, B, &id, secs(30)));
+        for _ in 0..200 {
+            ask(&mut cluster, B, &id, secs(30));
+        }
         cluster.run_for(millis(20));
         pause_until_down(&mut cluster);
         cluster.run_for(SOON);
@@ -243,7 +245,9 @@ fn requests_wait_while_replies_are_backed_up() {
     needs(Rule::BacklogHoldsRequests, |rules| {
         let (mut cluster, id) = with_child(rules, &["a", "b"]);
         cluster.set_reply_bytes(500_000);
-        (0..20).for_each(|_| ask(&mut cluster, A, &id, secs(5)));
+        for _ in 0..20 {
+            ask(&mut cluster, A, &id, secs(5));
+        }
         let mut most = 0;
         cluster.expect(secs(5), "all are answered", |cluster| {
             let answered = results(cluster).into_iter().flatten().flatten().count();
@@ -260,7 +264,9 @@ fn requests_wait_while_replies_are_backed_up() {
 fn a_node_that_leaves_waits_for_its_calls() {
     needs(Rule::LeaveDrainsCalls, |rules| {
         let (mut cluster, id) = with_child(rules, &["a", "b"]);
-        (0..300).for_each(|_| ask(&mut cluster, A, &id, secs(9)));
+        for _ in 0..300 {
+            ask(&mut cluster, A, &id, secs(9));
+        }
         let leave = cluster.leave(A);
         cluster.wait(leave);
         let answered = results(&cluster).into_iter().flatten().flatten().count();
@@ -276,7 +282,8 @@ fn a_call_that_needs_the_node_gone_does_not_delay_its_leave() {
     let update = cluster.update(A, spec(&id.to_string(), "").wait_for_node(secs(60)).expect("an option"));
     accepted(&mut cluster, update);
     cluster.run_for(secs(5));
-    let (began, leave) = (cluster.now(), cluster.leave(B));
+    let began = cluster.now();
+    let leave = cluster.leave(B);
     cluster.run_for(millis(50));
     ask(&mut cluster, B, &id, secs(9));
     cluster.wait(leave);

@@ -52,7 +52,8 @@ fn is_refused_for_kind(cluster: &mut Cluster, id: &str) -> Guarantee {
 #[test]
 fn a_call_does_not_reach_a_child_of_another_kind() {
     needs(Rule::KindsDoNotMix, |rules| {
-        let (mut cluster, id) = (with(rules, |_| {}), &of_b(1)[0]);
+        let mut cluster = with(rules, |_| {});
+        let id = &of_b(1)[0];
         assert_eq!(call(&mut cluster, spec(id, "")), Ok(0));
         is_refused_for_kind(&mut cluster, id)?;
         assert_eq!(call(&mut cluster, spec(id, "")), Ok(0));
@@ -100,7 +101,8 @@ fn a_failed_child_takes_no_room() {
 #[test]
 fn a_child_that_another_waits_for_may_exceed_the_limit() {
     needs(Rule::AwaitedStartsExceedLimit, |rules| {
-        let (mut cluster, ids) = (with(rules, |cluster| cluster.set_on_demand_max(Some(8))), of_b(20));
+        let mut cluster = with(rules, |cluster| cluster.set_on_demand_max(Some(8)));
+        let ids = of_b(20);
         let plan = StreamPlan { items: 1, large_bytes: 0, is_finished: false, pause: millis(1), lifetime: secs(600) };
         ids[..8].iter().for_each(|id| _ = cluster.subscribe(A, spec(id, ""), secs(2), plan));
         cluster.run_for(SOON);
@@ -130,7 +132,8 @@ fn has_state(cluster: &Cluster) -> bool {
 /// Goal: a deleted state stays deleted. Method: the run is cut off from the other node, and keeps saving.
 #[test]
 fn a_run_cannot_save_after_a_delete() {
-    let (mut cluster, id) = (with(Rules::default(), |cluster| cluster.use_store(Some(STORE))), &of_b(1)[0]);
+    let mut cluster = with(Rules::default(), |cluster| cluster.use_store(Some(STORE)));
+    let id = &of_b(1)[0];
     assert_eq!(call(&mut cluster, spec(id, SAVES)), Ok(0));
     cluster.expect(secs(10), "a save", |cluster| has_state(cluster));
     cluster.cut(A, B);
@@ -148,7 +151,8 @@ fn a_run_cannot_save_after_a_delete() {
 #[test]
 fn a_delete_ends_a_run_that_has_loaded_meanwhile() {
     needs(Rule::DeletesEndLaterRuns, |rules| {
-        let (mut cluster, id) = (with(rules, |cluster| cluster.use_store(Some(STORE))), &of_b(1)[0]);
+        let mut cluster = with(rules, |cluster| cluster.use_store(Some(STORE)));
+        let id = &of_b(1)[0];
         assert_eq!(call(&mut cluster, spec(id, SAVES)), Ok(0));
         cluster.expect(secs(10), "a save", |cluster| has_state(cluster));
         cluster.set_save_interval(Some(Range::fixed(secs(1_000))));

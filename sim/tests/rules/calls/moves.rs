@@ -84,7 +84,8 @@ fn a_stalled_handshake_does_not_hold_up_a_leave() {
     hold_frames(&mut cluster, A, B, 1);
     ask(&mut cluster, A, &id, secs(5));
     cluster.run_for(millis(20));
-    let (began, leave) = (cluster.now(), cluster.leave(B));
+    let began = cluster.now();
+    let leave = cluster.leave(B);
     cluster.wait(leave);
     assert!(cluster.held() > 0 && cluster.now().since(began) < millis(1_500), "{:?}", cluster.now().since(began));
 }

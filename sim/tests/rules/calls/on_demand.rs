@@ -111,7 +111,8 @@ fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
         let mut cluster = with_options(options, millis(500), |_| {});
         cluster.run_for(NEW_FOR);
         call(&mut cluster, A);
-        let (id, misses_all) = (id(), Switch::on());
+        let id = id();
+        let misses_all = Switch::on();
         cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
         let is_missed = misses_all.clone();
         cluster.drop_if(move |packet| {
@@ -279,7 +280,9 @@ fn a_child_that_keeps_failing_is_removed() {
 #[test]
 fn a_child_that_no_member_can_run_is_replaced() {
     let mut cluster = with(Rules::default(), secs(600), |cluster| {
-        (0..3).for_each(|node| cluster.children().misread(NodeIdx(node), b"old"));
+        for node in 0..3 {
+            cluster.children().misread(NodeIdx(node), b"old");
+        }
     });
     for args in ["old", "new"] {
         cluster.ask_on_demand(A, spec(&id(), args), secs(5));

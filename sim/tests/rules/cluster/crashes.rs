@@ -36,7 +36,9 @@ fn reject_all(cluster: &mut Cluster, from: NodeIdx, to: NodeIdx) {
 fn a_member_that_answers_probes_has_not_crashed() {
     needs(Rule::CrashIsSilent, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c"]);
-        [A, B].into_iter().for_each(|from| cluster.reject(from, C));
+        for from in [A, B] {
+            cluster.reject(from, C);
+        }
         cluster.run_for(secs(10));
         no_crash(&cluster)
     });
@@ -49,7 +51,9 @@ fn a_silent_member_that_accepts_connections_has_not_crashed() {
     needs(Rule::CrashIsRefused, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c"]);
         cluster.pause(C);
-        [A, B].into_iter().for_each(|other| cluster.reset_streams(other, C));
+        for other in [A, B] {
+            cluster.reset_streams(other, C);
+        }
         cluster.run_for(secs(1));
         cluster.resume(C);
         cluster.run_for(secs(10));
@@ -60,7 +64,9 @@ fn a_silent_member_that_accepts_connections_has_not_crashed() {
 /// Breaks the network of one of three nodes: all its connections are refused and all its datagrams are dropped.
 fn isolated(rules: haulout::proto::Rules) -> Guarantee {
     let mut cluster = watching(rules, &["a", "b", "c"]);
-    [B, C].into_iter().for_each(|other| reject_all(&mut cluster, A, other));
+    for other in [B, C] {
+        reject_all(&mut cluster, A, other);
+    }
     cluster.run_for(secs(2));
     no_crash(&cluster)
 }
@@ -84,7 +90,9 @@ fn two_isolated_nodes_accuse_nobody() {
     needs(Rule::UnwellAccusesNobody, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c", "d", "e"]);
         for other in [C, D, NodeIdx(4)] {
-            [A, B].into_iter().for_each(|from| reject_all(&mut cluster, from, other));
+            for from in [A, B] {
+                reject_all(&mut cluster, from, other);
+            }
         }
         cluster.run_for(secs(2));
         no_crash(&cluster)
@@ -97,7 +105,9 @@ fn two_isolated_nodes_accuse_nobody() {
 fn a_member_that_one_witness_reaches_has_not_crashed() {
     needs(Rule::OneWhoReachesItSuffices, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c", "d"]);
-        [A, B].into_iter().for_each(|from| reject_all(&mut cluster, from, D));
+        for from in [A, B] {
+            reject_all(&mut cluster, from, D);
+        }
         cluster.run_for(secs(2));
         no_crash(&cluster)
     });
@@ -179,7 +189,9 @@ fn an_isolated_minority_does_not_bring_down_all_others() {
             cluster.run_for(SOON);
             let (few, others): (Vec<_>, Vec<_>) = cluster.nodes().partition(|node| node.0 < 4);
             for &from in &few {
-                others.iter().for_each(|&other| reject_all(&mut cluster, from, other));
+                for &other in others.iter() {
+                    reject_all(&mut cluster, from, other);
+                }
             }
             cluster.run_for(secs(1));
             let left = few.iter().map(|&node| cluster.members(node).len()).min().unwrap_or_default();

@@ -83,7 +83,9 @@ fn seeds_are_retried_while_dns_does_not_answer() {
         run_child(&mut cluster, A, spec("seal", ""));
         let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
         let newcomer = cluster.add_node_with("c", options);
-        [A, B].into_iter().for_each(|seed| cluster.reject(newcomer, seed));
+        for seed in [A, B] {
+            cluster.reject(newcomer, seed);
+        }
         cluster.run_for(millis(20));
         cluster.set_name_service(newcomer, NameService { late: secs(20), ..NameService::default() });
         cluster.heal();

@@ -45,7 +45,9 @@ fn suspects_are_notified() {
         let deaf = |seed| -> u64 {
             let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, &["a", "b", "c"]);
             let bad = Link { loss: 0.85, ..Link::default() };
-            [A, B].into_iter().for_each(|other| cluster.set_link_between(other, C, Some(bad)));
+            for other in [A, B] {
+                cluster.set_link_between(other, C, Some(bad));
+            }
             cluster.run_for(secs(60));
             rejoins(&cluster)
         };
@@ -91,7 +93,8 @@ fn an_exchange_reports_a_missed_death() {
         cluster.now().since(first)
     };
     let total = |rules| -> Duration { (0..8).map(|seed| lag(rules, seed)).sum() };
-    let (with, without) = (total(Rules::default()), total(Rules::without(Rule::ExchangeTable)));
+    let with = total(Rules::default());
+    let without = total(Rules::without(Rule::ExchangeTable));
     println!("{with:?} with the rule, {without:?} without");
     assert!(with * 3 < without * 2, "{with:?} with the rule, {without:?} without");
 }
@@ -101,7 +104,9 @@ fn deaf_for(duration: Duration, rules: Rules) -> Guarantee {
     let mut cluster = cluster_with(Options { sabotage: rules, ..Options::default() }, &FIVE);
     cluster.run_for(secs(5));
     let others: Vec<_> = cluster.nodes().filter(|&node| node != A).collect();
-    others.iter().for_each(|&other| cluster.cut_class(other, A, PacketClass::Datagrams));
+    for &other in others.iter() {
+        cluster.cut_class(other, A, PacketClass::Datagrams);
+    }
     cluster.run_for(duration);
     match cluster.stats(A).members_down {
         0 => Ok(()),
@@ -126,7 +131,9 @@ fn a_resumed_node_declares_nobody_down_before_it_receives_a_packet() {
             let sabotage = rules.and(Rule::LatenessStretches);
             let mut cluster = cluster_with(Options { sabotage, resume, ..Options::default() }, &FIVE);
             let others: Vec<_> = cluster.nodes().filter(|&node| node != A).collect();
-            others.iter().for_each(|&other| cluster.cut_class(other, A, PacketClass::All));
+            for &other in others.iter() {
+                cluster.cut_class(other, A, PacketClass::All);
+            }
             cluster.pause(A);
             cluster.run_for(secs(30));
             cluster.resume(A);
@@ -180,7 +187,8 @@ fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, betwe
         let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, names);
         cluster.run_for(secs(6) + millis(370 * seed));
         times.push([(); 4].map(|()| {
-            let (from, downs) = (cluster.now(), cluster.stats(A).members_down);
+            let from = cluster.now();
+            let downs = cluster.stats(A).members_down;
             cluster.pause(B);
             let _ = cluster.run_until(secs(20), |cluster| cluster.stats(A).members_down > downs);
             let took = cluster.now().since(from);

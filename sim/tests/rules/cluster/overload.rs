@@ -30,7 +30,8 @@ const CHILDREN: usize = 1_000;
 
 fn apply_a_batch(cluster: &mut Cluster) {
     let specs = (0..CHILDREN).map(|number| spec(&format!("set/{number}"), ""));
-    let (scope, set) = (cluster.scope(), ChildSet::new("set", 1, specs).expect("a set"));
+    let scope = cluster.scope();
+    let set = ChildSet::new("set", 1, specs).expect("a set");
     let _ = cluster.send(A, Command::Apply { scope, set });
 }
 
@@ -73,7 +74,8 @@ fn a_batch_starts_although_answers_arrive_too_late() {
 fn a_lagging_node_considers_no_member_silent() {
     needs(Rule::LatenessDelaysExcuses, |rules| {
         let names = ["a", "b", "c"];
-        let (mut cluster, id) = (cluster(rules, &names), ids_owned(&names, "a", 1).remove(0));
+        let mut cluster = cluster(rules, &names);
+        let id = ids_owned(&names, "a", 1).remove(0);
         cluster.slow(A, Some(Range::millis(200, 200)));
         cluster.run_for(secs(5));
         let start = cluster.start(A, spec(&id, ""));
@@ -116,14 +118,16 @@ fn gets_its_children_back(rules: Rules, seed: u64) -> Guarantee {
     cluster.run_for(secs(20));
     let running =
         |cluster: &Cluster| cluster.journal().runs().iter().filter(|run| run.is_alive() && run.node == last).count();
-    let (share, nodes) = (running(&cluster), cluster.nodes().collect::<Vec<_>>());
+    let share = running(&cluster);
+    let nodes = cluster.nodes().collect::<Vec<_>>();
     cluster.share_processor(&nodes, 3.0);
     cluster.pause(last);
     cluster.run_for(secs(25));
     cluster.resume(last);
     let before = cluster.total_stats().asks_sent;
     cluster.run_for(secs(130));
-    let (back, asks) = (running(&cluster), cluster.total_stats().asks_sent - before);
+    let back = running(&cluster);
+    let asks = cluster.total_stats().asks_sent - before;
     // Ten times the cost of asking the four others once.
     let is_kept = back == share && asks <= 40 * share as u64;
     if is_kept { Ok(()) } else { Err(format!("seed {seed}: it runs {back} of {share} children after {asks} asks")) }
@@ -135,7 +139,8 @@ fn gets_its_children_back(rules: Rules, seed: u64) -> Guarantee {
 fn an_overloaded_node_waits_longer_before_it_confirms_a_terminate() {
     needs(Rule::LatenessDelaysExcuses, |rules| {
         let names = ["a", "b"];
-        let (mut cluster, id) = (cluster(rules, &names), ids_owned(&names, "b", 1).remove(0));
+        let mut cluster = cluster(rules, &names);
+        let id = ids_owned(&names, "b", 1).remove(0);
         run_child(&mut cluster, A, spec(&id, ""));
         cluster.slow(A, Some(Range::millis(200, 200)));
         cluster.run_for(secs(5));

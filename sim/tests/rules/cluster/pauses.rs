@@ -100,7 +100,9 @@ fn a_paused_new_node_does_not_settle_alone() {
                     options.children = vec![spec("child", "")];
                     cluster.add_node_with(name, options);
                 };
-                ["a", "b"].into_iter().for_each(|name| add(&mut cluster, name));
+                for name in ["a", "b"] {
+                    add(&mut cluster, name);
+                }
                 cluster.converge(RECOVERY);
                 add(&mut cluster, "c");
                 cluster.run_for(millis(1));
@@ -133,14 +135,18 @@ fn a_paused_new_node_does_not_rely_on_old_answers() {
                     options.config.settle_timeout = Some(settle_timeout);
                     cluster.add_node_with(name, options);
                 };
-                ["a", "b"].into_iter().for_each(|name| add(&mut cluster, name, secs(5)));
+                for name in ["a", "b"] {
+                    add(&mut cluster, name, secs(5));
+                }
                 cluster.run_for(SOON);
                 add(&mut cluster, "c", Duration::ZERO);
                 cluster.run_for(after);
                 let has_settled = cluster.listing(C).is_some();
                 cluster.pause(C);
                 run_child(&mut cluster, A, spec("child", ""));
-                [A, B].into_iter().for_each(|other| cluster.cut(C, other));
+                for other in [A, B] {
+                    cluster.cut(C, other);
+                }
                 cluster.resume(C);
                 cluster.run_for(millis(150));
                 cluster.heal();
@@ -166,13 +172,17 @@ fn suspended_and_taken_over(rules: Rules, names: &[&str], healed: Duration, reac
             let mut cluster = cluster_with(Options { resume, ..options }, names);
             run_child(&mut cluster, A, spec(&id, ""));
             let others: Vec<_> = cluster.up().into_iter().filter(|node| *node != A).collect();
-            others.iter().for_each(|&other| cluster.cut(A, other));
+            for &other in others.iter() {
+                cluster.cut(A, other);
+            }
             cluster.pause(A);
             cluster.run_for(secs(20));
             let hears = cluster.now() + if reached == 0 { healed } else { Duration::ZERO };
             cluster.heal();
             if !healed.is_zero() {
-                others.iter().rev().skip(reached).for_each(|&other| cluster.cut(A, other));
+                for &other in others.iter().rev().skip(reached) {
+                    cluster.cut(A, other);
+                }
             }
             cluster.resume(A);
             cluster.run_for(healed);

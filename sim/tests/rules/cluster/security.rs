@@ -29,7 +29,9 @@ fn a_replayed_datagram_is_not_answered() {
         let mut cluster = keyed(rules);
         let recorded = sent(&cluster);
         let before = cluster.captured().len();
-        recorded.iter().chain(&recorded).for_each(|datagram| cluster.inject(C, A, &datagram.bytes));
+        for datagram in recorded.iter().chain(&recorded) {
+            cluster.inject(C, A, &datagram.bytes);
+        }
         match cluster.captured().len() - before {
             0..5 => Ok(()),
             answers => Err(format!("{answers} answers to {} datagrams", 2 * recorded.len())),
@@ -44,11 +46,17 @@ fn a_replayed_instance_is_not_a_member() {
     needs(Rule::LivesProveThemselves, |rules| {
         let mut cluster = keyed(rules);
         let recorded = sent(&cluster);
-        [A, B, C].into_iter().for_each(|node| cluster.crash(node));
-        [A, B].into_iter().for_each(|node| cluster.restart(node));
+        for node in [A, B, C] {
+            cluster.crash(node);
+        }
+        for node in [A, B] {
+            cluster.restart(node);
+        }
         cluster.converge(RECOVERY);
         let ups = cluster.stats(A).members_up;
-        recorded.iter().for_each(|datagram| cluster.inject(C, A, &datagram.bytes));
+        for datagram in recorded.iter() {
+            cluster.inject(C, A, &datagram.bytes);
+        }
         cluster.run_for(SOON);
         match cluster.stats(A).members_up - ups {
             0 => Ok(()),

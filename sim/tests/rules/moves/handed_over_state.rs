@@ -148,9 +148,13 @@ fn a_state_waits_for_an_owner_that_does_not_ask() {
         cluster.cut_class(A, B, PacketClass::Streams);
         let _ = cluster.leave(A);
         cluster.run_for(millis(200));
-        [A, B].into_iter().for_each(|node| cluster.pause(node));
+        for node in [A, B] {
+            cluster.pause(node);
+        }
         cluster.run_for(secs(7));
-        [A, B].into_iter().for_each(|node| cluster.resume(node));
+        for node in [A, B] {
+            cluster.resume(node);
+        }
         cluster.run_for(millis(300));
         cluster.heal();
         runs_once(&mut cluster, &id, "1")?;
@@ -167,7 +171,9 @@ fn an_unreadable_state_is_dropped() {
         cluster.children().hand_over();
         cluster.children().misread_states(B);
         let ids = ids_owned(&["a", "b"], "b", 5);
-        ids.iter().for_each(|id| run_child(&mut cluster, A, spec(id, "1")));
+        for id in ids.iter() {
+            run_child(&mut cluster, A, spec(id, "1"));
+        }
         cluster.add_node("b");
         if !cluster.run_until(SOON, |cluster| ids.iter().all(|id| runs_on(cluster, id, B))) {
             return Err("they do not run on the new node".into());
@@ -330,7 +336,9 @@ fn states_from_before_a_pause_are_counted_as_lost() {
     let mut cluster = cluster(Rules::default(), &names);
     cluster.children().hand_over();
     let ids = ids_owned(&names, "a", 100);
-    ids.iter().for_each(|id| run_child(&mut cluster, A, spec(id, "")));
+    for id in ids.iter() {
+        run_child(&mut cluster, A, spec(id, ""));
+    }
     cluster.pause(A);
     cluster.run_for(secs(10));
     cluster.resume(A);

@@ -23,7 +23,8 @@ fn a_leaving_node_drains_its_children_in_stages() {
             other => return Err(format!("it did not leave: {other:?}")),
         }
         let ended = |id: &String| runs(&cluster, id).iter().find(|run| run.node == A).and_then(|run| run.ended);
-        let (writer, last) = (ended(&ids[0]), ids[1..].iter().map(ended).max().flatten());
+        let writer = ended(&ids[0]);
+        let last = ids[1..].iter().map(ended).max().flatten();
         if writer < last {
             Err(format!("the writer ended at {writer:?}, the last consumer at {last:?}"))
         } else {

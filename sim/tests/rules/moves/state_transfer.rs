@@ -20,7 +20,9 @@ fn two_nodes(rules: Rules, count: usize, bytes: usize, leave_timeout: Duration) 
     let options = Options { sabotage: rules, config, link: slow_link(), ..Options::default() };
     let mut cluster = cluster_with(options, &["a", "b"]);
     cluster.children().hand_over_bytes(bytes);
-    ids_owned(&["a", "b"], "a", count).iter().for_each(|id| run_child(&mut cluster, A, spec(id, "")));
+    for id in ids_owned(&["a", "b"], "a", count).iter() {
+        run_child(&mut cluster, A, spec(id, ""));
+    }
     cluster
 }
 
@@ -39,8 +41,8 @@ fn count_with_status(cluster: &Cluster, status: StateStatus) -> usize {
 
 /// Every run but the first `count` has inherited a state, and no node has counted a loss.
 fn all_inherit(cluster: &Cluster, count: usize) -> Guarantee {
-    let (later, inherited) =
-        (cluster.journal().runs().len() - count, count_with_status(cluster, StateStatus::Inherited));
+    let later = cluster.journal().runs().len() - count;
+    let inherited = count_with_status(cluster, StateStatus::Inherited);
     let lost = cluster.total_stats().states_lost;
     let is_right = later > 0 && inherited == later && lost == 0;
     is_right
@@ -123,7 +125,9 @@ fn slow_stops_overlap() {
     let mut cluster = cluster(Rules::default(), &["a", "b"]);
     cluster.children().hand_over_bytes(1_000);
     cluster.children().plan(stopping_in(secs(2)));
-    ids_owned(&["a", "b"], "a", 100).iter().for_each(|id| run_child(&mut cluster, A, spec(id, "")));
+    for id in ids_owned(&["a", "b"], "a", 100).iter() {
+        run_child(&mut cluster, A, spec(id, ""));
+    }
     let leave = cluster.leave(A);
     cluster.expect(millis(4_500), "it has left", |cluster| cluster.reply(leave).is_some());
     all_inherit(&cluster, 100).unwrap();
@@ -138,7 +142,9 @@ fn states_survive_several_nodes_that_leave() {
         let mut cluster = cluster_with(Options { seed, link, ..Options::default() }, &["a", "b", "c", "d", "e"]);
         cluster.children().hand_over_bytes(40_000);
         cluster.children().plan(Plan { start_delay: Range::millis(0, 10), ..Plan::default() });
-        (0..40).for_each(|number| run_child(&mut cluster, A, spec(&format!("child-{number}"), "")));
+        for number in 0..40 {
+            run_child(&mut cluster, A, spec(&format!("child-{number}"), ""));
+        }
         for node in 1..5 {
             let _ = cluster.leave(NodeIdx(node));
             cluster.run_for(millis(1 + 3 * seed));

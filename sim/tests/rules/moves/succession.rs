@@ -14,7 +14,9 @@ fn a_newcomer_takes_the_place_of_an_older_node() {
         let mut cluster = cluster(rules, &["a", "c"]);
         // The new node owns them under its own name, but not under the name of the leaving node.
         let ids = ids_owned(&["a", "c", "b"], "b", 9);
-        ids.iter().for_each(|id| run_child(&mut cluster, B, spec(id, "")));
+        for id in ids.iter() {
+            run_child(&mut cluster, B, spec(id, ""));
+        }
         let stay = ids.iter().filter(|id| runs_on(&cluster, id, B)).cloned().collect::<Vec<_>>();
         cluster.set_version("2");
         cluster.add_node("b");
@@ -45,11 +47,15 @@ fn add(cluster: &mut Cluster, name: &str, version: &str) -> NodeIdx {
 /// only when a node of version `back_to` is waiting.
 fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -> Guarantee {
     let mut cluster = cluster(rules, &["a", "b", "c", "d"]);
-    (0..40).for_each(|number| run_child(&mut cluster, A, spec(&format!("child-{number}"), "")));
+    for number in 0..40 {
+        run_child(&mut cluster, A, spec(&format!("child-{number}"), ""));
+    }
     let mut new = Vec::new();
     for (name, old) in [("e", Some(NodeIdx(3))), ("f", Some(C)), ("g", None)] {
         new.push(add(&mut cluster, name, "2"));
-        old.into_iter().for_each(|old| leave(&mut cluster, old));
+        if let Some(old) = old {
+            leave(&mut cluster, old);
+        }
     }
     cluster.run_for(after);
     let had_to = cluster.journal().alive().filter(|run| new.contains(&run.node)).count();

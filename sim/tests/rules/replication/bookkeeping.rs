@@ -196,7 +196,9 @@ fn ties_are_decided_by_dot() {
         let mut cluster = cluster(rules, &["a", "b"]);
         cluster.cut(A, B);
         let starts = [(A, "one"), (B, "two")].map(|(node, args)| cluster.start(node, spec("child", args)));
-        starts.into_iter().for_each(|start| accepted(&mut cluster, start));
+        for start in starts {
+            accepted(&mut cluster, start);
+        }
         cluster.run_for(millis(300));
         cluster.heal();
         runs_once(&mut cluster, "child", "one").or_else(|_| runs_once(&mut cluster, "child", "two"))
@@ -277,7 +279,9 @@ fn the_logical_clock_is_not_a_wall_clock() {
         let mut cluster = cluster(rules, &["a"]);
         let calls =
             [cluster.start(A, spec("child", "")), cluster.terminate(A, "child"), cluster.start(A, spec("child", ""))];
-        calls.into_iter().for_each(|call| accepted(&mut cluster, call));
+        for call in calls {
+            accepted(&mut cluster, call);
+        }
         cluster.run_for(SOON);
         epochs_rise(&cluster, "child")
     });

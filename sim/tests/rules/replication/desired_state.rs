@@ -92,7 +92,8 @@ fn an_update_names_the_version_that_it_replaces() {
         let id = id_owned(&["a", "b", "c"], &[(3, "a")]);
         cluster.cut(A, C);
         // c must not learn from an exchange what b has seen, and b must not forward a's Asks.
-        let (quiet, about) = (Switch::on(), id.clone());
+        let quiet = Switch::on();
+        let about = id.clone();
         let is_quiet = quiet.clone();
         cluster.drop_if(move |packet| {
             let is_asked = packet.to == C && has_message(packet, |message| asks(message, &about));
@@ -197,8 +198,11 @@ fn late_copy_during_pull(rules: Rules, writers: u64, holds: fn(&Exchange) -> boo
     let mut cluster = cluster(rules, &["a", "b"]);
     let id = id_owned(&["a", "b"], &[(2, "a")]);
     add_writers(&mut cluster, writers);
-    let (copy, is_held, about) = (Kept::default(), Switch::on(), id.clone());
-    let (kept, is_on) = (copy.clone(), is_held.clone());
+    let copy = Kept::default();
+    let is_held = Switch::on();
+    let about = id.clone();
+    let kept = copy.clone();
+    let is_on = is_held.clone();
     cluster.on_packet(move |packet| {
         if packet.from != A {
             return Treatment::Pass;
@@ -233,7 +237,8 @@ fn add_writers(cluster: &mut Cluster, writers: u64) {
         let instance = cluster.instance(from).expect("it is up");
         let sender = Identity { addr: cluster.addr(from), bump: 0, instance };
         for writer in 1..=writers {
-            let (key, dot) = (ChildKey::new(child("gone")), Dot { writer: InstanceId::new(writer), n: 1 });
+            let key = ChildKey::new(child("gone"));
+            let dot = Dot { writer: InstanceId::new(writer), n: 1 };
             let del = ScopeMessage::Del { key, dot, birth: 1, direct: false };
             let mut packet = Vec::new();
             Codec::plaintext(&Config::default().cluster).begin(&mut packet, &[]);

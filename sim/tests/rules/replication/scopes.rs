@@ -26,7 +26,9 @@ fn scopes_are_named() {
         start_in(&mut cluster, homes[1].0, "earlier", "");
         cluster.try_converge(RECOVERY)?;
         cluster.drop_if(|packet| packet.from == A);
-        homes.iter().for_each(|&(scope, args)| start_in(&mut cluster, scope, &id, args));
+        for &(scope, args) in homes.iter() {
+            start_in(&mut cluster, scope, &id, args);
+        }
         cluster.run_for(millis(1));
         cluster.no_hook();
         cluster.try_converge(RECOVERY)?;

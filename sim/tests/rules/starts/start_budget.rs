@@ -43,7 +43,8 @@ fn all_run_within(cluster: &mut Cluster, count: usize, within: Duration) -> Guar
 #[test]
 fn a_called_child_starts_although_its_callers_hold_all_slots() {
     needs(Rule::CalledChildrenStart, |rules| {
-        let (mut cluster, ids) = (tight(rules), ids_owned(&NAMES, "c", 112));
+        let mut cluster = tight(rules);
+        let ids = ids_owned(&NAMES, "c", 112);
         run_child(&mut cluster, A, spec(&ids[0], ""));
         for (number, id) in ids.iter().enumerate().skip(1) {
             run_child(&mut cluster, A, needing(id, &ids[(number - 1).min(11)]));
@@ -59,7 +60,8 @@ fn a_called_child_starts_although_its_callers_hold_all_slots() {
 #[test]
 fn a_dependency_starts_although_its_callers_fill_the_reserve() {
     needs(Rule::DependenciesGoFirst, |rules| {
-        let (mut cluster, ids) = (tight(rules), ids_owned(&NAMES, "a", 124));
+        let mut cluster = tight(rules);
+        let ids = ids_owned(&NAMES, "a", 124);
         cluster.children().plan_args(b"slow", Plan { start_delay: Range::fixed(secs(4)), ..Plan::default() });
         let (slow, chains) = ids.split_at(4);
         let specs = chains.iter().enumerate().map(|(number, id)| match chains.get(number + 40) {
@@ -70,7 +72,9 @@ fn a_dependency_starts_although_its_callers_fill_the_reserve() {
             let start = cluster.start(A, spec);
             accepted(&mut cluster, start);
         }
-        chains[..40].iter().for_each(|id| call(&mut cluster, B, id));
+        for id in chains[..40].iter() {
+            call(&mut cluster, B, id);
+        }
         all_run_within(&mut cluster, chains.len(), SOON)
     });
 }
@@ -79,7 +83,8 @@ fn a_dependency_starts_although_its_callers_fill_the_reserve() {
 /// on one node are first awaited and then called from another, whose first reminders are lost.
 #[test]
 fn calls_from_outside_get_one_level_of_the_reserve() {
-    let (mut cluster, ids) = (tight(Rules::default()), ids_owned(&NAMES, "a", 60));
+    let mut cluster = tight(Rules::default());
+    let ids = ids_owned(&NAMES, "a", 60);
     cluster.children().plan(Plan { start_delay: Range::fixed(secs(2)), ..Plan::default() });
     for id in &ids {
         let start = cluster.start(B, spec(id, ""));
@@ -92,7 +97,9 @@ fn calls_from_outside_get_one_level_of_the_reserve() {
 
     let is_reminder = |message: &ScopeMessage| matches!(message, ScopeMessage::Wanted(..));
     cluster.on_packet(move |packet| if has_message(packet, is_reminder) { Treatment::Drop } else { Treatment::Pass });
-    ids.iter().for_each(|id| call(&mut cluster, B, id));
+    for id in ids.iter() {
+        call(&mut cluster, B, id);
+    }
     cluster.run_for(millis(50));
     assert_eq!(starting(&cluster), 4);
     cluster.no_hook();

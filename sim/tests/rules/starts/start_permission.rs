@@ -70,7 +70,8 @@ fn a_runner_stops_only_when_it_is_asked() {
         let runs = runs(&cluster, &id);
         runs[1].began.since(runs[0].ended.expect("it has moved"))
     };
-    let (with, without) = (gap(Rules::default()), gap(Rules::without(Rule::StopOnlyWhenAsked)));
+    let with = gap(Rules::default());
+    let without = gap(Rules::without(Rule::StopOnlyWhenAsked));
     assert!(with < millis(10) && without > millis(200), "{with:?} with the rule, {without:?} without");
 }
 
@@ -110,7 +111,8 @@ fn answers_report_that_a_child_has_completed() {
         let mut cluster = cluster(rules, &["a"]);
         cluster.children().plan(Plan::ending(Range::fixed(secs(3)), Outcome::Success));
         let id = id_owned(&["a", "b"], &[(2, "b")]);
-        let (slow, about) = (Switch::on(), id.clone());
+        let slow = Switch::on();
+        let about = id.clone();
         let is_slow = slow.clone();
         cluster.drop_if(move |packet| {
             let is_early = is_slow.is_on() && has_message(packet, |message| asks(message, &about));
@@ -156,7 +158,8 @@ fn an_answer_counts_only_in_the_round_that_it_answers() {
         let meets = |cluster: &Cluster, node| cluster.node(node).is_some_and(|node| !node.active().is_empty());
         cluster.expect(secs(10), "they meet", |cluster| meets(cluster, A) && meets(cluster, c));
         let id = id_owned(&["a", "c"], &[(2, "c")]);
-        let (late, about) = (Kept::default(), id.clone());
+        let late = Kept::default();
+        let about = id.clone();
         let kept = late.clone();
         cluster.drop_if(move |packet| {
             let is_late = packet.from == c && has_message(packet, |message| answers(message, &about));
@@ -189,7 +192,8 @@ fn a_member_that_goes_without_having_answered_voids_the_round() {
         let [c, d] = [NodeIdx(0), NodeIdx(1)];
         cluster.children().plan(Plan::ending(Range::fixed(secs(3)), Outcome::Success));
         let id = id_owned(&["c", "d", "b"], &[(2, "d"), (3, "b")]);
-        let (deaf, about) = (Switch::on(), id.clone());
+        let deaf = Switch::on();
+        let about = id.clone();
         let is_deaf = deaf.clone();
         let b = NodeIdx(2);
         cluster.drop_if(move |packet| {
@@ -232,7 +236,8 @@ fn resumes_with_an_old_permission(rules: Rules) -> Guarantee {
 
 /// Drops c's answers to a about a child, and keeps the first one.
 fn late_answers(cluster: &mut Cluster, id: &str) -> Kept {
-    let (late, about) = (Kept::default(), id.to_owned());
+    let late = Kept::default();
+    let about = id.to_owned();
     let kept = late.clone();
     cluster.drop_if(move |packet| {
         let is_late = packet.from == C && packet.to == A && has_message(packet, |message| answers(message, &about));
@@ -296,7 +301,8 @@ fn the_owner_asks_others_that_have_its_child_to_stop() {
         let mut cluster = cluster(rules, &["a", "b"]);
         let [id, other] = ["a", "b"].map(|owner| id_owned(&["a", "b"], &[(2, owner)]));
         run_child(&mut cluster, A, spec(&other, ""));
-        let (split, mut begun) = (child(&id), 0);
+        let split = child(&id);
+        let mut begun = 0;
         cluster.children().plan_with(move |node, start, _| {
             begun += usize::from(node == B && start.id == split);
             let crash = || Plan::ending(Range::fixed(millis(10)), Outcome::Error("tired".into()));
@@ -370,7 +376,8 @@ fn a_lost_answer_is_asked_for_again() {
     needs(Rule::RetryAsks, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let id = id_owned(&["a", "b"], &[(2, "a")]);
-        let (lost, about) = (Switch::default(), id.clone());
+        let lost = Switch::default();
+        let about = id.clone();
         cluster.drop_if(move |packet| {
             let drops = !lost.is_on() && has_message(packet, |message| answers(message, &about));
             lost.set(lost.is_on() || drops);
@@ -390,7 +397,8 @@ fn a_lost_release_blocks_nobody() {
     needs(Rule::ClaimsAreHints, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         let id = id_owned(&["a", "b"], &[(2, "b")]);
-        let (broken, about) = (Switch::default(), id.clone());
+        let broken = Switch::default();
+        let about = id.clone();
         let is_broken = broken.clone();
         cluster.drop_if(move |packet| {
             let is_release =

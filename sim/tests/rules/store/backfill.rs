@@ -45,7 +45,9 @@ fn durable_covers_the_changes_of_nodes_without_the_store() {
         let mut cluster = half_deployed(rules, |_| {});
         cluster.run_for(secs(3) + SOON / 10);
         let requests = [cluster.terminate(A, "old"), cluster.start(A, spec("late", ""))];
-        requests.into_iter().for_each(|request| accepted(&mut cluster, request));
+        for request in requests {
+            accepted(&mut cluster, request);
+        }
         let _ = cluster.leave(A);
         await_status(&mut cluster, B, &StoreStatus::Durable);
         cold_start(&mut cluster);
@@ -104,7 +106,9 @@ fn nodes_that_leave_together_repair_the_store() {
             cluster.run_for(SOON);
             cluster.restore_store(backup);
             let leaves: Vec<_> = cluster.nodes().map(|node| cluster.leave(node)).collect();
-            leaves.into_iter().for_each(|leave| accepted(&mut cluster, leave));
+            for leave in leaves {
+                accepted(&mut cluster, leave);
+            }
             cold_start(&mut cluster);
             runs_once(&mut cluster, "x", "")
         });

@@ -53,7 +53,8 @@ fn hold_saves(cluster: &mut Cluster) {
 
 /// Returns a cluster in which a child waits on a for its save, because b has joined.
 fn waiting_for_save(rules: Rules, spec: impl Fn(&str) -> ChildSpec) -> (Cluster, String) {
-    let (mut cluster, id) = (saving_at_stops(rules, &["a"]), ids_owned(&["a", "b"], "b", 1).remove(0));
+    let mut cluster = saving_at_stops(rules, &["a"]);
+    let id = ids_owned(&["a", "b"], "b", 1).remove(0);
     run_child(&mut cluster, A, spec(&id));
     cluster.run_for(SOON);
     hold_saves(&mut cluster);
@@ -85,11 +86,15 @@ fn a_node_that_has_not_connected_yet_joins_and_waits() {
     run_all(&mut cluster, &ids_owned(&["a", "b"], "b", 5), SAVES);
     cluster.use_store(Some(StoreSetup { id: ID_UNKNOWN, ..STORE }));
     cluster.add_node("b");
-    [A, B].into_iter().for_each(|node| cluster.set_store_path(node, StorePath::with(Passage::Refused, Passage::Open)));
+    for node in [A, B] {
+        cluster.set_store_path(node, StorePath::with(Passage::Refused, Passage::Open));
+    }
     cluster.run_for(secs(60));
     assert_eq!((cluster.members(A).len(), cluster.journal().runs().len()), (2, 5));
     assert!(cluster.journal().runs().iter().all(|run| run.signalled.is_none()));
-    [A, B].into_iter().for_each(|node| cluster.set_store_path(node, StorePath::default()));
+    for node in [A, B] {
+        cluster.set_store_path(node, StorePath::default());
+    }
     cluster.run_for(secs(20));
     assert_eq!((saved(&cluster), loaded_on(&cluster, B)), (5, 5));
     assert_eq!(cluster.node(B).and_then(|node| node.store_status(cluster.scope())), Some(StoreStatus::Durable));
@@ -191,7 +196,8 @@ fn a_leave_reports_the_saves_that_it_could_not_finish() {
         let mut cluster = saving_at_stops(Rules::default(), names);
         run_all(&mut cluster, &ids_owned(names, "a", 5), SAVES);
         cluster.set_store_path(A, StorePath::for_states(Passage::Cut));
-        let (began, leave) = (cluster.now(), cluster.send(A, Command::Leave { timeout: secs(20) }));
+        let began = cluster.now();
+        let leave = cluster.send(A, Command::Leave { timeout: secs(20) });
         let Reply::Left(Err(LeaveError::SavesUnfinished { children })) = cluster.wait(leave) else {
             panic!("{:?}", cluster.reply(leave));
         };
@@ -202,9 +208,12 @@ fn a_leave_reports_the_saves_that_it_could_not_finish() {
 
 /// Returns a cluster in which a has had a child that has loaded, and has then got five more while its loads fail.
 fn failing_on_a(rules: Rules, blocked: &[NodeIdx], passage: Passage) -> (Cluster, Vec<String>) {
-    let (mut cluster, ids) = (saving_at_stops(rules, &["a", "b"]), ids_owned(&["a", "b"], "a", 6));
+    let mut cluster = saving_at_stops(rules, &["a", "b"]);
+    let ids = ids_owned(&["a", "b"], "a", 6);
     run_all(&mut cluster, &ids[..1], SAVES);
-    blocked.iter().for_each(|node| cluster.set_store_path(*node, StorePath::for_states(passage)));
+    for node in blocked.iter() {
+        cluster.set_store_path(*node, StorePath::for_states(passage));
+    }
     run_all(&mut cluster, &ids[1..], SAVES);
     (cluster, ids)
 }

@@ -24,7 +24,8 @@ fn a_node_waits_for_a_cluster_that_it_cannot_reach() {
 #[test]
 fn a_node_with_another_store_runs_nothing() {
     needs(Rule::OneStorePerScope, |rules| {
-        let (mut cluster, id) = (cluster(rules, &["a"]), id_owned(&["a", "b"], &[(2, "b")]));
+        let mut cluster = cluster(rules, &["a"]);
+        let id = id_owned(&["a", "b"], &[(2, "b")]);
         run_child(&mut cluster, A, spec(&id, "").exclusive().expect("a spec"));
         cluster.use_store_on("b", Some(StoreSetup { id: 2, ..STORE }));
         cluster.add_node("b");

@@ -54,7 +54,9 @@ pub(super) fn treat_writes(cluster: &mut Cluster, node: NodeIdx, treatment: Trea
 
 /// Kills all nodes, and starts the first again.
 pub(super) fn cold_start(cluster: &mut Cluster) {
-    cluster.nodes().for_each(|node| cluster.crash(node));
+    for node in cluster.nodes() {
+        cluster.crash(node);
+    }
     cluster.release_store_messages();
     cluster.on_store_message(|_| Treatment::Pass);
     cluster.restart(A);

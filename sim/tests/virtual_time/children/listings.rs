@@ -71,7 +71,10 @@ fn a_listing_in_parts_misses_no_child() {
     let all = start_many(&mut cluster, 200);
     terminate(&mut cluster, A, &all[100]);
     cluster.run_for(secs(1));
-    let (mut listed, mut gone, mut end, mut parts) = (Vec::new(), BTreeSet::from([all[100].clone()]), None, 0);
+    let mut listed = Vec::new();
+    let mut gone = BTreeSet::from([all[100].clone()]);
+    let mut end = None;
+    let mut parts = 0;
     loop {
         let node = cluster.node(A).expect("it is up");
         let page = node.page(cluster.scope(), Which::Global, end, 10).expect("it has settled");
@@ -112,7 +115,9 @@ fn time_to_agree(seed: u64) -> Duration {
     };
     cluster.expect(RECOVERY, "all run, and all nodes know", |cluster| all_run(cluster) && all_equal(cluster));
     let dropped = cluster.total_stats().gossip_dropped;
-    (0..4).for_each(|node| cluster.crash(NodeIdx(node)));
+    for node in 0..4 {
+        cluster.crash(NodeIdx(node));
+    }
     cluster.expect(secs(3), "all run again", |cluster| all_run(cluster));
     let from = cluster.now();
     cluster.expect(secs(8), "states are equal", |cluster| all_equal(cluster));

@@ -188,7 +188,9 @@ fn assert_done_stays_done(seed: u64, restart: Restart, outcome: Outcome) {
 /// Method: it succeeds once; then its node dies, returns, and all others restart.
 #[test]
 fn a_transient_child_that_is_done_stays_done() {
-    (0..3).for_each(|seed| assert_done_stays_done(seed, Restart::Transient, Outcome::Success));
+    for seed in 0..3 {
+        assert_done_stays_done(seed, Restart::Transient, Outcome::Success);
+    }
 }
 
 /// Goal: a Temporary child is never started again, however it ended.

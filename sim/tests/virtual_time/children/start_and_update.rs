@@ -147,7 +147,8 @@ fn an_id_can_be_reused_after_terminate_and_the_old_version_never_returns() {
 fn an_acknowledged_replicated_start_survives_the_node_that_took_it() {
     for seed in 0..6 {
         let mut cluster = cluster(seed, 3);
-        let (node, scope) = (cluster.up()[seed as usize % 3], cluster.scope());
+        let node = cluster.up()[seed as usize % 3];
+        let scope = cluster.scope();
         let start = haulout::proto::Command::Start { scope, spec: spec("child"), replicated: 2 };
         assert!(matches!(cluster.call(node, start), Reply::Started(Ok(true))));
         cluster.lose_power(node);
@@ -180,7 +181,8 @@ fn a_node_looks_up_a_child_that_it_does_not_know() {
 fn many_starts_in_a_large_cluster_are_asked_for_in_batches() {
     let nodes = 30;
     let mut cluster = cluster(1, nodes);
-    let (asked, sent) = (cluster.total_stats().asks_sent, cluster.traffic().datagrams);
+    let asked = cluster.total_stats().asks_sent;
+    let sent = cluster.traffic().datagrams;
     let wanted = start_many(&mut cluster, 600);
     cluster.run_for(SOON);
     let running = cluster.journal().alive().filter(|run| run.is_running()).count();

@@ -179,7 +179,8 @@ fn children_that_wait_for_a_slot_send_no_asks() {
         start(&mut cluster, A, spec(&id));
     }
     cluster.run_for(secs(30));
-    let (stats, begun) = (cluster.total_stats(), cluster.journal().runs().len() as u64);
+    let stats = cluster.total_stats();
+    let begun = cluster.journal().runs().len() as u64;
     assert!(begun >= 60, "{begun} have begun");
     assert!(stats.asks_sent <= 2 * (2 * begun + 3 * 16), "{} asks for {begun} starts", stats.asks_sent);
     assert_eq!(stats.asks_relayed, 0);

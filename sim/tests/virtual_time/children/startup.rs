@@ -100,9 +100,13 @@ fn startup_children_come_back_when_the_whole_cluster_restarts() {
         terminate(&mut cluster, A, "one");
         cluster.converge_to(SOON, &["dynamic", "two", "three", "four"]);
         let nodes = cluster.up();
-        nodes.iter().for_each(|&node| cluster.crash(node));
+        for &node in nodes.iter() {
+            cluster.crash(node);
+        }
         cluster.run_for(secs(3));
-        nodes.iter().for_each(|&node| cluster.restart(node));
+        for &node in nodes.iter() {
+            cluster.restart(node);
+        }
         cluster.converge_to(RECOVERY, &STARTUP);
         assert_no_overlap(&cluster);
     }

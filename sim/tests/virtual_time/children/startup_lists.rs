@@ -45,7 +45,9 @@ fn deploy(cluster: &mut Cluster, node: NodeIdx, list: List) {
 }
 
 fn deploy_all(cluster: &mut Cluster, list: List) {
-    cluster.nodes().collect::<Vec<_>>().into_iter().for_each(|node| deploy(cluster, node, list));
+    for node in cluster.nodes().collect::<Vec<_>>() {
+        deploy(cluster, node, list);
+    }
 }
 
 /// Returns the running children with their arguments.

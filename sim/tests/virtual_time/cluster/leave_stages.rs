@@ -42,7 +42,8 @@ fn assert_in_order(cluster: &Cluster, leaver: NodeIdx, from: Time) -> BTreeMap<i
             next.map_or(before.ended, |next| next.started)
         };
         for before in there.iter().filter(|before| before.spec.leave_stage() < run.spec.leave_stage()) {
-            let (over, signalled) = (over(before), run.signalled);
+            let over = over(before);
+            let signalled = run.signalled;
             assert!(over.is_some() && over <= signalled, "{}: {over:?}, {}: {signalled:?}", before.id, run.id);
         }
     }
@@ -145,7 +146,8 @@ fn a_child_that_does_not_end_does_not_block_later_stages() {
         let signalled: Vec<Duration> = runs.filter_map(|run| Some(run.signalled?.since(from))).collect();
         (signalled.iter().min().copied().unwrap_or_default(), signalled.iter().max().copied().unwrap_or_default())
     };
-    let (first, last) = (signalled(0), signalled(1));
+    let first = signalled(0);
+    let last = signalled(1);
     assert!(first.0 >= secs(10) / 3 && first.1 < last.0 && last.1 < millis(3_450), "{first:?}, {last:?}");
     assert_eq!(cluster.state(leaver), NodeState::Up);
     let reported = progress(&cluster, leaver, from);
@@ -182,14 +184,16 @@ fn later_stages_delay_no_other_start() {
     cluster.children().plan_args(b"slow", stopping_in(secs(3)));
     start(&mut cluster, A, staged("slow", -1));
     cluster.converge_to(SOON, &["slow"]);
-    let (leaver, other) = (runner(&cluster, "slow"), bystander(&cluster, "slow"));
+    let leaver = runner(&cluster, "slow");
+    let other = bystander(&cluster, "slow");
     for id in ids(300) {
         start(&mut cluster, other, spec(&id));
     }
     cluster
         .expect(RECOVERY, "all run", |cluster| cluster.journal().alive().filter(|run| run.is_running()).count() == 301);
     cluster.run_for(secs(5));
-    let (from, asked) = (cluster.now(), cluster.total_stats().answers_busy);
+    let from = cluster.now();
+    let asked = cluster.total_stats().answers_busy;
     let leave = cluster.leave(leaver);
     cluster.run_for(secs(1));
     start(&mut cluster, other, spec("new"));
@@ -216,7 +220,8 @@ fn an_owner_that_asks_too_early_waits() {
     cluster.converge(RECOVERY);
     cluster.children().plan_kind("kind", stopping_in(millis(300)));
     let ids = start_staged(&mut cluster, 30);
-    let (from, busy) = (cluster.now(), cluster.total_stats().answers_busy);
+    let from = cluster.now();
+    let busy = cluster.total_stats().answers_busy;
     let leave = cluster.leave(A);
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
     assert!(cluster.total_stats().answers_busy > busy + 20, "nobody had to wait");
@@ -269,7 +274,8 @@ fn a_leave_reports_its_progress() {
     cluster.children().plan_args(b"child-007", stopping_in(millis(4_200)));
     start_many(&mut cluster, 100);
     let leaver = runner(&cluster, "child-007");
-    let (from, of) = (cluster.now(), running_on(&cluster, leaver).len() as u64);
+    let from = cluster.now();
+    let of = running_on(&cluster, leaver).len() as u64;
     let leave = cluster.leave(leaver);
     assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
     let reported = progress(&cluster, leaver, from);

@@ -63,7 +63,8 @@ fn the_last_node_waits_for_a_joining_node() {
         assert!(ids.iter().all(|id| runner(&cluster, id) == newcomer), "seed {seed}");
         assert_no_overlap(&cluster);
 
-        let (from, leave) = (cluster.now(), cluster.leave(newcomer));
+        let from = cluster.now();
+        let leave = cluster.leave(newcomer);
         cluster.wait(leave);
         assert!(cluster.now().since(from) < millis(400), "seed {seed}");
     }
@@ -181,7 +182,8 @@ fn a_node_that_leaves_takes_no_new_children() {
         start(&mut cluster, other, spec(&id));
     }
     assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))));
-    let (mut all, from_leaver) = (ids(12), cluster.journal().runs().iter().filter(|run| run.node == leaver).count());
+    let mut all = ids(12);
+    let from_leaver = cluster.journal().runs().iter().filter(|run| run.node == leaver).count();
     all.push("slow".into());
     converge_to(&mut cluster, secs(5), &all);
     assert_eq!(from_leaver, 1, "only the slow child ever ran on the leaver");

@@ -41,7 +41,8 @@ fn assert_no_identity_change_without_a_down(cluster: &Cluster) {
 /// refuted.
 #[test]
 fn one_stall_that_is_shorter_than_a_suspicion_changes_no_identity() {
-    let (mut dropped, mut refuted) = (0, 0);
+    let mut dropped = 0;
+    let mut refuted = 0;
     for seed in 0..24 {
         let mut cluster = cluster(seed, 5);
         cluster.set_resume(if seed % 2 == 0 { Resume::PacketsFirst } else { Resume::TimersFirst });
@@ -132,9 +133,9 @@ fn a_join_under_loss_leaves_nobody_alone() {
     for seed in 0..3 {
         let mut cluster =
             Cluster::new(haulout_sim::Options { link: lossy(0.25), ..haulout_sim::Options::seeded(seed) });
-        (0..20).for_each(|number| {
+        for number in 0..20 {
             cluster.add_node(&name(number));
-        });
+        }
         cluster.expect(secs(30), "everyone knows everyone", |cluster| {
             cluster.up().into_iter().all(|node| cluster.node(node).expect("up").active().len() == 19)
         });
@@ -148,7 +149,8 @@ fn a_death_is_known_to_all_soon_after_it_is_known_to_one() {
     for (seed, loss) in [(0, 0.0), (1, 0.0), (2, 0.1), (3, 0.1)] {
         let mut cluster = cluster(seed, 20);
         cluster.set_link(lossy(loss));
-        let (from, instance) = (cluster.now(), cluster.instance(A));
+        let from = cluster.now();
+        let instance = cluster.instance(A);
         cluster.lose_power(A);
         cluster.run_for(secs(40));
         let reported = |node: NodeIdx| {
@@ -157,7 +159,8 @@ fn a_death_is_known_to_all_soon_after_it_is_known_to_one() {
         };
         let times: Vec<Time> =
             cluster.up().into_iter().map(|node| reported(node).expect("it reports the Down")).collect();
-        let (first, last) = (times.iter().min().expect("some"), times.iter().max().expect("some"));
+        let first = times.iter().min().expect("some");
+        let last = times.iter().max().expect("some");
         assert!(last.since(*first) < secs(5), "seed {seed}: {:?}", last.since(*first));
     }
 }

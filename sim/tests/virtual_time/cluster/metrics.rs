@@ -17,7 +17,9 @@ fn measured(cluster: &Cluster, node: NodeIdx) -> Stats {
 
 fn all_scopes(cluster: &Cluster) -> ScopeStats {
     let mut sum = ScopeStats::default();
-    cluster.up().into_iter().for_each(|node| sum.add(&measured(cluster, node).scopes));
+    for node in cluster.up() {
+        sum.add(&measured(cluster, node).scopes);
+    }
     sum
 }
 
@@ -62,7 +64,8 @@ fn sent_and_received_traffic_match_by_kind() {
         let before = rest(&mut pair);
         for count in [1, 40, 2_000] {
             for number in 0..count {
-                let (scope, spec) = (ScopeId::of("bench"), spec(&format!("{number} of {count}")));
+                let scope = ScopeId::of("bench");
+                let spec = spec(&format!("{number} of {count}"));
                 pair.nodes[0].command(pair.now, RequestId(2), Command::Start { scope, spec, replicated: 0 });
             }
             pair.carry_all();
@@ -151,7 +154,8 @@ fn an_idle_node_wakes_only_to_send() {
     let mut pair = Pair::with_security(Security::default());
     pair.run_until(|pair| pair.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
     let mut wakeups_in_a_minute = || {
-        let (before, until) = (pair.wakeups, pair.now + secs(60));
+        let before = pair.wakeups;
+        let until = pair.now + secs(60);
         pair.run_until(|pair| pair.now >= until);
         pair.wakeups - before
     };

@@ -88,7 +88,9 @@ fn queries_beyond_the_limit_are_counted_and_not_answered() {
             single.node.handle_datagram(single.now, visitor.me.addr, &question);
             single.drain();
         };
-        (0..5_000).for_each(|_| ask(&mut single));
+        for _ in 0..5_000 {
+            ask(&mut single);
+        }
         let stats = single.node.stats();
         let answered = if is_keyed { 256 } else { 4_096 };
         // Encrypted queries come from an unknown sender, so those beyond the rate limit for unknown senders are not even decrypted.

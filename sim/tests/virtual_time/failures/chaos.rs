@@ -105,5 +105,7 @@ fn the_chaos_run_with_leaving_nodes_ends_with_exactly_the_wanted_children_runnin
 /// of it. Method: several seeds.
 #[test]
 fn the_chaos_run_with_killed_nodes_ends_with_exactly_the_wanted_children_running_once() {
-    (0..3).for_each(|seed| run(seed, Cluster::crash));
+    for seed in 0..3 {
+        run(seed, Cluster::crash);
+    }
 }

@@ -134,9 +134,13 @@ fn connection_limits_apply_to_persistent_connections() {
 fn broken_connections_are_reopened_and_nobody_is_accused() {
     let mut cluster = watching(Options::seeded(1), 4);
     let all = start_many(&mut cluster, 20);
-    pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reset_streams(one, other));
+    for (one, other) in pairs(&cluster) {
+        cluster.reset_streams(one, other);
+    }
     cluster.run_for(SOON);
-    pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reject(one, other));
+    for (one, other) in pairs(&cluster) {
+        cluster.reject(one, other);
+    }
     cluster.run_for(secs(10));
     cluster.heal();
     cluster.run_for(secs(10));
@@ -154,7 +158,9 @@ fn broken_connections_are_reopened_and_nobody_is_accused() {
 fn the_last_node_waits_for_the_probes() {
     let mut cluster = watching(Options::seeded(1), 8);
     let all = start_many(&mut cluster, 20);
-    cluster.nodes().skip(1).for_each(|node| cluster.crash(node));
+    for node in cluster.nodes().skip(1) {
+        cluster.crash(node);
+    }
     cluster.run_for(SOON);
     assert_eq!(cluster.stats(A).crashes_declared, 0);
     assert!(cluster.stats(A).looks_unclear > 0);
@@ -169,7 +175,9 @@ fn answers_to_a_crash_check_never_use_tcp() {
     for nodes in [2, 3, 5] {
         let fault_sites = FaultSites::seeded(1).with(Site::StreamBatch, 1.0);
         let mut cluster = watching(Options { fault_sites, ..Options::seeded(1) }, nodes);
-        pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reject(one, other));
+        for (one, other) in pairs(&cluster) {
+            cluster.reject(one, other);
+        }
         cluster.run_for(secs(60));
         assert!(crash_checks(&cluster) > 0);
         assert_nobody_is_accused(&cluster);
@@ -187,7 +195,9 @@ fn reconnecting_to_watchers_backs_off() {
     // Each of three nodes has two watchers. Anti-entropy also opens a connection now and then.
     let most = 3 * 2 * CHOICES_PER_HOUR;
     let before = opened(&cluster);
-    pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reject(one, other));
+    for (one, other) in pairs(&cluster) {
+        cluster.reject(one, other);
+    }
     cluster.run_for(secs(3600));
     let refused = opened(&cluster) - before;
     assert!((20..=most).contains(&refused), "{refused} attempts");
@@ -195,7 +205,9 @@ fn reconnecting_to_watchers_backs_off() {
     cluster.run_for(secs(301));
     let before = opened(&cluster);
     for _ in 0..3600 {
-        pairs(&cluster).into_iter().for_each(|(one, other)| cluster.reset_streams(one, other));
+        for (one, other) in pairs(&cluster) {
+            cluster.reset_streams(one, other);
+        }
         cluster.run_for(SOON);
     }
     let reset = opened(&cluster) - before;
@@ -214,7 +226,8 @@ fn requested_crash_checks_are_rate_limited() {
     const PER_SECOND: u64 = 64;
     let mut cluster = watching(Options::seeded(1), 3);
     let identity = |cluster: &Cluster, node| cluster.node(node).expect("it is running").identity();
-    let (asker, suspect) = (identity(&cluster, B), identity(&cluster, C));
+    let asker = identity(&cluster, B);
+    let suspect = identity(&cluster, C);
     let request = |number| -> Vec<u8> {
         let mut packet = Vec::new();
         Codec::plaintext(&Config::default().cluster).begin(&mut packet, &[]);
@@ -248,7 +261,9 @@ fn when_many_die_at_once_answers_wait_for_no_table() {
         let stats = cluster.up().into_iter().map(|node| cluster.stats(node));
         stats.fold((0, 0), |(free, deferred), stats| (free + stats.answers_free, deferred + stats.frees_deferred))
     };
-    (0..40).step_by(10).for_each(|node| cluster.crash(NodeIdx(node)));
+    for node in (0..40).step_by(10) {
+        cluster.crash(NodeIdx(node));
+    }
     let before = answered(&cluster);
     cluster.run_for(secs(2));
     let (free, deferred) = answered(&cluster);
@@ -267,7 +282,9 @@ fn a_third_that_dies_at_once_is_noticed_at_once() {
         let all = start_many(&mut cluster, 120);
         cluster.run_for(SOON);
         let died = cluster.now();
-        (0..60).step_by(3).for_each(|node| cluster.crash(NodeIdx(node)));
+        for node in (0..60).step_by(3) {
+            cluster.crash(NodeIdx(node));
+        }
         cluster.expect(millis(500), "all know", |cluster| {
             cluster.up().iter().all(|&node| cluster.members(node).len() == 40)
         });

@@ -213,10 +213,14 @@ fn a_start_that_did_not_wait_for_a_silent_member_names_it() {
 fn a_node_recovers_from_a_one_way_partition() {
     for (seed, nodes) in SIZES {
         assert_heals(seed, nodes, secs(30), |cluster| {
-            cluster.up().into_iter().skip(1).for_each(|node| cluster.cut_one_way(node, A));
+            for node in cluster.up().into_iter().skip(1) {
+                cluster.cut_one_way(node, A);
+            }
         });
         assert_heals(seed, nodes, secs(30), |cluster| {
-            cluster.up().into_iter().skip(1).for_each(|node| cluster.cut_one_way(A, node));
+            for node in cluster.up().into_iter().skip(1) {
+                cluster.cut_one_way(A, node);
+            }
         });
     }
 }
@@ -342,7 +346,9 @@ fn nodes_without_tcp_stay_members() {
         let wanted = start_many(&mut cluster, 16);
         let nodes = cluster.up();
         for &from in &nodes {
-            nodes.iter().filter(|to| **to != from).for_each(|&to| cluster.cut_class(from, to, PacketClass::Streams));
+            for &to in nodes.iter().filter(|to| **to != from) {
+                cluster.cut_class(from, to, PacketClass::Streams);
+            }
         }
         assert!(cluster.cuts().iter().all(|(.., class)| *class == PacketClass::Streams));
         cluster.run_for(secs(120));
@@ -361,7 +367,9 @@ fn nodes_without_tcp_stay_members() {
 fn the_burst_after_a_clogged_link_does_no_harm() {
     for (seed, during) in [(0, secs(1)), (1, secs(10)), (2, secs(60))] {
         assert_heals(seed, 4, during, |cluster| {
-            cluster.up().into_iter().skip(1).for_each(|node| cluster.clog(node, A));
+            for node in cluster.up().into_iter().skip(1) {
+                cluster.clog(node, A);
+            }
         });
     }
 }

@@ -44,7 +44,8 @@ fn overload_is_not_mistaken_for_death() {
 
 /// Returns how long it takes until a paused node is declared down.
 fn time_to_notice(cluster: &mut Cluster) -> Duration {
-    let (from, silent) = (cluster.now(), cluster.up()[1]);
+    let from = cluster.now();
+    let silent = cluster.up()[1];
     let before = cluster.total_stats().members_down;
     cluster.pause(silent);
     let is_noticed = |cluster: &mut Cluster| cluster.total_stats().members_down > before;

@@ -44,7 +44,8 @@ fn cases() -> impl Iterator<Item = (u64, Resume, Duration)> {
 fn a_node_paused_longer_than_failure_detection_rejoins_under_its_name_as_the_same_instance() {
     for (seed, resume, duration) in cases() {
         let Paused { cluster, node, resumed, .. } = pause(seed, 3, resume, duration);
-        let (name, instance) = (cluster.name(node), cluster.instance(node));
+        let name = cluster.name(node);
+        let instance = cluster.instance(node);
         for other in cluster.up() {
             let seen = cluster.members(other).iter().find(|member| &*member.name == name).expect("a member");
             assert_eq!(Some(seen.instance), instance, "seed {seed}");
@@ -151,7 +152,9 @@ fn a_resumed_node_accuses_nobody_before_it_receives_a_packet() {
         let mut cluster = cluster(seed, 5);
         let ids = start_many(&mut cluster, 40);
         cluster.set_resume(resume);
-        (1..5).for_each(|other| cluster.cut_class(NodeIdx(other), A, PacketClass::All));
+        for other in 1..5 {
+            cluster.cut_class(NodeIdx(other), A, PacketClass::All);
+        }
         cluster.pause(A);
         cluster.run_for(secs(30));
         let resumed = cluster.now();

@@ -139,7 +139,9 @@ fn wall_clocks_that_are_wrong_by_years_change_nothing() {
         cluster.run_for(SOON);
         converge_to(&mut cluster, RECOVERY, &wanted);
         assert_no_overlap(&cluster);
-        wanted.iter().for_each(|child| assert_epochs_rise(&runs(&cluster, child)));
+        for child in wanted.iter() {
+            assert_epochs_rise(&runs(&cluster, child));
+        }
     }
 }
 

@@ -47,11 +47,15 @@ fn a_node_that_goes_silent_while_the_others_are_paused_is_detected_afterwards() 
         cluster.set_resume(if seed % 2 == 0 { Resume::PacketsFirst } else { Resume::TimersFirst });
         cluster.run_for(secs(3));
         let others: Vec<_> = cluster.nodes().filter(|&node| node != B).collect();
-        others.iter().for_each(|&other| cluster.pause(other));
+        for &other in others.iter() {
+            cluster.pause(other);
+        }
         cluster.run_for(millis(100));
         cluster.lose_power(B);
         cluster.run_for(millis(900));
-        others.iter().for_each(|&other| cluster.resume(other));
+        for &other in others.iter() {
+            cluster.resume(other);
+        }
         let all_know = |cluster: &mut Cluster| others.iter().all(|&other| cluster.members(other).len() == nodes - 1);
         cluster.expect(NOTICED_MAX, "all know", all_know);
         assert!(others.iter().all(|&other| cluster.stats(other).rejoins == 0), "{nodes} nodes, seed {seed}");
@@ -119,7 +123,9 @@ fn a_deaf_node_accuses_nobody() {
         let mut cluster = cluster(seed, nodes);
         let all = start_many(&mut cluster, 30);
         let others: Vec<_> = cluster.nodes().filter(|&node| node != A).collect();
-        others.iter().for_each(|&other| cluster.cut_class(other, A, class));
+        for &other in others.iter() {
+            cluster.cut_class(other, A, class);
+        }
         cluster.run_for(secs(15));
         cluster.heal();
         converge_to(&mut cluster, RECOVERY, &all);
@@ -136,7 +142,9 @@ fn a_deaf_node_accuses_nobody() {
 #[test]
 fn a_suspicion_is_refuted_once() {
     let mut cluster = cluster(2, 5);
-    (1..5).for_each(|other| cluster.cut_class(A, NodeIdx(other), PacketClass::Datagrams));
+    for other in 1..5 {
+        cluster.cut_class(A, NodeIdx(other), PacketClass::Datagrams);
+    }
     cluster.run_for(secs(4));
     let reported = sum(&cluster, |stats| stats.buddy_messages);
     let refuted = cluster.stats(A).refutations;
@@ -150,7 +158,9 @@ fn the_last_node_takes_over_when_all_others_fell_silent() {
     for nodes in [3, 5] {
         let mut cluster = cluster(6, nodes);
         let all = start_many(&mut cluster, 30);
-        (1..nodes).for_each(|other| cluster.lose_power(NodeIdx(other)));
+        for other in 1..nodes {
+            cluster.lose_power(NodeIdx(other));
+        }
         cluster
             .expect(secs(25), "all children run on the last node", |cluster| running_on(cluster, A).len() == all.len());
     }

@@ -120,7 +120,8 @@ fn reads_back<M: DeserializeOwned + PartialEq + Debug>(kept: &[(String, Vec<u8>)
 /// this wire version, and decoded.
 #[test]
 fn calls_match_the_golden_files() {
-    let (questions, answers) = (questions(), answers());
+    let questions = questions();
+    let answers = answers();
     let names: Vec<_> = questions.iter().map(|(name, _)| *name).chain(answers.iter().map(|(name, _)| *name)).collect();
     let enums = [
         ("Question", variants::<Question>()),

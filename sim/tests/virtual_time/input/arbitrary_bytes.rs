@@ -28,7 +28,8 @@ fn packet(swim: &[u8], message: Option<Message>, rest: &[u8]) -> Vec<u8> {
 }
 
 fn hello(purpose: Purpose) -> Vec<u8> {
-    let (cluster, placement) = ("haulout".into(), placement::fingerprint());
+    let cluster = "haulout".into();
+    let placement = placement::fingerprint();
     packet(
         &[],
         Some(Message::Hello(Hello { cluster, placement, name: "anybody".into(), purpose, nonce: [0; 16] })),

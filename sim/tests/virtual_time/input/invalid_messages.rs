@@ -74,7 +74,8 @@ fn random_bytes_after_a_valid_header_lose_nothing() {
     let codec = Codec::plaintext(&cluster.options().config.cluster);
     let mut random = Random::stream(2, "noise");
     for number in 0..3_000 {
-        let (swim, rest) = (bytes(&mut random, 60), bytes(&mut random, 200));
+        let swim = bytes(&mut random, 60);
+        let rest = bytes(&mut random, 200);
         let mut packet = Vec::new();
         codec.begin(&mut packet, if number % 2 == 0 { &swim } else { &[] });
         packet.extend_from_slice(&rest);
@@ -110,7 +111,8 @@ fn packets_with_any_flipped_bit_or_cut_to_any_length_are_refused() {
             damaged[bit / 8] ^= 1 << (bit % 8);
         }
         for _ in 0..20 {
-            let (at, noise) = (random.below(packet.len()), bytes(&mut random, 8));
+            let at = random.below(packet.len());
+            let noise = bytes(&mut random, 8);
             let end = (at + noise.len()).min(packet.len());
             damaged[at..end].copy_from_slice(&noise[..end - at]);
             assert!(damaged == *packet || !opens(&damaged));
@@ -231,9 +233,9 @@ pub(crate) fn recorded_frames(options: Options) -> Vec<Vec<u8>> {
         }
         Treatment::Pass
     });
-    (0..3).for_each(|number| {
+    for number in 0..3 {
         cluster.add_node(&name(number));
-    });
+    }
     cluster.run_for(secs(3));
     // Large arguments are sent over TCP.
     for (number, child) in ids(12).iter().enumerate() {
@@ -280,7 +282,8 @@ fn connections_with_random_frames_are_closed_and_counted() {
 fn hello_of(dialler: Identity, purpose: Purpose) -> Vec<u8> {
     let mut frame = Vec::new();
     Codec::plaintext("haulout").begin(&mut frame, &[]);
-    let (cluster, placement) = ("haulout".into(), placement::fingerprint());
+    let cluster = "haulout".into();
+    let placement = placement::fingerprint();
     let message = Message::Hello(Hello { cluster, placement, name: "anybody".into(), purpose, nonce: [0; 16] });
     frame = postcard::to_extend(&dialler, frame).expect("an identity can be written");
     frame = postcard::to_extend(&message, frame).expect("a Hello can be written");

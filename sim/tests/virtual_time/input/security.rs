@@ -59,10 +59,13 @@ fn repeated_datagrams_are_refused_one_by_one() {
     assert!(sent.len() > 200);
     let mut repeat = || {
         let before = cluster.total_stats().refused_replay;
-        sent.iter().for_each(|datagram| cluster.inject(datagram.from, datagram.to, &datagram.bytes));
+        for datagram in sent.iter() {
+            cluster.inject(datagram.from, datagram.to, &datagram.bytes);
+        }
         cluster.total_stats().refused_replay - before
     };
-    let (first, second) = (repeat(), repeat());
+    let first = repeat();
+    let second = repeat();
     assert!(first + 10 > sent.len() as u64, "{first} of {}", sent.len());
     assert_eq!(second, sent.len() as u64);
     converge_to(&mut cluster, RECOVERY, &wanted);
@@ -128,7 +131,8 @@ fn a_misconfigured_node_gets_the_reason_and_disturbs_nobody() {
     let wanted = start_many(&mut cluster, 20);
     for (name, security, expected, counter) in cases {
         let mut options = cluster.node_options();
-        (options.config.cluster, options.config.security) = (name.into(), security);
+        options.config.cluster = name.into();
+        options.config.security = security;
         let stranger = cluster.add_node_with(counter, options);
         assert_stays_idle(&mut cluster, secs(60));
         let reported = refusals(&cluster, stranger);
@@ -265,7 +269,8 @@ impl Peer {
 #[test]
 fn unknown_instances_are_decrypted_at_a_bounded_rate_and_known_ones_always() {
     const FORGED: u64 = 5_000;
-    let (key, other) = (Key::new([7; 32]), Key::new([8; 32]));
+    let key = Key::new([7; 32]);
+    let other = Key::new([8; 32]);
     let mut single = SingleNode::secured_by(keyed(10).config.security);
     let mut known = Peer::new(5, 1, &key);
     let asked = known.send(&mut single, &Message::Probe(1)).expect("its instance is not known yet");
@@ -322,7 +327,9 @@ fn with_check_source_datagrams_count_only_from_their_senders_address() {
     cluster.crash(A);
     cluster.restart(A);
     let before = cluster.stats(A);
-    sent.iter().for_each(|datagram| cluster.inject(B, A, &datagram.bytes));
+    for datagram in sent.iter() {
+        cluster.inject(B, A, &datagram.bytes);
+    }
     let after = cluster.stats(A);
     assert_eq!(after.refused_source - before.refused_source, sent.len() as u64);
     assert_eq!(after.refused_replay, before.refused_replay, "they do not affect the replay window");

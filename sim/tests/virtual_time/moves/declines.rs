@@ -32,9 +32,9 @@ fn cluster(nodes: usize) -> (Cluster, Broken) {
     cluster
         .children()
         .plan_with(move |node, _, _| now.0.borrow().contains(&node).then(|| Plan::failing("no database")));
-    ["a", "b", "c", "d", "e"].into_iter().take(nodes).for_each(|name| {
+    for name in ["a", "b", "c", "d", "e"].into_iter().take(nodes) {
         cluster.add_node(name);
-    });
+    }
     cluster.converge(secs(30));
     (cluster, broken)
 }

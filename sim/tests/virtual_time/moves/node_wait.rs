@@ -20,16 +20,22 @@ fn waiting(id: &str) -> ChildSpec {
 fn cluster_of(seed: u64, nodes: usize, count: usize) -> (Cluster, Vec<String>, Vec<String>) {
     let mut cluster = cluster_with(Options { seed_nodes: nodes - 1, ..Options::seeded(seed) }, nodes);
     let waits = ids(count);
-    waits.iter().for_each(|id| assert!(start(&mut cluster, A, waiting(id))));
+    for id in waits.iter() {
+        assert!(start(&mut cluster, A, waiting(id)));
+    }
     let moves: Vec<String> = (0..count).map(|number| format!("moves-{number}")).collect();
-    moves.iter().for_each(|id| assert!(start(&mut cluster, B, spec(id))));
+    for id in moves.iter() {
+        assert!(start(&mut cluster, B, spec(id)));
+    }
     converge_to(&mut cluster, RECOVERY, &[&waits[..], &moves].concat());
     (cluster, waits, moves)
 }
 
 fn leave(cluster: &mut Cluster, nodes: &[NodeIdx]) {
     let left: Vec<_> = nodes.iter().map(|node| cluster.leave(*node)).collect();
-    left.into_iter().for_each(|left| assert!(matches!(cluster.wait(left), Reply::Left(Ok(())))));
+    for left in left {
+        assert!(matches!(cluster.wait(left), Reply::Left(Ok(()))));
+    }
 }
 
 /// Returns the number of different nodes on which a child has run.
@@ -93,7 +99,8 @@ fn children_wait_until_their_timeout() {
         }
         let gone = cluster.now();
         cluster.run_for(secs(30));
-        let (asked, stats) = (cluster.total_stats().asks_sent, cluster.node(A).map(|_| ()));
+        let asked = cluster.total_stats().asks_sent;
+        let stats = cluster.node(A).map(|_| ());
         assert!(stats.is_some() && moves.iter().all(|id| runner(&cluster, id) != B), "the others moved at once");
         cluster.run_for(secs(25));
         assert_eq!(first_start(&cluster, &mine, from), None, "seed {seed}");
@@ -221,7 +228,9 @@ fn a_node_that_can_not_leave_is_not_awaited() {
     start(&mut cluster, A, spec("stuck"));
     cluster.converge_to(SOON, &["stuck"]);
     let leaver = runner(&cluster, "stuck");
-    ids(30).iter().for_each(|id| assert!(start(&mut cluster, A, waiting(id))));
+    for id in ids(30).iter() {
+        assert!(start(&mut cluster, A, waiting(id)));
+    }
     cluster.run_for(secs(5));
     let mine: BTreeSet<String> = ids(30).into_iter().filter(|id| runner(&cluster, id) == leaver).collect();
     let from = cluster.now();

@@ -78,7 +78,8 @@ fn children_move_away_from_a_node_that_leaves_without_overlap_and_with_little_do
         cluster.children().plan_kind("kind", slow_stops());
         let ids = start_many(&mut cluster, 60);
         let leaver = NodeIdx(seed as usize % 4);
-        let (its, from) = (running_on(&cluster, leaver), cluster.now());
+        let its = running_on(&cluster, leaver);
+        let from = cluster.now();
         let left = cluster.leave(leaver);
         cluster.wait(left);
         converge_to(&mut cluster, secs(10), &ids);
@@ -113,7 +114,8 @@ fn a_node_that_returns_gets_its_own_children_back() {
 fn a_move_whose_start_fails_leaves_a_visible_child_that_is_retried() {
     let mut cluster = cluster(2, 3);
     let ids = start_many(&mut cluster, 40);
-    let (mut unlucky, mut failed) = (None, 0);
+    let mut unlucky = None;
+    let mut failed = 0;
     cluster.children().plan_with(move |node, start, _| {
         let is_unlucky = node == NodeIdx(3) && *unlucky.get_or_insert_with(|| start.id.clone()) == start.id;
         failed += u32::from(is_unlucky);
@@ -136,7 +138,9 @@ fn assert_taken_over(seed: u64, nodes: usize, end: fn(&mut Cluster, NodeIdx)) {
     let mut cluster = cluster(seed, nodes);
     let ids = start_many(&mut cluster, 60);
     let victim = NodeIdx(seed as usize % nodes);
-    let (its, instance, from) = (running_on(&cluster, victim), cluster.instance(victim), cluster.now());
+    let its = running_on(&cluster, victim);
+    let instance = cluster.instance(victim);
+    let from = cluster.now();
     end(&mut cluster, victim);
     converge_to(&mut cluster, DETECTION_MAX, &ids);
     cluster.run_for(secs(10));
@@ -193,7 +197,9 @@ fn a_quick_restart_proves_the_old_instance_dead_and_its_children_run_again_once(
         let mut cluster = cluster(seed, 3);
         let ids = start_many(&mut cluster, 60);
         let victim = NodeIdx(seed as usize % 3);
-        let (its, old, from) = (running_on(&cluster, victim), cluster.instance(victim), cluster.now());
+        let its = running_on(&cluster, victim);
+        let old = cluster.instance(victim);
+        let from = cluster.now();
         cluster.crash(victim);
         cluster.run_for(millis(100));
         cluster.restart(victim);
@@ -223,7 +229,8 @@ fn a_quick_restart_runs_only_that_nodes_children_again_and_moves_no_other() {
         let mut cluster = cluster(seed, 3);
         let ids = start_many(&mut cluster, 60);
         let victim = NodeIdx(seed as usize % 3);
-        let (its, from) = (running_on(&cluster, victim), cluster.now());
+        let its = running_on(&cluster, victim);
+        let from = cluster.now();
         cluster.crash(victim);
         cluster.run_for(millis(100));
         cluster.restart(victim);

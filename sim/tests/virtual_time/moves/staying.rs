@@ -28,7 +28,9 @@ fn children_that_stay_are_left_where_they_run() {
     for seed in 0..3 {
         let (mut cluster, ids) = cluster_of(seed, 40);
         let movable: Vec<String> = (0..40).map(|number| format!("movable-{number}")).collect();
-        movable.iter().for_each(|id| assert!(start(&mut cluster, B, spec(id))));
+        for id in movable.iter() {
+            assert!(start(&mut cluster, B, spec(id)));
+        }
         let all = [&ids[..], &movable].concat();
         converge_to(&mut cluster, RECOVERY, &all);
         let newcomers = [cluster.add_node("d"), cluster.add_node("e")];
@@ -44,7 +46,9 @@ fn children_that_stay_are_left_where_they_run() {
         assert_eq!(asked(&cluster), before, "seed {seed}: they ask again and again");
 
         let later: Vec<String> = (0..40).map(|number| format!("later-{number}")).collect();
-        later.iter().for_each(|id| assert!(start(&mut cluster, C, staying(id))));
+        for id in later.iter() {
+            assert!(start(&mut cluster, C, staying(id)));
+        }
         converge_to(&mut cluster, RECOVERY, &[&all[..], &later].concat());
         assert!(newcomers.iter().all(|node| later.iter().any(|id| runner(&cluster, id) == *node)), "seed {seed}");
         assert_invariants(&cluster);
@@ -124,7 +128,9 @@ fn of_two_runs_after_a_split_one_stays() {
     for seed in 0..6 {
         let mut cluster = cluster_with(Options::seeded(seed), 4);
         let ids = ids(20);
-        ids.iter().for_each(|id| assert!(start(&mut cluster, A, staying(id))));
+        for id in ids.iter() {
+            assert!(start(&mut cluster, A, staying(id)));
+        }
         converge_to(&mut cluster, RECOVERY, &ids);
         cluster.split(&[A, B]);
         cluster.run_for(secs(60));

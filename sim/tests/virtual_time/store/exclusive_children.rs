@@ -71,7 +71,8 @@ fn started_apart_from_its_owner(spec: ChildSpec) -> (Cluster, NodeIdx) {
     let mut cluster = cluster(1, 2);
     start(&mut cluster, A, exclusive("x"));
     cluster.converge_to(SOON, &["x"]);
-    let (owner, other) = (runner(&cluster, "x"), bystander(&cluster, "x"));
+    let owner = runner(&cluster, "x");
+    let other = bystander(&cluster, "x");
     terminate(&mut cluster, A, "x");
     cluster.cut(owner, other);
     cluster.run_for(secs(20));

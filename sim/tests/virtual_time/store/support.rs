@@ -22,11 +22,17 @@ pub(super) fn exclusive(id: &str) -> ChildSpec {
 
 /// Sets what happens to the messages between all nodes and the store.
 pub(super) fn set_all_paths(cluster: &mut Cluster, passage: Passage) {
-    cluster.nodes().for_each(|node| cluster.set_store_path(node, StorePath::with(passage, passage)));
+    for node in cluster.nodes() {
+        cluster.set_store_path(node, StorePath::with(passage, passage));
+    }
 }
 
 /// Cuts the power of all nodes, and starts them again.
 pub(super) fn restart_all(cluster: &mut Cluster) {
-    cluster.nodes().for_each(|node| cluster.lose_power(node));
-    cluster.nodes().for_each(|node| cluster.restart(node));
+    for node in cluster.nodes() {
+        cluster.lose_power(node);
+    }
+    for node in cluster.nodes() {
+        cluster.restart(node);
+    }
 }

@@ -12,7 +12,8 @@ fn check_chunks<K, V>(map: &OrdMap<K, V>, chunk_len_max: usize) {
 /// Goal: every operation gives the result of a `BTreeMap`. Method: random operations while the map grows and shrinks in turn.
 #[test]
 fn a_map_behaves_like_a_b_tree() {
-    let (mut map, mut model) = (OrdMap::new(), BTreeMap::new());
+    let mut map = OrdMap::new();
+    let mut model = BTreeMap::new();
     for step in 0..40_000u64 {
         let [choice, key, other] = [0, 1, 2].map(|part| fmix64(3 * step + part) % 1_000);
         match (choice, step / 2_000 % 2 == 0) {
@@ -45,7 +46,9 @@ fn chunks_stay_short_and_few() {
         let mut map: OrdMap<u64, ()> = (0..100_000).map(|number| (key(number), ())).collect();
         assert!(map.chunks.len() < 4_000, "{} chunks", map.chunks.len());
         check_chunks(&map, 100);
-        (0..100_000).filter(|number| number % 50 != 0).for_each(|number| map.remove(&key(number)).unwrap());
+        for number in (0..100_000).filter(|number| number % 50 != 0) {
+            map.remove(&key(number)).unwrap();
+        }
         check_chunks(&map, 100);
     }
 }

@@ -211,7 +211,9 @@ impl Check {
         if now.since(self.next) > self.timeout() {
             self.ticks = 0;
             self.began = now;
-            self.witnesses.iter_mut().for_each(|(_, seen)| *seen = None);
+            for (_, seen) in self.witnesses.iter_mut() {
+                *seen = None;
+            }
             self.slow_witness = None;
         }
         self.waited = now.since(self.began);
@@ -309,7 +311,9 @@ mod tests {
         check.dialled(Time::ZERO, ConnId(1));
         check.choose_witnesses(vec![member(2), member(3), member(4)], |_| true);
         sign(&mut check);
-        (0..ticks).for_each(|_| check.tick(check.next));
+        for _ in 0..ticks {
+            check.tick(check.next);
+        }
         check
     }
 
@@ -347,7 +351,9 @@ mod tests {
         ];
         for (number, (sign, seen, ticks, expected)) in table.into_iter().enumerate() {
             let mut check = check(sign, ticks);
-            seen.iter().for_each(|&(by, gone)| check.witnessed(member(by), gone));
+            for &(by, gone) in seen.iter() {
+                check.witnessed(member(by), gone);
+            }
             assert_eq!(check.conclusion(false, true, Rules::default()), expected, "row {number}");
         }
     }
@@ -366,17 +372,23 @@ mod tests {
         let mut check = check(|check| check.refused(Time::ZERO), 3);
         check.tick(check.next + Duration::from_millis(41));
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Open);
-        (0..4).for_each(|_| check.tick(check.next));
+        for _ in 0..4 {
+            check.tick(check.next);
+        }
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Crashed);
     }
 
     #[test]
     fn witnesses_are_asked_again_after_this_process_was_delayed() {
         let mut check = check(|check| check.refused(Time::ZERO), 3);
-        (2..=4).for_each(|witness| check.witnessed(member(witness), true));
+        for witness in 2..=4 {
+            check.witnessed(member(witness), true);
+        }
         check.tick(check.next + Duration::from_millis(41));
         assert_eq!(check.silent_witnesses().len(), 3);
-        (0..4).for_each(|_| check.tick(check.next));
+        for _ in 0..4 {
+            check.tick(check.next);
+        }
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
     }
 
@@ -447,7 +459,9 @@ mod tests {
             check.accepted();
         }
         assert!(!check.closed());
-        (0..4).for_each(|_| check.tick(check.next));
+        for _ in 0..4 {
+            check.tick(check.next);
+        }
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Alive, "the port still accepts");
     }
 }

@@ -196,13 +196,17 @@ mod tests {
     #[test]
     fn a_timer_after_a_pause_does_not_count_but_slightly_late_ones_do() {
         let mut held_up = report();
-        (1..PROBES).for_each(|_| held_up.tick(held_up.next));
+        for _ in 1..PROBES {
+            held_up.tick(held_up.next);
+        }
         held_up.tick(held_up.next + TIMEOUT * 31);
         assert!(!held_up.is_confirmed(), "the last question may have been answered meanwhile");
         held_up.tick(held_up.next);
         assert!(held_up.is_confirmed());
         let mut slow = report();
-        (1..=PROBES).for_each(|_| slow.tick(slow.next + TIMEOUT * 30));
+        for _ in 1..=PROBES {
+            slow.tick(slow.next + TIMEOUT * 30);
+        }
         assert!(slow.is_confirmed());
     }
 }

@@ -246,14 +246,18 @@ mod tests {
         assert_eq!(ticks_until_over(&mut suspected(), 8), 40);
         let mut suspicion = suspected();
         // A repeated confirmation counts once.
-        [2, 3, 4, 4].into_iter().for_each(|by| suspicion.confirm(member(by).instance));
+        for by in [2, 3, 4, 4] {
+            suspicion.confirm(member(by).instance);
+        }
         assert_eq!(ticks_until_over(&mut suspicion, 8), 13);
     }
 
     #[test]
     fn half_a_suspicion_confirms_a_death_report() {
         let mut suspicion = suspected();
-        (0..6).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
+        for _ in 0..6 {
+            assert!(!suspicion.tick(suspicion.next, PERIOD));
+        }
         assert!(!suspicion.confirms_death(Profile::Lan));
         suspicion.tick(suspicion.next, PERIOD);
         assert!(suspicion.confirms_death(Profile::Lan));
@@ -262,8 +266,12 @@ mod tests {
     #[test]
     fn a_delayed_node_asks_again() {
         let mut suspicion = suspected();
-        (2..=4).for_each(|by| suspicion.confirm(member(by).instance));
-        (0..12).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
+        for by in 2..=4 {
+            suspicion.confirm(member(by).instance);
+        }
+        for _ in 0..12 {
+            assert!(!suspicion.tick(suspicion.next, PERIOD));
+        }
         assert!(suspicion.tick(suspicion.next + Duration::from_secs(1), PERIOD), "late");
         assert!(!suspicion.is_over(Profile::Lan, MAX, 8));
         assert_eq!(ticks_until_over(&mut suspicion, 8), 4);
@@ -274,7 +282,9 @@ mod tests {
     #[test]
     fn an_unhealthy_node_waits_longer_before_it_accuses() {
         let mut suspicion = Suspicion::new(member(1), 7, Time::ZERO, PERIOD);
-        (0..3).for_each(|_| assert!(!suspicion.tick(suspicion.next, PERIOD)));
+        for _ in 0..3 {
+            assert!(!suspicion.tick(suspicion.next, PERIOD));
+        }
         assert!(suspicion.is_suspicious(1) && !suspicion.is_suspicious(2));
     }
 

@@ -42,7 +42,9 @@ impl Window {
         let is_new = self.is_new(counter);
         if counter > self.top {
             let skipped = (counter / 64 - self.top / 64).min(WORDS as u64);
-            (0..skipped).for_each(|back| self.seen[word_of(counter - back * 64)] = 0);
+            for back in 0..skipped {
+                self.seen[word_of(counter - back * 64)] = 0;
+            }
             self.top = counter;
         }
         if is_new {
@@ -197,7 +199,8 @@ mod tests {
     fn a_counter_passes_once_and_not_at_all_below_the_window() {
         for step in [1, 2, 63, 64, 65, WINDOW - 1, WINDOW, WINDOW + 1, 2 * WINDOW + 63] {
             let mut window = Window::starting_with(1);
-            let (mut passed, mut top) = (std::collections::BTreeSet::from([1]), 1);
+            let mut passed = std::collections::BTreeSet::from([1]);
+            let mut top = 1;
             for _ in 0..50 {
                 top += step;
                 let late = [0, 1, 62, 63, 64, 65, WINDOW - 1, WINDOW, WINDOW + 1];

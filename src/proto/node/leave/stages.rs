@@ -33,11 +33,14 @@ impl Stages {
 
     /// Begins the next stage, with an equal share of the time until `deadline`.
     pub(super) fn begin_next(&mut self, cx: &mut Context, scopes: &mut Scopes, deadline: Time) {
-        let (stage, left) = (self.later.pop_first(), self.later.len());
+        let stage = self.later.pop_first();
+        let left = self.later.len();
         self.renew_share(cx.now(), deadline);
         // The last stage takes all that is left, including children that arrived after the leave began.
         cx.set_leave_stage(stage.filter(|_| left > 0).unwrap_or(i8::MAX));
-        scopes.values_mut().for_each(|scope| scope.begin_stage(cx));
+        for scope in scopes.values_mut() {
+            scope.begin_stage(cx);
+        }
     }
 
     /// Gives the current stage an equal share of the time that is left.

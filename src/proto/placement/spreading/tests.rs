@@ -39,7 +39,8 @@ fn the_numbers_of_two_members_differ_by_at_most_one() {
     for count in (0..40).chain([100, 255, 256]) {
         for size in 1..=12 {
             let shares = shares(&owners(&children(size, count), &members(size, &vec![100; size])), size);
-            let (least, most) = (shares.iter().min().unwrap(), shares.iter().max().unwrap());
+            let least = shares.iter().min().unwrap();
+            let most = shares.iter().max().unwrap();
             assert!(most - least <= 1 && shares.iter().sum::<usize>() == count, "{count} on {size}: {shares:?}");
         }
     }
@@ -53,7 +54,8 @@ fn numbers_follow_weights() {
     for count in 0..100 {
         let shares = shares(&owners(&children(count, count), &members(1, &weights)), 4);
         for (share, weight) in shares.iter().zip(weights) {
-            let (has, expected) = (share * 16, count * usize::from(weight));
+            let has = share * 16;
+            let expected = count * usize::from(weight);
             assert!(has.abs_diff(expected) < 16, "{count} by {weights:?}: {shares:?}");
         }
     }
@@ -68,10 +70,12 @@ fn numbers_follow_weights() {
 #[test]
 fn few_children_move_when_a_member_joins() {
     for size in 2..=10 {
-        let (mut moved, mut share) = (0, 0);
+        let mut moved = 0;
+        let mut share = 0;
         for count in 3 * size..=6 * size {
             for group in 0..20 {
-                let (children, members) = (children(group, count), members(group, &vec![1; size]));
+                let children = children(group, count);
+                let members = members(group, &vec![1; size]);
                 moved += moves(
                     &owners(&children, &members[1..]),
                     &owners(&children, &members).iter().map(|owner| owner.wrapping_sub(1)).collect::<Vec<_>>(),
@@ -87,7 +91,8 @@ fn few_children_move_when_a_member_joins() {
 /// one child.
 #[test]
 fn a_barred_member_owns_nothing() {
-    let (children, members) = (children(0, 12), members(0, &[1; 4]));
+    let children = children(0, 12);
+    let members = members(0, &[1; 4]);
     let members: Vec<&Candidate> = members.iter().collect();
     let owners = spread(&children, &members, |_, member| member == 1);
     let owners: Vec<usize> = owners.into_iter().flatten().collect();

@@ -68,7 +68,8 @@ impl<C, W> Calling<'_, C, W> {
                 self.advance(now, to);
             }
             Ok(host) => {
-                (lane.route, lane.host) = (Route::To(host), Some(host));
+                lane.route = Route::To(host);
+                lane.host = Some(host);
                 self.advance(now, to);
             }
             Err(_) if starts_again => {
@@ -76,7 +77,8 @@ impl<C, W> Calling<'_, C, W> {
                 self.seek(to, None);
             }
             Err(why) => {
-                (lane.route, lane.tries) = (Route::Unknown, 0);
+                lane.route = Route::Unknown;
+                lane.tries = 0;
                 let is_of_start = matches!(why, Undelivered::NotStarted { .. } | Undelivered::Unsupported(_));
                 // A call for another kind may well be able to start its child.
                 let is_affected = |no: &CallNo| {

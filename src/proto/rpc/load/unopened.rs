@@ -59,9 +59,12 @@ mod tests {
 
     #[test]
     fn only_repeated_requests_count_and_their_number_is_bounded() {
-        let (mut unopened, at) = (Unopened::default(), |millis| Time::ZERO + Duration::from_millis(millis));
+        let mut unopened = Unopened::default();
+        let at = |millis| Time::ZERO + Duration::from_millis(millis);
         let mut send = |millis, calls: std::ops::Range<u64>| {
-            calls.for_each(|no| unopened.note(at(millis), (Target::of_node(InstanceId::new(no)), ConnId::LOCAL, no)));
+            for no in calls {
+                unopened.note(at(millis), (Target::of_node(InstanceId::new(no)), ConnId::LOCAL, no));
+            }
             unopened.waiting(at(millis)).len()
         };
         assert_eq!([send(0, 0..9_000), send(100, 0..9_000)], [0, COUNTED_MAX]);

@@ -73,7 +73,8 @@ impl Chain {
                 CallOutput::Seek { to, .. } => self.parts[part].found(NOW, &to, Ok(me(part + 1)), &unsure),
                 CallOutput::Dial(host) => {
                     self.streams[part] += 1;
-                    let (next, conn) = (&mut self.parts[part + 1], ConnId::accepted(self.streams[part]));
+                    let next = &mut self.parts[part + 1];
+                    let conn = ConnId::accepted(self.streams[part]);
                     match part {
                         CLIENT => next.accepted_client(NOW, conn, me(part), Capabilities::ALL),
                         _ => next.accepted(conn, me(part), Capabilities::ALL),
@@ -93,11 +94,15 @@ impl Chain {
 
     /// Delivers one frame from a part to the next one, or back. Returns whether there was a frame.
     fn deliver(&mut self, part: usize, is_back: bool) -> bool {
-        [CLIENT, RELAY, HOST].into_iter().for_each(|part| self.follow(part));
-        let (dialled, accepted) = (ConnId(self.streams[part]), ConnId::accepted(self.streams[part]));
+        for part in [CLIENT, RELAY, HOST] {
+            self.follow(part);
+        }
+        let dialled = ConnId(self.streams[part]);
+        let accepted = ConnId::accepted(self.streams[part]);
         let (from, conn) = if is_back { (part + 1, accepted) } else { (part, dialled) };
         let Some(frame) = self.parts[from].next_frame(NOW, conn, || ()) else { return false };
-        let (mut incoming, knows_runs) = (Incoming::default(), self.knows_runs);
+        let mut incoming = Incoming::default();
+        let knows_runs = self.knows_runs;
         let check = |_: &Target, run: &RunMark| if knows_runs { MarkState::Live(*run) } else { MarkState::Unknown };
         let read = match is_back {
             true => incoming.read(&frame, |answer| self.parts[part].handle_answer(NOW, dialled, answer)),
@@ -112,7 +117,9 @@ impl Chain {
     /// Runs until nothing more happens, while these children take requests.
     fn settle(&mut self, working: std::ops::Range<usize>) {
         for _ in 0..10_000 {
-            working.clone().for_each(|number| self.work(number, usize::MAX));
+            for number in working.clone() {
+                self.work(number, usize::MAX);
+            }
             if (0..4).filter(|direction| self.deliver(direction / 2, direction % 2 == 1)).count() == 0 {
                 return;
             }
@@ -139,12 +146,15 @@ impl Chain {
 fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
     let mut chain = Chain::new(2, rules);
     if seed % 2 == 1 {
-        chain.parts.iter_mut().for_each(|part| part.conns.choked_bytes = 2_000);
+        for part in chain.parts.iter_mut() {
+            part.conns.choked_bytes = 2_000;
+        }
     }
     chain.call(0, 1);
     for step in 0..300 {
         let random = |which: u64, below: usize| fmix64(seed << 32 | step << 8 | which) as usize % below;
-        let (either, recent) = (random(1, 2), chain.calls[chain.calls.len().saturating_sub(1 + random(2, 40))].0);
+        let either = random(1, 2);
+        let recent = chain.calls[chain.calls.len().saturating_sub(1 + random(2, 40))].0;
         match random(3, 100) {
             0 => chain.call(either, REQUESTS_MAX + 10),
             // Only the dialler of a connection notices its end.
@@ -166,7 +176,9 @@ fn random_run(seed: u64, rules: Rules) -> Result<(), &'static str> {
 /// order. In every second run, the connections choke early.
 #[test]
 fn relayed_requests_are_executed_once_and_in_order() {
-    (0..30).for_each(|seed| assert_eq!(random_run(seed, Rules::default()), Ok(()), "seed {seed}"));
+    for seed in 0..30 {
+        assert_eq!(random_run(seed, Rules::default()), Ok(()), "seed {seed}");
+    }
 }
 
 /// Goal: the random runs can detect bugs. Method: disable each rule that they depend on.
@@ -192,7 +204,9 @@ fn a_client_waits_for_room() {
     chain.call(0, 1);
     chain.settle(0..1);
     assert_eq!((chain.children[0].1.len(), chain.parts[RELAY].sizes().0), (1, REQUESTS_MAX));
-    (2..10).for_each(|number| chain.call(number, REQUESTS_MAX));
+    for number in 2..10 {
+        chain.call(number, REQUESTS_MAX);
+    }
     chain.settle(0..0);
     assert_eq!(chain.parts[RELAY].sizes().0, CLIENT_LOAD_MAX / LOAD_MIN);
     chain.settle(0..10);
@@ -220,10 +234,13 @@ fn a_node_goes_by_the_run_that_its_client_has_seen() {
 #[test]
 fn a_mark_from_an_earlier_cluster_is_waived() {
     let mut chain = Chain::new(1, Rules::default());
-    (0..4).for_each(|_| chain.restart(0));
+    for _ in 0..4 {
+        chain.restart(0);
+    }
     chain.call(0, 1);
     chain.settle(0..1);
-    (chain.children[0].0.epoch.run, chain.knows_runs) = (0, false);
+    chain.children[0].0.epoch.run = 0;
+    chain.knows_runs = false;
     chain.restart(0);
     chain.call(0, 1);
     assert!(chain.deliver(CLIENT, false));

@@ -56,8 +56,11 @@ fn held_requests_make_room_for_other_callers() {
 #[test]
 fn only_a_peer_that_sends_without_reading_is_disconnected() {
     let mut pair = choked(1);
-    let (large, back) = (Bytes::from(vec![0; BODY_BYTES_MAX]), ReplyAddress { conn: CONN, call: 9, run: run(1, 1) });
-    (0..17).for_each(|_| pair.nodes[1].reply(at(0), back, Ok(large.clone())));
+    let large = Bytes::from(vec![0; BODY_BYTES_MAX]);
+    let back = ReplyAddress { conn: CONN, call: 9, run: run(1, 1) };
+    for _ in 0..17 {
+        pair.nodes[1].reply(at(0), back, Ok(large.clone()));
+    }
     pair.follow(1);
     pair.nodes[1].conns.open.get_mut(&CONN).unwrap().excess_bytes = connections::EXCESS_BYTES_MAX - 1;
     pair.nodes[1].handle_question(at(0), CONN, Question::Ping, &unsure);

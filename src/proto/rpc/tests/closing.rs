@@ -30,7 +30,8 @@ fn later_calls_wait_only_until_a_draining_one_is_taken() {
 /// Goal: a connection whose key was dropped serves no new request, even if its peer ignores that. Method: a request after the `Bye`.
 #[test]
 fn a_draining_connection_returns_new_requests() {
-    let (mut part, conn) = (Part::new(me(0), Rules::default()), ConnId::accepted(1));
+    let mut part = Part::new(me(0), Rules::default());
+    let conn = ConnId::accepted(1);
     let ask = |call| Question::Ask { call, to: child("c"), left_ms: 5_000, seen: None, request: request("x") };
     part.accepted(conn, me(1), Capabilities::ALL);
     part.open_inbox(at(0), child("c"), run(1, 1));

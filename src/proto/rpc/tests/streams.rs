@@ -65,7 +65,9 @@ fn a_host_that_sends_without_credit_is_disconnected() {
     let call = call_with(&mut node, subscription());
     node.handle_answer(at(0), CONN, Answer::Opened { call, run: run(1, 1) });
     let body = Bytes::from(vec![0; WINDOW_BYTES as usize]);
-    (0..3).for_each(|_| node.handle_answer(at(0), CONN, Answer::Item { call, body: body.clone() }));
+    for _ in 0..3 {
+        node.handle_answer(at(0), CONN, Answer::Item { call, body: body.clone() });
+    }
     assert!(std::iter::from_fn(|| node.poll_output()).any(|output| matches!(output, CallOutput::Close(CONN))));
     let items = [(); 2].map(|()| node.next_item(at(0), call, || "subscriber"));
     assert_eq!(items, [Poll::Ready(Some(Ok(body))), Poll::Ready(Some(Err(StreamError::Lost)))]);
@@ -76,7 +78,8 @@ fn a_host_that_sends_without_credit_is_disconnected() {
 /// sent.
 #[test]
 fn busy_streams_do_not_choke_their_connection() {
-    let (mut pair, item) = (Pair::with_inbox(), Bytes::from(vec![0; 30_000]));
+    let mut pair = Pair::with_inbox();
+    let item = Bytes::from(vec![0; 30_000]);
     for caller in 0..200 {
         let request = Request { options: subscription(), ..request("") };
         pair.nodes[0].call((at(0), at(5_000)), &child("c"), request, caller, &unsure);

@@ -155,7 +155,8 @@ impl Api<'_> {
     }
 
     fn start_listed(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, mut next: usize) {
-        let (mut new, mut updated) = (Vec::with_capacity(CHANGED_MAX), 0);
+        let mut new = Vec::with_capacity(CHANGED_MAX);
+        let mut updated = 0;
         let mut keyed = applying.set.children().iter().skip(next).map(|spec| (ChildKey::new(spec.id().clone()), spec));
         let first: Vec<_> = keyed.by_ref().take(CHANGED_MAX).collect();
         self.table.prefetch_desired(first.iter().map(|(key, _)| key));

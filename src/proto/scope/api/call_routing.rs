@@ -89,7 +89,8 @@ impl Api<'_> {
     }
 
     pub(super) fn answer_lookups(&mut self, cx: &mut Context, key: &ChildKey) {
-        let (listing, rules) = (Listing(self.placement.owners(self.table, self.roster)), cx.rules());
+        let listing = Listing(self.placement.owners(self.table, self.roster));
+        let rules = cx.rules();
         self.waiters.answer_lookups(cx, key, |not| match listing.0.table.live(key) {
             Some(_) => listing.host_of(key, not, rules),
             None => Some(Err(Undelivered::NotFound)),

@@ -24,7 +24,8 @@ impl Listing<'_> {
     fn summary(self, cx: &Context, key: &ChildKey, entry: &Entry) -> Option<ChildSummary> {
         let run = best(entry.claims());
         let info = self.info(cx.now(), key, entry, run)?;
-        let (owner, record) = (entry.child()?.owner(), entry.live());
+        let owner = entry.child()?.owner();
+        let record = entry.live();
         let mut running = entry.claims().filter(|(_, claim)| claim.state == ClaimState::Running).map(|(node, _)| node);
         let second = running.find(|node| run.is_some_and(|(first, _)| first != *node));
         let (condition, other) = match (run, record) {
@@ -108,10 +109,13 @@ impl Listing<'_> {
         (end, max): (Option<usize>, usize),
     ) -> Result<Page<PlannedMove>, String> {
         let roster = self.0.roster.assuming(plan)?;
-        let (planned, mut groups) = (Listing(Owners { roster: &roster, ..self.0 }), OrdMap::new());
+        let planned = Listing(Owners { roster: &roster, ..self.0 });
+        let mut groups = OrdMap::new();
         Ok(self.0.table.page(end, max, |key, entry| {
-            let (record, run) = (entry.live()?, best(entry.claims()));
-            let (spec, from) = (&record.value.spec, run.map(|(instance, _)| instance));
+            let record = entry.live()?;
+            let run = best(entry.claims());
+            let spec = &record.value.spec;
+            let from = run.map(|(instance, _)| instance);
             let owner = planned.0.compute_owner(key, record, &mut groups);
             let remaining = run.filter(|(instance, _)| roster.get(*instance).is_some());
             let stays = |(instance, claim): &(InstanceId, &Claim)| {

@@ -70,7 +70,8 @@ impl Listing<'_> {
         entry: &Entry,
         claim: Option<MemberClaim<'_>>,
     ) -> Option<ChildInfo> {
-        let (record, child) = (entry.live(), entry.child()?);
+        let record = entry.live();
+        let child = entry.child()?;
         let spec = record.map(|record| &record.value.spec).or_else(|| entry.run().map(Run::spec))?;
         let state = match (claim, child.owner()) {
             (Some((_, claim)), _) => state_of(claim),
@@ -111,7 +112,8 @@ impl Listing<'_> {
 
     /// Like [`why_not_running`](Self::why_not_running), with the reasons that clients of 0.1.1 could not decode.
     pub(crate) fn explain(self, now: Time, key: &ChildKey) -> Option<NotRunning> {
-        let (reason, spec) = (self.why_not_running(now, key)?, &self.0.table.live(key)?.value.spec);
+        let reason = self.why_not_running(now, key)?;
+        let spec = &self.0.table.live(key)?.value.spec;
         let lacks_only_lease = |member: &Member| {
             member.is_candidate() && member.knows_kind(spec) && member.is_selected(spec) && !member.has_lease_for(spec)
         };

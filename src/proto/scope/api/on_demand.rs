@@ -108,7 +108,8 @@ impl Api<'_> {
     fn checked(&mut self, cx: &mut Context, key: &ChildKey, spec: &Spec) -> Result<Arc<Spec>, Undelivered> {
         // It may come from a client.
         let child = ChildSpec::from_parts(key.id(), spec.clone()).map_err(|error| not_started(error, false))?;
-        let (child, max) = (ChildSpec::of_desired(key.id().clone(), child.spec()), cx.config().limits.children_max);
+        let child = ChildSpec::of_desired(key.id().clone(), child.spec());
+        let max = cx.config().limits.children_max;
         if let Some(conflict) = self.owners().group_conflict(&child, false) {
             return Err(not_started(conflict, false));
         } else if spec.is_exclusive() && !self.table.has_store() {

@@ -58,7 +58,8 @@ impl Api<'_> {
         };
         // Outcomes are not replicated, and a start may still be in flight, so any settled member may know more than this node.
         let pending = self.roster.settled_others().filter(is_asked).collect();
-        let (token, completed) = (self.delivery.next_token(), self.waiters.outcomes().of(key));
+        let token = self.delivery.next_token();
+        let completed = self.waiters.outcomes().of(key);
         self.state.inquiries.insert(key.clone(), Inquiry { token, acks: Acks::new(cx.now(), pending), completed });
         self.retry_inquiry(cx, key, token);
     }

@@ -32,7 +32,8 @@ fn names_are_removed_for_an_old_member_without_restarts() {
     }
     nodes.run_for(Duration::from_secs(1));
     assert_eq!(with_names(&nodes, 1), (ids.len(), ids.len()));
-    let (before, events) = (nodes.running.clone(), nodes.events.len());
+    let before = nodes.running.clone();
+    let events = nodes.events.len();
 
     nodes.nodes.push(Nodes::old_node(2, nodes.now));
     nodes.run_until(|nodes| nodes.nodes[2].is_quiet());

@@ -41,7 +41,9 @@ impl Batches {
 impl Delivery<'_> {
     /// Sends children that were just written. Consecutive ones with the same owner share a batch.
     pub(crate) fn send_batches(&mut self, cx: &mut Context, keys: impl Iterator<Item = ChildKey>) {
-        let (mut to, mut puts, mut filled) = (None, Vec::new(), 0);
+        let mut to = None;
+        let mut puts = Vec::new();
+        let mut filled = 0;
         for key in keys {
             self.publish(cx, &key);
             if self.table.is_claimed_elsewhere(&key) {

@@ -71,12 +71,17 @@ mod tests {
         let spec = ChildSpec::raw("x", "kind", Vec::new()).unwrap();
         let value = Desired { spec: Arc::new(spec.spec().clone()), run: 0 };
         let lost = |n| Record { dot: dot(1, n), birth: 1, over: None, value: value.clone() };
-        let (mut losers, key) = (Losers::default(), ChildKey::new(spec.id().clone()));
-        (1..3).for_each(|n| losers.note(Time::ZERO, &key, lost(n)));
+        let mut losers = Losers::default();
+        let key = ChildKey::new(spec.id().clone());
+        for n in 1..3 {
+            losers.note(Time::ZERO, &key, lost(n));
+        }
         losers.forget(&key, lost(1).dot);
         assert_eq!(losers.first(&key), Some(&lost(2)));
         let other = |n| ChildKey::new(ChildId::new(format!("x{n}")).unwrap());
-        (3..LOSERS_MAX as u64 + 9).for_each(|n| losers.note(Time::ZERO, &other(n), lost(n)));
+        for n in 3..LOSERS_MAX as u64 + 9 {
+            losers.note(Time::ZERO, &other(n), lost(n));
+        }
         assert_eq!(losers.all.len(), LOSERS_MAX);
         losers.note(Time::ZERO + KEPT_FOR, &key, lost(1));
         assert_eq!((losers.first(&key), losers.all.len()), (Some(&lost(1)), 1));

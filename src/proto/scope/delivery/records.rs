@@ -152,7 +152,8 @@ impl Delivery<'_> {
             return self.answer_all(cx, wait);
         };
         self.state.put_tokens = self.state.put_tokens.wrapping_add(1);
-        let (token, dot) = (self.state.put_tokens, record.dot);
+        let token = self.state.put_tokens;
+        let dot = record.dot;
         let older = self.state.puts.remove(key);
         let is_for_all = older.as_ref().is_some_and(|older| older.is_for_all);
         let waits = wait.into_iter().chain(older.into_iter().flat_map(|older| older.waits)).collect();
@@ -176,7 +177,8 @@ impl Delivery<'_> {
             return self.end_put(cx, key);
         }
         let to = put.acks.next_try(cx, &mut self.state.silence);
-        let (tries, retry) = (put.acks.tries(), put.acks.retry_delay(cx, Duration::ZERO, in_flight));
+        let tries = put.acks.tries();
+        let retry = put.acks.retry_delay(cx, Duration::ZERO, in_flight);
         cx.count().directs_retried += u64::from(tries > 1);
         self.send_put(cx, key, &to);
         if tries >= RELAY_FROM_ATTEMPT {
@@ -234,7 +236,9 @@ impl Delivery<'_> {
     }
 
     fn answer_all(&mut self, cx: &mut Context, waits: impl IntoIterator<Item = Wait>) {
-        waits.into_iter().for_each(|wait| self.waiters.answer(cx, wait.request, wait.reply));
+        for wait in waits {
+            self.waiters.answer(cx, wait.request, wait.reply);
+        }
     }
 
     /// Call after the record of a child has changed. Commands that waited for the old record now wait for its replacement or removal,
@@ -246,7 +250,9 @@ impl Delivery<'_> {
         }
         let Some(put) = self.state.puts.remove(key).filter(|put| !put.waits.is_empty()) else { return };
         if self.table.record(key).is_some() {
-            put.waits.into_iter().for_each(|wait| self.send_to_all(cx, key, Some(Wait { needs_all: true, ..wait })));
+            for wait in put.waits {
+                self.send_to_all(cx, key, Some(Wait { needs_all: true, ..wait }));
+            }
         } else {
             let notices = put.waits.into_iter().map(|wait| Notice::Reply(wait.request, Box::new(wait.reply)));
             self.queue_removal(cx, key, put.dot, notices.collect());

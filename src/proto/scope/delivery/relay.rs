@@ -18,7 +18,9 @@ impl Delivery<'_> {
         let bytes = self.encode_relayed(cx, target.instance, messages);
         let relays = relays.iter().filter(|relay| relay.instance != target.instance).take(RELAYS);
         let message = Message::Relay(target, bytes);
-        relays.clone().for_each(|relay| cx.ask_through(*relay, &message));
+        for relay in relays.clone() {
+            cx.ask_through(*relay, &message);
+        }
         relays.count() as u64
     }
 
@@ -40,7 +42,9 @@ impl Delivery<'_> {
         encode(&mut bytes, &Message::Members(cx.membership().summary(RECENT_MAX)));
         encode(&mut bytes, &Message::Scope(self.table.scope()));
         encode(&mut bytes, &Message::Scoped(self.roster.lead(self.table, to)));
-        messages.iter().for_each(|message| encode(&mut bytes, &Message::Scoped(message.clone())));
+        for message in messages.iter() {
+            encode(&mut bytes, &Message::Scoped(message.clone()));
+        }
         bytes
     }
 }

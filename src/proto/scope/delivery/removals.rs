@@ -144,7 +144,8 @@ impl Delivery<'_> {
         notices: Notices,
     ) {
         if !cx.is_small() && !is_idle(&notices) && self.table.placeholder(key).is_none() {
-            let (scope, birth) = (self.table.scope(), self.table.desired().top());
+            let scope = self.table.scope();
+            let birth = self.table.desired().top();
             let del = ScopeMessage::Del { key: key.clone(), dot, birth, direct: false };
             let to: Vec<_> = affected.iter().filter_map(|instance| cx.membership().identity_of(instance)).collect();
             cx.outbox().push_to_all(to.into_iter(), scope, del.clone());
@@ -200,7 +201,8 @@ impl Delivery<'_> {
         let queued = std::mem::take(&mut self.state.removals.queued);
         let is_large = queued.iter().map(|removal| self.bytes_max(removal)).sum::<usize>() > 2 * MESSAGES_BYTES_MAX;
         let room = if is_large { FRAME_BYTES_TARGET / 2 } else { MESSAGES_BYTES_MAX };
-        let (mut group, mut filled) = (Vec::new(), 0);
+        let mut group = Vec::new();
+        let mut filled = 0;
         for removal in queued {
             // The `Find` at the end takes no more than a removal.
             let needed = self.bytes_max(&removal);

@@ -79,7 +79,9 @@ mod tests {
         assert_eq!(seen.note(Time::ZERO, &key, removal(1, 1), 6), 5);
         assert_eq!(seen.note(Time::ZERO, &key, removal(2, 1), 7), 7);
         let other = |n| ChildKey::new(ChildId::new(format!("x{n}")).unwrap());
-        (2..SEEN_MAX as u64).for_each(|n| assert_eq!(seen.note(Time::ZERO, &other(n), removal(3, n), n), n));
+        for n in 2..SEEN_MAX as u64 {
+            assert_eq!(seen.note(Time::ZERO, &other(n), removal(3, n), n), n);
+        }
         assert_eq!(seen.note(Time::ZERO, &key, removal(4, 1), 8), 0);
         assert_eq!(seen.note(Time::ZERO + KEPT_FOR, &key, removal(1, 1), 9), 9);
         assert_eq!(seen.all.len(), 1);

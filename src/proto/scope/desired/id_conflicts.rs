@@ -46,7 +46,10 @@ impl<'a> Writer<'a> {
             return false;
         }
         let kinds = other.record.kinds.iter().map(Kind::as_str).collect::<Vec<_>>().join(", ");
-        let (scope, id, name, addr) = (self.table.scope_name(), key.id(), &other.record.name, other.addr);
+        let scope = self.table.scope_name();
+        let id = key.id();
+        let name = &other.record.name;
+        let addr = other.addr;
         line!(
             SCOPE,
             [scope, id, name, addr, kinds],

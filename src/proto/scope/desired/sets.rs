@@ -61,7 +61,8 @@ impl Applying {
 
     /// Returns why the stored revision of the set rules this one out.
     pub(crate) fn conflict(&self, table: &Table) -> Option<ApplyError> {
-        let (stored, mine) = (table.record(&self.mark)?.revision()?, self.set.revision());
+        let stored = table.record(&self.mark)?.revision()?;
+        let mine = self.set.revision();
         match stored.number {
             higher if higher > mine.number => Some(ApplyError::Outdated { revision: higher }),
             same if same == mine.number && stored.digest != mine.digest => {
@@ -125,12 +126,15 @@ impl Sets {
         key: &ChildKey,
         old: Option<&Record<Desired>>,
     ) {
-        old.into_iter().for_each(|old| self.note_loser(cx, table, key, old));
+        if let Some(old) = old {
+            self.note_loser(cx, table, key, old);
+        }
         let mut is_any = false;
         for applying in self.applying.values_mut().filter(|it| it.mark == *key && it.step != Step::Claim) {
             if let Some(refusal) = applying.conflict(table) {
                 applying.stop(refusal);
-                (applying.is_overtaken, is_any) = (true, true);
+                applying.is_overtaken = true;
+                is_any = true;
             }
         }
         if is_any {

@@ -147,7 +147,8 @@ impl Writer<'_> {
     /// Writes a listed child over its current record. Its serial number rises each time, because a removed dot stays removed.
     fn write_listed(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(entry) = self.declarations.startup.entries.get(key) else { return };
-        let (spec, writer) = (self.roster.desired_spec(entry.spec.clone()), entry.writer());
+        let spec = self.roster.desired_spec(entry.spec.clone());
+        let writer = entry.writer();
         if cx.lacks(Rule::StartupIsOneLife) {
             return self.write(cx, key, spec);
         }
@@ -169,7 +170,8 @@ impl Writer<'_> {
         let first = hashes.next().unwrap_or(0);
         let agreed = hashes.all(|hash| hash == first).then_some(first);
         self.check_reported_conflicts();
-        let (is_mixed, list) = (self.is_mixed(), &mut self.declarations.startup);
+        let is_mixed = self.is_mixed();
+        let list = &mut self.declarations.startup;
         let before = self.roster.iter().take_while(|(instance, _)| *instance < self.table.me());
         let before = before.filter(|(_, member)| member.record.settled && member.startup_hash == list.hash);
         list.turn = before.count().min(TURNS_MAX) as u32;
@@ -188,7 +190,8 @@ impl Writer<'_> {
     /// Remembers a start-up child that a list has removed, or forgets one that is back.
     pub(super) fn note_unlisted(&mut self, key: &ChildKey, old: Option<&Record<Desired>>) {
         let was_listed = old.is_some_and(|old| old.birth == 0 && !old.is_ended() && old.revision().is_none());
-        let (is_mixed, removed) = (self.is_mixed(), &mut self.declarations.startup.removed);
+        let is_mixed = self.is_mixed();
+        let removed = &mut self.declarations.startup.removed;
         if self.table.record(key).is_some() {
             removed.remove(key.id());
         } else if was_listed && !is_mixed {
@@ -294,7 +297,9 @@ impl Writer<'_> {
                 info!(scope = &*scope, ended, replaced, "start-up children follow the list")
             );
         }
-        replaced.iter().for_each(|key| self.write_listed(cx, key));
+        for key in replaced.iter() {
+            self.write_listed(cx, key);
+        }
     }
 
     /// Returns the records with logical clock 0 that match a filter, which also gets this node's entry for each.
@@ -329,7 +334,8 @@ impl Writer<'_> {
         if !self.follows_lists(cx) || cx.lacks(Rule::EndedHoldsItsPlace) {
             return None;
         }
-        let (entry, record) = (self.declarations.startup.entries.get(key), self.table.live(key)?);
+        let entry = self.declarations.startup.entries.get(key);
+        let record = self.table.live(key)?;
         if record.birth > 0 || entry.is_some_and(|entry| entry.matches(record)) {
             return entry.map(|entry| entry.name);
         }

@@ -66,7 +66,8 @@ impl Durability<'_> {
     fn advance_apply(&mut self, cx: &mut Context, mut apply: Apply) -> Option<Apply> {
         loop {
             self.note_changes(cx);
-            let (comparisons, journal) = (&mut self.state.comparisons, &self.store.journal);
+            let comparisons = &mut self.state.comparisons;
+            let journal = &self.store.journal;
             apply.step = match apply.step {
                 Step::Read(comparison, command) if comparisons.has_finished(comparison) => {
                     let parent = cx.subcommands().begin();
@@ -100,7 +101,8 @@ impl Durability<'_> {
 
     /// Fails an apply if the store has made no progress for too long. Otherwise returns it.
     fn check_apply(&mut self, cx: &mut Context, mut apply: Apply) -> Option<Apply> {
-        let (comparisons, journal) = (&self.state.comparisons, &self.store.journal);
+        let comparisons = &self.state.comparisons;
+        let journal = &self.store.journal;
         let channel = match apply.step {
             Step::Read(..) | Step::Verify(_) => {
                 if self.is_comparison_alive(cx.now()) {

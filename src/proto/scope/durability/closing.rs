@@ -43,7 +43,8 @@ impl Durability<'_> {
     pub(crate) fn finish(&mut self, cx: &mut Context, deadline: Time) -> bool {
         self.note_changes(cx);
         let progress = self.last_progress(cx.now());
-        let (store, state) = (&*self.store, &mut *self.state);
+        let store = &*self.store;
+        let state = &mut *self.state;
         let new = Closing { began: cx.now(), until: cx.now() + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };
         let closing = state.closing.get_or_insert(new);
         closing.until = closing.until.max((progress + CLOSE_TIMEOUT).min(deadline));

@@ -174,7 +174,8 @@ impl Durability<'_> {
                 Command::SeekOrStart { id, .. } => (Some(id), not_started),
                 _ => (None, |error| Reply::Applied(Err(error.into()))),
             };
-            let (key, commands) = (id.cloned().map(ChildKey::new), &mut self.state.commands);
+            let key = id.cloned().map(ChildKey::new);
+            let commands = &mut self.state.commands;
             commands.open.insert(request, failure);
             if let (Command::Delete { with_keys, .. }, Some(key)) = (&command, &key) {
                 commands.deleting.insert(request, Deletion { key: key.clone(), with_keys: *with_keys });
@@ -207,15 +208,18 @@ impl Durability<'_> {
         let needs_kind =
             |it: &Unread| matches!(&it.command, Command::SeekOrStart { spec, .. } if others.contains_key(&spec.kind));
         let read = if commands.unread.range(..reading).any(needs_kind) { Operation::Inspect } else { Operation::Read };
-        let (commands, read) = (&mut self.state.commands, read(asked.clone().into_iter().collect()));
-        (commands.reading, commands.asked) = (reading, (asked, self.table.desired().next_dot().n));
+        let commands = &mut self.state.commands;
+        let read = read(asked.clone().into_iter().collect());
+        commands.reading = reading;
+        commands.asked = (asked, self.table.desired().next_dot().n);
         commands.channel.send(cx, self.table.scope(), commands.channel.stretched(REQUEST_TIMEOUT), read);
     }
 
     /// Carries out the commands whose children have been read, in their order.
     pub(super) fn handle_read(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let commands = &mut self.state.commands;
-        let (reading, (asked, next)) = (std::mem::take(&mut commands.reading), std::mem::take(&mut commands.asked));
+        let reading = std::mem::take(&mut commands.reading);
+        let (asked, next) = std::mem::take(&mut commands.asked);
         let Some((_, (top, mut differences, kinds))) = commands.channel.finish(cx, result.and_then(read_of)) else {
             return;
         };
@@ -252,7 +256,9 @@ impl Durability<'_> {
         if !again.is_empty() {
             commands.channel.pause(cx.now());
         }
-        again.into_iter().rev().for_each(|it| commands.unread.push_front(it));
+        for it in again.into_iter().rev() {
+            commands.unread.push_front(it);
+        }
     }
 
     /// Returns the reply to a command that the read has settled, given the kind that has saved the child's state.
@@ -290,7 +296,8 @@ impl Durability<'_> {
     /// Takes the replies to subcommands and the reports of completions, and holds them if the store lacks their child.
     pub(super) fn collect_replies(&mut self, cx: &mut Context) {
         self.note_changes(cx);
-        let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        let commands = &mut self.state.commands;
+        let journal = &self.store.journal;
         // A full stop before the commit would lose a child that was reported as started, or bring back one that has ended.
         let must_wait = |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.lacks(Rule::RepliesAwaitCommit);
         for (parent, reply) in cx.subcommands().take(|parent| commands.deciding.contains_key(&parent)) {
@@ -314,7 +321,8 @@ impl Durability<'_> {
 
     /// Releases what the store has confirmed, and fails the commands that have waited too long.
     pub(super) fn release_replies(&mut self, cx: &mut Context) {
-        let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        let commands = &mut self.state.commands;
+        let journal = &self.store.journal;
         let now = cx.now();
         let is_late = |it: &Uncommitted| now.since(it.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
         while commands.uncommitted.front().is_some_and(|first| journal.has_passed(first.barrier) || is_late(first))
@@ -339,7 +347,8 @@ impl Durability<'_> {
 
     /// Fails a command whose user waits no longer, if it is waiting for the store.
     pub(crate) fn time_out(&mut self, cx: &mut Context, request: RequestId) -> Option<Reply> {
-        let (commands, journal) = (&mut self.state.commands, &self.store.journal);
+        let commands = &mut self.state.commands;
+        let journal = &self.store.journal;
         let failure = commands.open.remove(&request)?;
         if let Some(at) = commands.unread.iter().position(|it| it.request == request) {
             commands.remove_unread(at);
@@ -354,7 +363,8 @@ impl Durability<'_> {
     pub(crate) fn close(&mut self, cx: &mut Context) {
         self.advance(cx);
         self.warn_of_unstored();
-        let (commands, error) = (&mut self.state.commands, self.store.journal.channel.error(cx.now()));
+        let commands = &mut self.state.commands;
+        let error = self.store.journal.channel.error(cx.now());
         for Uncommitted { request, .. } in std::mem::take(&mut commands.uncommitted) {
             commands.fail(cx, request, DurabilityError::NotDurable(error.clone()));
         }

@@ -95,7 +95,9 @@ impl Comparisons {
         let is_stable = seen.stable_since.is_some_and(|since| now.since(since) >= STABLE_FOR);
         let is_due = self.is_suspicious || is_stable || now.since(seen.since) >= BUSY_INTERVAL;
         if is_due && self.wanted <= self.finished && !cx.lacks(Rule::StoreIsCompared) {
-            (seen.since, seen.stable_since, self.is_suspicious) = (now, None, false);
+            seen.since = now;
+            seen.stable_since = None;
+            self.is_suspicious = false;
             self.request();
         }
     }
@@ -138,7 +140,8 @@ impl Durability<'_> {
         if comparisons.is_running() && comparisons.merging.is_none() && comparisons.channel.is_ready(cx.now()) {
             comparisons.begun += 1;
             comparisons.named = (!comparisons.needs_rows).then(|| self.table.desired().checksum());
-            let (timeout, unless) = (comparisons.channel.stretched(SNAPSHOT_TIMEOUT), comparisons.named);
+            let timeout = comparisons.channel.stretched(SNAPSHOT_TIMEOUT);
+            let unless = comparisons.named;
             comparisons.channel.send(cx, self.table.scope(), timeout, Operation::Snapshot { unless });
         }
     }
@@ -206,8 +209,11 @@ impl Durability<'_> {
     }
 
     fn finish_comparison(&mut self, seen: Option<Seen>) {
-        seen.into_iter().for_each(|seen| self.table.replicas().desired.adopt_seen(seen));
+        if let Some(seen) = seen {
+            self.table.replicas().desired.adopt_seen(seen);
+        }
         let comparisons = &mut self.state.comparisons;
-        (comparisons.finished, comparisons.needs_rows) = (comparisons.begun, false);
+        comparisons.finished = comparisons.begun;
+        comparisons.needs_rows = false;
     }
 }

@@ -121,7 +121,8 @@ impl Durability<'_> {
 
     /// Takes over the commands whose child has been terminated, and fails those whose states could not be erased in time.
     pub(super) fn advance_deletions(&mut self, cx: &mut Context) {
-        let (deletions, commands) = (&mut self.state.deletions, &mut self.state.commands);
+        let deletions = &mut self.state.deletions;
+        let commands = &mut self.state.commands;
         for (request, Deletion { key, with_keys }) in commands.take_terminated() {
             deletions.erasing.push_back(Erasure { request, key, with_keys, token: 0, since: cx.now() });
         }

@@ -39,7 +39,8 @@ impl Durability<'_> {
         row: Option<Row>,
         ended: Option<Dot>,
     ) -> Merged {
-        let (before, stored) = (self.held(key), row.as_ref().map(|row| row.record.dot));
+        let before = self.held(key);
+        let stored = row.as_ref().map(|row| row.record.dot);
         let new = row.map(|row| row.record).filter(|record| !self.table.has_seen(record.dot));
         // The table ignores such a version during the pull, so the row has to be merged afterwards.
         if new.as_ref().is_some_and(|record| self.table.desired().is_left_to_pull(record.dot)) {

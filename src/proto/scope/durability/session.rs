@@ -31,7 +31,8 @@ impl Durability<'_> {
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
         let voids = !cx.lacks(Rule::LapsedGrantsAreVoid);
         if is_ending && self.state.closing.is_none() && voids {
-            let (children, left) = (self.store.locks.children(), self.store.lease.until().since(cx.now()));
+            let children = self.store.locks.children();
+            let left = self.store.lease.until().since(cx.now());
             cx.count().leases_lost += 1;
             if let Some(first) = children.first() {
                 line!(
@@ -40,7 +41,9 @@ impl Durability<'_> {
                     warn!(scope = &*scope, child = %Escaped(&id), children, "the lease was not renewed in time, so exclusive children stop; check the store")
                 );
             }
-            children.iter().for_each(|key| self.runner().stop_for_lease(cx, key, left));
+            for key in children.iter() {
+                self.runner().stop_for_lease(cx, key, left);
+            }
         }
         // Another node may get the locks from now on, so even a later renewal must not authorise these runs again.
         if self.store.lease.lapses(cx.now()) && voids {
@@ -53,7 +56,8 @@ impl Durability<'_> {
     }
 
     pub(super) fn session_deadline(&self) -> Option<Time> {
-        let (lease, locks) = (&self.store.lease, &self.store.locks);
+        let lease = &self.store.lease;
+        let locks = &self.store.locks;
         let due = locks.next_due().filter(|_| lease.id().is_some()).map_or(lease.due(), |due| due.min(lease.due()));
         lease.channel.deadline((self.close_step() != Some(CloseStep::Done)).then_some(due))
     }
@@ -68,14 +72,17 @@ impl Durability<'_> {
             (_, Some(_)) => self.renewal(cx).map(Operation::Renew),
             (_, None) if self.store.lease.shared.is_some() => self.store.lease.shared.map(Operation::Close),
             (_, None) => {
-                let (me, lease, is_settled) = (cx.me(), self.store.lease.length(), self.sync.is_settled());
+                let me = cx.me();
+                let lease = self.store.lease.length();
+                let is_settled = self.sync.is_settled();
                 let name = cx.name().clone();
                 let session =
                     Session { id: 0, number: 0, lease, instance: me.instance, name, addr: me.addr, is_settled };
                 Some(Operation::Open { session, floor: self.store.lease.floor() })
             }
         };
-        let (lease, scope) = (&mut self.store.lease, self.table.scope());
+        let lease = &mut self.store.lease;
+        let scope = self.table.scope();
         match operation {
             Some(renewal @ Operation::Renew(_)) => {
                 lease.channel.send_outliving(cx, scope, (lease.timeout(), lease.length()), renewal);
@@ -87,7 +94,9 @@ impl Durability<'_> {
 
     /// Returns the next renewal, unless it is not due and all changes of locks have to wait.
     fn renewal(&mut self, cx: &Context) -> Option<Renewal> {
-        let (lease, locks, journal) = (&mut self.store.lease, &mut self.store.locks, &self.store.journal);
+        let lease = &mut self.store.lease;
+        let locks = &mut self.store.locks;
+        let journal = &self.store.journal;
         let expire = lease.expired(cx.now());
         if !expire.is_empty() {
             locks.hurry(cx.now());
@@ -225,9 +234,9 @@ impl Durability<'_> {
                 Grant::Token(token) => self.store.lease.note_token(token),
                 Grant::HeldBy(session) => {
                     let holder = self.store.lease.peer(session).filter(|_| is_slow).map(|holder| holder.name.clone());
-                    holder
-                        .into_iter()
-                        .for_each(|it| self.runner().claims().note_wait(cx, &change.key, WaitingFor::Lock(it)));
+                    if let Some(it) = holder {
+                        self.runner().claims().note_wait(cx, &change.key, WaitingFor::Lock(it));
+                    }
                 }
                 // The answer to a write says what has become of the child.
                 Grant::Over => self.store.journal.mark(&change.key, None),

@@ -48,7 +48,8 @@ pub(super) struct Status {
 
 impl Status {
     pub(super) fn new(id: u64) -> Self {
-        let (reported, reported_at) = (StoreStatus::Starting, Time::ZERO);
+        let reported = StoreStatus::Starting;
+        let reported_at = Time::ZERO;
         Status {
             id,
             trusted: None,
@@ -115,7 +116,8 @@ impl Durability<'_> {
 
     /// M3: takes the id of a store that had not been reached when this node joined the scope.
     pub(super) fn handle_identity(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
-        let (channel, status) = (&mut self.store.lease.channel, &mut self.state.status);
+        let channel = &mut self.store.lease.channel;
+        let status = &mut self.state.status;
         let sent = channel.in_flight().map_or(cx.now(), |request| request.sent);
         let id = result.and_then(|answer| match answer {
             Answer::Identity(id) if id != ID_UNKNOWN => Ok(id),
@@ -142,7 +144,8 @@ impl Durability<'_> {
     }
 
     fn read_roster(&mut self, cx: &Context) {
-        let (status, is_settled) = (&mut self.state.status, self.sync.is_settled());
+        let status = &mut self.state.status;
+        let is_settled = self.sync.is_settled();
         let present = self.roster.iter().filter(|(_, member)| !member.record.left);
         let with_store = present.clone().filter_map(|(instance, member)| Some((instance, member, member.store?)));
         let with_store = with_store.filter(|(.., store)| store.id != ID_UNKNOWN);
@@ -174,7 +177,8 @@ impl Durability<'_> {
     /// Whether this node may begin a cluster. It first reads the children from the store.
     pub(crate) fn may_settle_alone(&mut self, cx: &mut Context) -> bool {
         let may_settle = self.may_settle(cx);
-        let (status, lease) = (&mut self.state.status, &self.store.lease);
+        let status = &mut self.state.status;
+        let lease = &self.store.lease;
         // A live session may belong to a cluster that this node has not reached yet, and settling would start a second one.
         let is_awaiting = lease.awaited(cx).is_some() && !cx.lacks(Rule::LiveClusterIsAwaited);
         if !may_settle || is_awaiting || !lease.is_fresh(cx.now()) {

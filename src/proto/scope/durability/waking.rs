@@ -28,7 +28,9 @@ impl Durability<'_> {
     }
 
     pub(crate) fn note_outside(&mut self, cx: &Context, status: OutsideStatus) {
-        self.store.outside.iter_mut().for_each(|outside| outside.note(cx.now(), status));
+        for outside in self.store.outside.iter_mut() {
+            outside.note(cx.now(), status);
+        }
     }
 
     /// Lets this node be ready unless it lacks the tables or the rights for messages, or is about to find that out. A rollout then stops
@@ -56,7 +58,9 @@ impl Durability<'_> {
             let findings = self.store.saves.note_blocked(cx, sent, &wakes.channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);
         }
-        outside.into_iter().for_each(|status| self.note_outside(cx, status));
+        if let Some(status) = outside {
+            self.note_outside(cx, status);
+        }
     }
 
     pub(super) fn handle_moved(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {

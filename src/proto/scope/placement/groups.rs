@@ -83,8 +83,12 @@ impl Placement {
         old: Option<&Record<Desired>>,
         new: Option<&Record<Desired>>,
     ) {
-        old.into_iter().for_each(|record| self.groups.remove(record));
-        new.into_iter().for_each(|record| self.groups.insert(key, record));
+        if let Some(record) = old {
+            self.groups.remove(record);
+        }
+        if let Some(record) = new {
+            self.groups.insert(key, record);
+        }
     }
 
     /// Whether the owners of all groups are up to date.
@@ -139,7 +143,9 @@ impl Placement {
             Some((key, owner))
         }));
         owners.retain(|(key, owner)| table.owner(key) != *owner);
-        owners.iter().for_each(|(key, owner)| table.set_owner(key, *owner));
+        for (key, owner) in owners.iter() {
+            table.set_owner(key, *owner);
+        }
         owners.into_iter().map(|(key, _)| key).collect()
     }
 }

@@ -66,7 +66,9 @@ impl NodeWaits {
         self.absent.insert(record.name.clone(), Absent { candidate: by_name(&record), record, noted: now, before });
         if self.absent.len() > ABSENT_MAX {
             let oldest = self.absent.iter().max_by_key(|(_, it)| it.duration(now)).map(|(name, _)| name.clone());
-            oldest.into_iter().for_each(|name| drop(self.absent.remove(&name)));
+            if let Some(name) = oldest {
+                drop(self.absent.remove(&name));
+            }
         }
     }
 

@@ -40,7 +40,8 @@ impl Owners<'_> {
 
     /// Whether a run on this node is stopped when the owner asks for the child.
     pub(crate) fn may_move(self, key: &ChildKey, run: &Run, is_draining: bool) -> bool {
-        let (me, rules) = (self.table.me(), self.placement.rules);
+        let me = self.table.me();
+        let rules = self.placement.rules;
         // A temporary child must not start again, so a move would end it for good.
         if run.spec().restart == Restart::Temporary {
             return rules.lacks(Rule::TemporaryStays);

@@ -29,7 +29,8 @@ impl Owners<'_> {
 
     /// Returns all members in placement order, each with its verdict.
     pub(crate) fn verdicts(self, key: &ChildKey, record: &Record<Desired>) -> Vec<Candidate> {
-        let (spec, owner) = (&record.value.spec, self.table.owner(key));
+        let spec = &record.value.spec;
+        let owner = self.table.owner(key);
         let is_by_name = spec.node_wait().is_some();
         let members =
             self.roster.iter().map(|(id, it)| (if is_by_name { &it.by_name } else { &it.candidate }, (id, it)));
@@ -49,7 +50,8 @@ impl Owners<'_> {
 
     /// Returns what rules a member out. What an operator has to change comes before what passes.
     fn obstacle(self, key: &ChildKey, record: &Record<Desired>, instance: InstanceId) -> Option<Verdict> {
-        let (spec, member) = (&record.value.spec, self.roster.get(instance)?);
+        let spec = &record.value.spec;
+        let member = self.roster.get(instance)?;
         let declined = self.table.declines(key, record.dot).find(|(decliner, _)| *decliner == instance);
         Some(if !member.knows_kind(spec) {
             Verdict::UnknownKind

@@ -67,7 +67,8 @@ impl Roster {
             let Some(holder) = assumed.members.values().find(holds) else { break };
             place = holder.record.name.clone();
         }
-        let (name, weight): (Arc<str>, _) = (name.into(), model.record.weight);
+        let name: Arc<str> = name.into();
+        let weight = model.record.weight;
         let record =
             MemberRecord { name: name.clone(), settled: true, draining: false, left: false, ..(*model.record).clone() };
         Member {

@@ -141,7 +141,8 @@ impl Roster {
         let Some(candidate) = self.get(instance).map(|member| self.candidate_of(&member.record)) else { return };
         let Some(member) = self.members.get_mut(&instance) else { return };
         if (member.is_reserve, &member.candidate) != (is_reserve, &candidate) {
-            (member.is_reserve, member.candidate) = (is_reserve, candidate);
+            member.is_reserve = is_reserve;
+            member.candidate = candidate;
             self.member_changed(instance, true);
         }
     }
@@ -197,7 +198,8 @@ impl Roster {
             return false;
         }
         if self.succession.waits_until.is_some() && !self.succession.has_waited_again && self.is_superseded() {
-            (self.succession.waits_until, self.succession.has_waited_again) = (Some(cx.now() + WAIT_MAX), true);
+            self.succession.waits_until = Some(cx.now() + WAIT_MAX);
+            self.succession.has_waited_again = true;
         }
         let waits = self.succession.waits_until.is_some_and(|until| {
             cx.now() < until && self.uses_places() && self.has_older() && !self.could_run_more(table)

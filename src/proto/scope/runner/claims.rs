@@ -95,7 +95,8 @@ impl Claims<'_> {
         };
         let caller = (state == ClaimState::Running && run.spec().is_on_demand()).then_some(run.version().writer);
         let waiting = run.predecessor().or(caller).and_then(|instance| cx.membership().identity_of(instance));
-        let (scope, is_delayed) = (self.table.scope(), self.may_delay(cx, key, state));
+        let scope = self.table.scope();
+        let is_delayed = self.may_delay(cx, key, state);
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
         if let Some(waiting) = waiting.filter(|it| !cx.is_small() && it.instance != self.table.me()) {
@@ -118,7 +119,8 @@ impl Claims<'_> {
 
     /// Sends the record and the claim of an on-demand child that runs here to a member whose call still waits for them.
     pub(crate) fn tell_caller(&self, cx: &mut Context, to: Identity, key: &ChildKey) {
-        let (scope, me) = (self.table.scope(), self.table.me());
+        let scope = self.table.scope();
+        let me = self.table.me();
         let record = self.table.live(key).filter(|record| record.value.spec.is_on_demand());
         if let Some((record, claim)) = record.zip(self.table.claim(key, me)) {
             cx.send_scoped(to, scope, ScopeMessage::Put(key.clone(), record.clone()));

@@ -140,11 +140,14 @@ impl Runner<'_> {
     /// Records a failed start, and declines the child if another member should try it. Returns whether it has.
     pub(super) fn decline_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let Some(run) = self.table.run_mut(key) else { return false };
-        let (spec, version, restarts) = (run.spec().clone(), run.version(), run.restarts());
+        let spec = run.spec().clone();
+        let version = run.version();
+        let restarts = run.restarts();
         let history = run.history();
         history.failed_starts = history.failed_starts.saturating_add(1);
         // With more failures than restarts, it has never been up here.
-        let (failures, was_up) = (history.failed_starts, history.failed_starts <= restarts);
+        let failures = history.failed_starts;
+        let was_up = history.failed_starts <= restarts;
         // The members say whether their store fails, so no child has to move to find that out.
         if self.kinds().is_store_failing_for(&spec.kind) {
             return self.decline_if_unfit(cx, key);
@@ -241,7 +244,8 @@ impl Runner<'_> {
 
     fn mark_broken(&mut self, cx: &mut Context, kind: &Kind, broken: Broken) {
         let health = self.state.fitness.of(kind);
-        (health.is_proven, health.tried) = (false, Vec::new());
+        health.is_proven = false;
+        health.tried = Vec::new();
         health.faulty.clear();
         health.broken = Some(broken);
         // Children that have not been stopped for this node yet stay where they run.
@@ -304,7 +308,8 @@ impl Kinds<'_> {
             && let Cause::Starts { next_trial, pause } = &mut broken.cause
             && cx.now() >= *next_trial
         {
-            (*next_trial, *pause) = (cx.now() + *pause, TRIAL_PAUSE.after(*pause));
+            *next_trial = cx.now() + *pause;
+            *pause = TRIAL_PAUSE.after(*pause);
         }
         course
     }
@@ -357,7 +362,8 @@ impl Kinds<'_> {
     /// Records that a child of this kind is up here. The node withdraws its declines, and takes over what it has deferred.
     pub(super) fn kind_works(&mut self, cx: &mut Context, kind: &Kind) {
         if let Some(health) = self.state.fitness.kinds.get_mut(kind).filter(|health| health.is_proven) {
-            (health.failures, health.failing_since) = (0, None);
+            health.failures = 0;
+            health.failing_since = None;
             return;
         }
         let cause = self.state.fitness.cause(kind);
@@ -377,7 +383,9 @@ impl Kinds<'_> {
     /// Forgets the failures of a kind, and takes its children again. Unless it `is_proven`, the first are taken as a trial.
     fn restore(&mut self, cx: &mut Context, kind: &Kind, is_proven: bool) {
         let before = std::mem::replace(self.state.fitness.of(kind), KindHealth { is_proven, ..KindHealth::default() });
-        before.declined.iter().for_each(|key| self.withdraw_decline(cx, key));
+        for key in before.declined.iter() {
+            self.withdraw_decline(cx, key);
+        }
         let fitness = &mut self.state.fitness;
         if fitness.has_deferred {
             fitness.has_deferred = fitness.kinds.values().any(|health| !health.is_proven);

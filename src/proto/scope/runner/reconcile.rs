@@ -66,7 +66,8 @@ impl Runner<'_> {
             (Some(record), Local::Active(run)) => (record, Some(run)),
             (Some(record), _) => (record, None),
         };
-        let (spec, is_owner) = (&record.value.spec, child.owner() == Some(self.table.me()));
+        let spec = &record.value.spec;
+        let is_owner = child.owner() == Some(self.table.me());
         // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
         let may_save = |run: &Run| run.phase() == Phase::Stopping && spec.is_on_demand();
         match (run, child.local()) {
@@ -119,7 +120,8 @@ impl Runner<'_> {
         let Some((child, record)) = self.table.entry(key).and_then(|it| Some((it.child()?, it.record()))) else {
             return;
         };
-        let (action, is_idle) = (self.decide(cx, key, child, record), matches!(child.local(), Local::Idle(_)));
+        let action = self.decide(cx, key, child, record);
+        let is_idle = matches!(child.local(), Local::Idle(_));
         let was_dormant = child.dormant_since().is_some();
         if let Some(version) = record.map(|record| record.dot).filter(|_| is_idle && self.sync.is_settled()) {
             self.kinds().withdraw_stale_decline(cx, key, Some(version));
@@ -161,13 +163,17 @@ impl Runner<'_> {
             Action::TakeOver => self.take_over_or_decline(cx, key),
             Action::RestartRound => {
                 let suspended = self.table.round_mut(key).and_then(|round| round.suspended.take());
-                suspended.iter().for_each(|run| self.release_run(cx, key, run));
+                for run in suspended.iter() {
+                    self.release_run(cx, key, run);
+                }
                 self.begin_round(cx, key);
             }
             Action::StartRecorded => self.start_run(cx, key, Vec::new()),
             Action::Stop(reason) => self.stop_run(cx, key, reason),
             Action::Adopt(version) => {
-                self.table.run_mut(key).into_iter().for_each(|run| run.adopt(version));
+                if let Some(run) = self.table.run_mut(key) {
+                    run.adopt(version);
+                }
                 self.claims().reassert_claim(cx, key);
                 self.table.mark(key);
             }
@@ -209,7 +215,9 @@ impl Runner<'_> {
         }
         // A temporary child is not challenged, so its lock stays with the node that runs it.
         let waits_in_vain = run.spec().restart == Restart::Temporary && run.start_wait().is_some();
-        let (phase, restart, mine) = (run.phase(), run.spec().restart, (run.epoch(), self.table.me()));
+        let phase = run.phase();
+        let restart = run.spec().restart;
+        let mine = (run.epoch(), self.table.me());
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
         let later = running().find(is_later).map(|(instance, _)| instance);
@@ -232,7 +240,8 @@ impl Runner<'_> {
     /// pass, which begins only if children are added more slowly than they are checked.
     pub(crate) fn audit(&mut self, cx: &mut Context) {
         let count = (AUDIT_SCORES_MAX / self.roster.len().max(1)).clamp(1, AUDIT_CHILDREN_MAX);
-        let (mut wrong, mut checked) = (Vec::new(), 0);
+        let mut wrong = Vec::new();
+        let mut checked = 0;
         for (key, entry) in self.table.iter_from(self.state.audited).take(count) {
             checked += 1;
             if entry.child().is_some_and(|child| !self.is_right(cx, key, child, entry.record())) {
@@ -257,7 +266,8 @@ impl Runner<'_> {
     /// Whether a child has the right owner, and reconciling it would change nothing.
     fn is_right(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> bool {
         let is_placed = record.is_none_or(|record| {
-            let (spec, owners) = (&record.value.spec, self.owners());
+            let spec = &record.value.spec;
+            let owners = self.owners();
             owners.is_spread(key, spec) || child.owner() == owners.find(key, spec, record.dot)
         });
         is_placed

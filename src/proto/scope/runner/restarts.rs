@@ -22,7 +22,9 @@ impl Runner<'_> {
             return;
         }
         let Some(run) = self.table.run_mut(key) else { return };
-        let (window, max_restarts, started) = (run.spec().max_restart_window, run.spec().max_restarts, run.started());
+        let window = run.spec().max_restart_window;
+        let max_restarts = run.spec().max_restarts;
+        let started = run.started();
         let history = run.history();
         while history.recent.front().is_some_and(|restart| cx.now().since(*restart) > window) {
             history.recent.pop_front();

@@ -88,7 +88,9 @@ impl Permissions<'_> {
     pub(super) fn expire_permissions(&mut self) {
         for key in self.table.unstable() {
             let permission = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut());
-            permission.into_iter().for_each(|permission| permission.until = Time::ZERO);
+            if let Some(permission) = permission {
+                permission.until = Time::ZERO;
+            }
         }
     }
 }

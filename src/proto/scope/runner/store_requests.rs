@@ -22,7 +22,8 @@ impl Runner<'_> {
     /// Whether the next run of a child has to wait for the store. If so, it has been asked, and [`resume`](Self::resume) follows.
     pub(super) fn waits_for_store(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
         let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
-        let (spec, version) = (&record.value.spec, record.dot);
+        let spec = &record.value.spec;
+        let version = record.dot;
         // Only the store can keep a temporary child from running a second time after a full stop.
         let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
         // The lock comes first, because a temporary child that is recorded can start nowhere else.
@@ -97,7 +98,8 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key) else { return false };
         let has_lasted = cx.now().since(run.started()) > run.spec().max_restart_window;
         let Some(history) = run.past_mut().filter(|history| history.is_superseded) else { return false };
-        (history.is_superseded, history.last_exit) = (false, Some(Outcome::Stopped));
+        history.is_superseded = false;
+        history.last_exit = Some(Outcome::Stopped);
         if has_lasted {
             history.backoffs = 0;
         }
@@ -131,12 +133,20 @@ impl Runner<'_> {
     pub(crate) fn handle_findings(&mut self, cx: &mut Context, findings: Findings) {
         if let Some(store) = &mut self.store {
             store.lease.note_token(findings.highest_token);
-            findings.over.iter().for_each(|key| store.journal.mark(key, None));
+            for key in findings.over.iter() {
+                store.journal.mark(key, None);
+            }
         }
-        findings.saves_ended.into_iter().for_each(|(run, is_committed)| self.stops().save_ended(cx, run, is_committed));
+        for (run, is_committed) in findings.saves_ended {
+            self.stops().save_ended(cx, run, is_committed);
+        }
         self.report_lost_commits(cx, &findings.lost, &findings.maybe_lost);
-        findings.superseded.iter().for_each(|key| self.supersede(cx, key));
-        findings.other_kind.iter().for_each(|key| self.remove_other_kind(cx, key));
+        for key in findings.superseded.iter() {
+            self.supersede(cx, key);
+        }
+        for key in findings.other_kind.iter() {
+            self.remove_other_kind(cx, key);
+        }
         self.review_store(cx);
         self.continue_stops(cx);
     }

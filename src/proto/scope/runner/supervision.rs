@@ -45,7 +45,8 @@ impl Runner<'_> {
             self.stop_waiting(cx, key);
             return self.writer().remove(cx, key, None);
         }
-        let (spec, version) = (record.value.spec.clone(), record.dot);
+        let spec = record.value.spec.clone();
+        let version = record.dot;
         self.permissions().end_round(cx, key);
         let reason = self.start_reason(key);
         let Some(round) = self.table.round_mut(key) else { return };
@@ -90,7 +91,8 @@ impl Runner<'_> {
             return;
         }
         let Some(record) = self.table.record(key) else { return };
-        let (version, last) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
+        let version = record.dot;
+        let last = Epoch { birth: record.birth, run: record.value.run };
         let prepared = self.permissions().take_prepared(cx, key, version);
         let Some(run) = self.table.run_mut(key) else { return };
         let waited_for = run.start_wait().and_then(|wait| match &wait.published {
@@ -100,7 +102,10 @@ impl Runner<'_> {
         let id = prepared.unwrap_or_else(|| cx.next_run());
         // Each run gets a higher epoch, or watchers and callers would miss a restart.
         run.launch(id, version, last, cx.now(), !cx.lacks(Rule::RestartRaisesEpoch));
-        let (id, spec, epoch, run) = (key.id().clone(), run.spec().clone(), run.epoch(), run.id());
+        let id = key.id().clone();
+        let spec = run.spec().clone();
+        let epoch = run.epoch();
+        let run = run.id();
         let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
         self.table.raise_run(key, epoch.run);
         self.state.runs.insert(run, key.clone());
@@ -116,7 +121,9 @@ impl Runner<'_> {
         let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.claims().write_claim(cx, key, ClaimState::Starting);
-        permission.iter().for_each(|permission| self.permissions().report_unconfirmed(cx, key, &permission.silent));
+        for permission in permission.iter() {
+            self.permissions().report_unconfirmed(cx, key, &permission.silent);
+        }
     }
 
     /// Tells a run to stop, unless it is stopping: then it no longer waits for its save. One that waits for a restart ends at once.
@@ -257,8 +264,11 @@ impl Runner<'_> {
             return;
         }
         cx.count().orphan_nanos += nanos(self.state.downtimes.end(run.downtime_mut(), cx.now()));
-        let (epoch, spec) = (run.epoch(), run.spec().clone());
-        run.past_mut().into_iter().for_each(|history| history.failed_starts = 0);
+        let epoch = run.epoch();
+        let spec = run.spec().clone();
+        if let Some(history) = run.past_mut() {
+            history.failed_starts = 0;
+        }
         self.table.set_phase(key, Phase::Running, cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
         self.claims().write_claim(cx, key, ClaimState::Running);
@@ -280,7 +290,10 @@ impl Runner<'_> {
     fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome, is_leaving: bool) {
         let scope = self.table.scope();
         let Some(run) = self.table.run_mut(key) else { return };
-        let (id, phase, epoch, restart) = (key.id(), run.phase(), run.epoch(), run.spec().restart);
+        let id = key.id();
+        let phase = run.phase();
+        let epoch = run.epoch();
+        let restart = run.spec().restart;
         if let Some(error) = outcome.error() {
             run.history().last_error = Some(error.clone());
         }

@@ -89,7 +89,8 @@ impl Transfers<'_> {
         // Every node picks the same one, which counts each loss once.
         let mut members = self.roster.iter().map(|(member, _)| member);
         let witness = members.find(|member| self.is_staying(*member) && self.takes_chunks(*member));
-        let (mut waits, mut lost) = (false, Vec::new());
+        let mut waits = false;
+        let mut lost = Vec::new();
         for key in self.awaiting_state(cx) {
             let owner = self.table.owner(&key);
             let is_declined =
@@ -116,7 +117,8 @@ impl Transfers<'_> {
     /// Counts and logs the states that are lost as the node exits. Returns the children whose states are lost only because it has no more time.
     pub(crate) fn abandon_states(&mut self, cx: &mut Context) -> Vec<ChildId> {
         self.drop_outdated_states(cx);
-        let (mut lost, mut interrupted) = (Vec::new(), Vec::new());
+        let mut lost = Vec::new();
+        let mut interrupted = Vec::new();
         for (key, held) in self.states.held.iter() {
             if self.is_safe_elsewhere(key) || self.runs_elsewhere(cx, key) {
                 continue;

@@ -63,7 +63,8 @@ impl Route {
         let progress = self.outgoing.last_progress();
         // The timeout is for a stalled transfer, so a large state may take longer as long as it makes progress.
         if progress > waiting.asked && !cx.lacks(Rule::ProgressResetsStateTimeout) {
-            (waiting.asked, waiting.waited) = (progress, Duration::ZERO);
+            waiting.asked = progress;
+            waiting.waited = Duration::ZERO;
         }
         let gap = cx.now().since(std::mem::replace(&mut waiting.asked, cx.now()));
         // A long gap means that a node was paused or that the owner waited for something else, not that the transfer has stalled.
@@ -155,7 +156,8 @@ impl Transfers<'_> {
 
     /// The epoch under which a state travels. 0.1.1 takes it only as that of the last run in the child's present record.
     fn epoch_in_transit(&self, key: &ChildKey, format: Format) -> Option<Epoch> {
-        let (held, record) = (self.states.held.get(key)?, self.table.live(key)?);
+        let held = self.states.held.get(key)?;
+        let record = self.table.live(key)?;
         Some(if format == Format::Chunks { held.epoch } else { Epoch { birth: record.birth, run: record.value.run } })
     }
 
@@ -209,9 +211,12 @@ impl Transfers<'_> {
     }
 
     fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
-        let (format, to) = (self.format_of(to)?, cx.membership().identity_of(to)?);
-        let (epoch, version) = (self.epoch_in_transit(key, format)?, self.table.live(key)?.dot);
-        let (key, needs_order) = (key.clone(), chunk.needs_order());
+        let format = self.format_of(to)?;
+        let to = cx.membership().identity_of(to)?;
+        let epoch = self.epoch_in_transit(key, format)?;
+        let version = self.table.live(key)?.dot;
+        let key = key.clone();
+        let needs_order = chunk.needs_order();
         let message = match (format, chunk) {
             (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, version, epoch, chunk },
             (Format::Whole, Chunk::Bytes { bytes, .. }) => ScopeMessage::State(key, epoch, to_plain(bytes)),

@@ -110,12 +110,15 @@ impl Health {
             self.recovered = now;
         }
         let is_over = |other| other == class || other == Class::Probe || class == Class::Probe && !is_tried(other);
-        Class::ALL.into_iter().filter(|other| is_over(*other)).for_each(|other| self.failures[other as usize] = None);
+        for other in Class::ALL.into_iter().filter(|other| is_over(*other)) {
+            self.failures[other as usize] = None;
+        }
         self.succeeded = Some(now);
     }
 
     /// Notes that a save or a probe was committed.
     pub(super) fn note_saved(&mut self, now: Time) {
-        (self.saved, self.probe_due) = (Some(now), None);
+        self.saved = Some(now);
+        self.probe_due = None;
     }
 }

@@ -122,7 +122,8 @@ impl Journal {
             return;
         }
         self.first_sent = self.order.keys().next().copied();
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         while changes.len() < CHANGES_MAX
             && bytes < BYTES_TARGET
             && let Some((_, key)) = self.order.pop_first()

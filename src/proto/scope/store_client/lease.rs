@@ -235,7 +235,9 @@ impl Lease {
 
     /// Makes every later answer show lost commits too. Only the first renewal after a restore finds the old number.
     pub(crate) fn note_lost_commits(&mut self) {
-        self.own.iter_mut().for_each(|own| own.acknowledged = u64::MAX);
+        for own in self.own.iter_mut() {
+            own.acknowledged = u64::MAX;
+        }
     }
 
     /// Whether the id of this node's session belongs to another node.
@@ -251,13 +253,16 @@ impl Lease {
 
     /// Extends the lease after the request with this number, sent at `sent`, has succeeded. Returns whether another session has ended.
     pub(crate) fn extend(&mut self, cx: &Context, (sent, number): (Time, u64), sessions: Vec<Session>) -> bool {
-        self.own.iter_mut().for_each(|own| own.acknowledged = number);
+        for own in self.own.iter_mut() {
+            own.acknowledged = number;
+        }
         self.late.retain(|(_, late)| *late > number);
         // Other nodes may count from the commit, which can be long before the answer arrives but never before the sending.
         let from = if cx.lacks(Rule::LeaseCountsFromSending) { cx.now() } else { sent };
         // The margin allows for clocks that are 5 % slow here and 5 % fast on the observer.
         let usable = if cx.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };
-        (self.until, self.renewed) = (from + usable, sent);
+        self.until = from + usable;
+        self.renewed = sent;
         if cx.now() < self.stop_at() {
             self.phase = Phase::Valid;
         }

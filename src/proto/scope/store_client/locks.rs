@@ -155,7 +155,8 @@ impl Locks {
             && let Some((_, key)) = self.due.first().filter(|(due, _)| *due <= now).cloned()
         {
             self.schedule(&key, None);
-            let (step, serial) = (self.locks[&key].step, self.locks[&key].serial);
+            let step = self.locks[&key].step;
+            let serial = self.locks[&key].serial;
             let sent = Sent { version: version_of(&key).filter(|_| step == Step::Wanted), key, serial };
             if step == Step::Unwanted && must_wait(&sent.key) {
                 self.retry((now, retry_max), &sent);

@@ -108,7 +108,8 @@ impl Outside {
         }
         let (sent, moved) = self.channel.finish(cx, result)?;
         let Some(moved) = moved else {
-            (self.accept_at, self.is_refused) = (None, false);
+            self.accept_at = None;
+            self.is_refused = false;
             return None;
         };
         let count = moved.messages.len() + moved.repeats;

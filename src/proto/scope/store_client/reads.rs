@@ -116,7 +116,9 @@ impl Reads {
         // The store works, and only an administrator can help.
         if let Err(error @ StoreError::Permission(_)) = result {
             channel.abandon();
-            batch.iter().for_each(|pending| pending.answer(cx, Err(error.clone().into())));
+            for pending in batch.iter() {
+                pending.answer(cx, Err(error.clone().into()));
+            }
         } else if let Some((_, all)) = channel.finish(cx, result) {
             let mut all = all.into_iter();
             for pending in batch {

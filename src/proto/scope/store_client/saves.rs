@@ -257,7 +257,8 @@ impl Saves {
     ) -> bool {
         let user = self.users.entry(run).or_default();
         if user.number == 0 {
-            (user.token, user.is_granted) = (granted, granted.is_some());
+            user.token = granted;
+            user.is_granted = granted.is_some();
         }
         user.is_saving = matches!(action, Action::Save(..)) && user.is_loaded;
         if matches!(action, Action::Save(..)) && !user.is_loaded {
@@ -265,8 +266,12 @@ impl Saves {
             return false;
         }
         user.number += 1;
-        let (key, token, number) = (key.clone(), user.token, user.number);
-        let (kind, bytes, asked) = (table.run(&key).map(|run| run.spec().kind.clone()), action.bytes(), cx.now());
+        let key = key.clone();
+        let token = user.token;
+        let number = user.number;
+        let kind = table.run(&key).map(|run| run.spec().kind.clone());
+        let bytes = action.bytes();
+        let asked = cx.now();
         let pending =
             Pending { run, key, kind, action, bytes, token, number, asked, stuck_since: None, is_in_doubt: false };
         self.queue_of(&pending).push_back(pending);
@@ -336,7 +341,9 @@ impl Saves {
         let [small, large] = &self.tiers;
         let has_any = |one: &Queue, other: &Queue| !one.is_empty() || !other.is_empty();
         let mut tried = [has_any(&small.loads, &large.loads), has_any(&small.saves, &large.saves), false];
-        self.lanes().filter_map(|lane| lane.class).for_each(|class| tried[class as usize] = true);
+        for class in self.lanes().filter_map(|lane| lane.class) {
+            tried[class as usize] = true;
+        }
         move |class| tried[class as usize]
     }
 
@@ -365,7 +372,9 @@ impl Saves {
                     lane.class = None;
                     lane.channel.abandon();
                     lane.verifying.clear();
-                    lane.batch.drain(..).for_each(|pending| loads.push_back(pending));
+                    for pending in lane.batch.drain(..) {
+                        loads.push_back(pending);
+                    }
                 }
             }
             for pending in loads.take_all() {
@@ -438,7 +447,9 @@ impl Saves {
     }
 
     fn next_loads(&mut self, cx: &Context, tier: usize, lane: usize, table: &Table, floor: u64) -> Option<Operation> {
-        let (Tier { loads: queue, lanes, .. }, mut loads, mut bytes) = (&mut self.tiers[tier], Vec::new(), 0);
+        let Tier { loads: queue, lanes, .. } = &mut self.tiers[tier];
+        let mut loads = Vec::new();
+        let mut bytes = 0;
         while loads.len() < BATCH_MAX
             && bytes < LOAD_BYTES_TARGET
             && let Some(pending) = queue.pop()
@@ -449,7 +460,8 @@ impl Saves {
                 Some(token) => Basis::Token { token, number: pending.number },
                 None => Basis::First { run: pending.run, version: Some(run.version()) },
             };
-            let (key, other_kinds) = (pending.key.clone(), other_kinds.clone());
+            let key = pending.key.clone();
+            let other_kinds = other_kinds.clone();
             loads.push(Load { key, basis, other_kinds, takes_large: tier == LARGE });
             bytes += pending.bytes;
             lanes[lane].batch.push(pending);
@@ -465,7 +477,9 @@ impl Saves {
     }
 
     fn next_saves(&mut self, (tier, lane): (usize, usize), table: &Table, wakes: Option<&Wakes>) -> Option<Operation> {
-        let (Tier { saves: queue, lanes, .. }, mut saves, mut bytes) = (&mut self.tiers[tier], Vec::new(), 0);
+        let Tier { saves: queue, lanes, .. } = &mut self.tiers[tier];
+        let mut saves = Vec::new();
+        let mut bytes = 0;
         while saves.len() < BATCH_MAX
             && bytes < BYTES_TARGET
             && let Some(pending) = queue.pop()
@@ -482,7 +496,8 @@ impl Saves {
             saves.push(Save { key: pending.key.clone(), token, number: pending.number, state, kind });
             lanes[lane].batch.push(pending);
         }
-        let (batch, is_refused) = (&self.tiers[tier].lanes[lane].batch, wakes.and_then(Wakes::refusal).is_some());
+        let batch = &self.tiers[tier].lanes[lane].batch;
+        let is_refused = wakes.and_then(Wakes::refusal).is_some();
         let is_plain = |it: &Pending| it.action.exchange().is_none() || is_refused && !it.action.needs_messages();
         let Some(wakes) = wakes.filter(|_| !batch.iter().all(is_plain)) else {
             return (!saves.is_empty()).then_some(Operation::Save(saves));

@@ -186,7 +186,9 @@ impl Wakes {
         }
         if let Some(at) = self.committed.take() {
             self.cursor.rewind(at);
-            self.behind.values_mut().for_each(|(cursor, _)| cursor.rewind(at));
+            for (cursor, _) in self.behind.values_mut() {
+                cursor.rewind(at);
+            }
         }
         // Usual polls get every other turn, however many groups are behind.
         let is_usual_due = self.poll_at <= cx.now() && self.purpose != Purpose::Usual;
@@ -196,7 +198,8 @@ impl Wakes {
             None => Purpose::Usual,
         };
         let (count_max, scan) = self.begin_scan(cx);
-        let (counts_overdue, reports_outside) = (self.count_at <= cx.now(), self.reports_outside);
+        let counts_overdue = self.count_at <= cx.now();
+        let reports_outside = self.reports_outside;
         let poll = Operation::Poll { count_max, counts_overdue, reports_outside, scan };
         self.polled = Some(cx.now());
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), poll);
@@ -217,7 +220,8 @@ impl Wakes {
             return (0, Scan::default());
         }
         self.poll_at = cx.now() + POLL_INTERVAL;
-        let (from, groups) = (self.cursor.begin(cx.now(), may_sweep), self.behind.keys().cloned().collect());
+        let from = self.cursor.begin(cx.now(), may_sweep);
+        let groups = self.behind.keys().cloned().collect();
         (self.usual_room(cx), Scan { from, groups, is_inverted: false })
     }
 
@@ -305,8 +309,10 @@ impl Wakes {
     }
 
     fn note_overdue(&mut self, cx: &Context, table: &Table, now: u64, (messages, oldest): (u64, u64)) {
-        let (before, late) = (self.overdue.0, Duration::from_micros(now.saturating_sub(oldest)));
-        (self.overdue, self.count_at) = ((messages, late), cx.now() + COUNT_INTERVAL);
+        let before = self.overdue.0;
+        let late = Duration::from_micros(now.saturating_sub(oldest));
+        self.overdue = (messages, late);
+        self.count_at = cx.now() + COUNT_INTERVAL;
         // After a full stop, messages are overdue for a moment.
         if before.min(messages) > 0 && self.overdue_warnings.note(cx.now(), ()).is_some() {
             line!(
@@ -359,7 +365,9 @@ impl Wakes {
 
     /// Acts on the times that a commit has returned for its own child. The run fetches what is due already.
     pub(crate) fn note_own_times(&mut self, now: u64, key: &ChildKey, committed: &Committed) {
-        committed.wake_at.iter().filter(|at| **at > now).for_each(|at| self.note_wake(*at));
+        for at in committed.wake_at.iter().filter(|at| **at > now) {
+            self.note_wake(*at);
+        }
         if committed.fetched.has_more.is_some() {
             self.soon.set(key, committed.wake_call_at.map(|at| self.local(at)));
         }

@@ -90,7 +90,8 @@ impl Syncer<'_> {
             self.state.sessions = self.state.sessions.wrapping_add(1);
             let session = self.state.sessions;
             let Replicas { desired, owned, storage } = self.table.replicas();
-            let (desired, owned) = (Box::new(begin(desired, storage)), Box::new(begin(owned, storage)));
+            let desired = Box::new(begin(desired, storage));
+            let owned = Box::new(begin(owned, storage));
             self.state.last_pull = Some(cx.now());
             self.state.differing.remove(&from);
             self.state.pull = Some(Pull {
@@ -122,7 +123,8 @@ impl Syncer<'_> {
         if cx.lacks(Rule::CompareAgain) {
             first.0 = replicas.desired.sums_below(replicas.storage, 0, 0);
         }
-        (pull.progress, pull.is_settled) = (cx.now(), is_settled);
+        pull.progress = cx.now();
+        pull.is_settled = is_settled;
         pull.depths = (listing_depth(desired.depth), listing_depth(owned.depth));
         let desired =
             take_snapshot((replicas.desired, replicas.storage), first.0, pull.depths.0, desired, seen_bytes_max(cx));
@@ -144,11 +146,13 @@ impl Syncer<'_> {
     fn send_turns(&mut self, cx: &mut Context, to: Identity, turns: Option<(Turn, Turn)>) -> bool {
         let Some((mut desired, mut owned)) = turns else { return false };
         if cx.fires(Site::FullExchange) {
-            (desired.records, owned.records) = (Step::everything(), Step::everything());
+            desired.records = Step::everything();
+            owned.records = Step::everything();
         }
         self.filter_comparison(cx);
         if let Some(&Pull { session, .. }) = self.state.pull.as_ref() {
-            let (desired, owned) = (Box::new(desired), Box::new(owned));
+            let desired = Box::new(desired);
+            let owned = Box::new(owned);
             cx.send_exchange(to, self.table.scope(), Exchange::Descend { session, desired, owned });
         }
         true
@@ -177,7 +181,9 @@ impl Syncer<'_> {
         }
         pull.is_compared = true;
         let is_inactive = |writer: &InstanceId| *writer != me && cx.membership().identity_of(*writer).is_none();
-        owned.theirs().writers().into_iter().filter(is_inactive).for_each(|writer| owned.forget(writer));
+        for writer in owned.theirs().writers().into_iter().filter(is_inactive) {
+            owned.forget(writer);
+        }
         // R7: a peer that has seen more of this instance's writes than it has made must not make the next ones look deleted.
         let mut forged = Vec::new();
         for (seen, next) in [desired, owned].into_iter().zip(next_dots) {
@@ -186,7 +192,9 @@ impl Syncer<'_> {
                 forged.push(next);
             }
         }
-        forged.into_iter().for_each(|dot| self.table.refuse_forged(cx, dot));
+        for dot in forged {
+            self.table.refuse_forged(cx, dot);
+        }
     }
 
     /// Asks for the next chunk after one has been merged.

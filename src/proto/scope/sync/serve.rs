@@ -157,7 +157,9 @@ impl Syncer<'_> {
         cx.count().pulls_full += u64::from(everything > 0 && desired.0.spans.len() == everything);
         let serve = Serve { used: cx.now(), desired: desired.0, owned: owned.0, down: OrdSet::new() };
         self.state.served.insert((from.instance, session), serve);
-        let (settled, desired, owned) = (self.state.is_settled(), Box::new(desired.1), Box::new(owned.1));
+        let settled = self.state.is_settled();
+        let desired = Box::new(desired.1);
+        let owned = Box::new(owned.1);
         cx.send_exchange(from, scope, Exchange::Snap { session, settled, desired, owned });
         true
     }
@@ -179,7 +181,8 @@ impl Syncer<'_> {
         if serve.is_compared() && desired.records.nodes.is_empty() && owned.records.nodes.is_empty() {
             return self.serve_more(cx, from, session, (desired.seen, owned.seen));
         }
-        let (desired, owned) = (Box::new(desired), Box::new(owned));
+        let desired = Box::new(desired);
+        let owned = Box::new(owned);
         cx.send_exchange(from, self.table.scope(), Exchange::Deeper { session, desired, owned });
         true
     }

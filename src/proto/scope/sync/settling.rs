@@ -113,7 +113,8 @@ impl Syncer<'_> {
     /// Restarts the wait after a pause of the process. What arrives now may be old, and its sender may have settled since.
     pub(crate) fn restart_settling(&mut self, now: Time) {
         if let Some(settling) = &mut self.state.settling {
-            (settling.since, settling.confirming) = (now + READ_WITHIN, None);
+            settling.since = now + READ_WITHIN;
+            settling.confirming = None;
         }
     }
 
@@ -202,7 +203,9 @@ impl Syncer<'_> {
         let is_alone = cx.membership().active().is_empty()
             && self.state.settling_since().is_some_and(|it| cx.now().since(it) < CHECK_INTERVAL);
         // The members are asked again, because one of them may settle meanwhile.
-        self.state.settling.iter_mut().for_each(|settling| settling.confirming = None);
+        for settling in self.state.settling.iter_mut() {
+            settling.confirming = None;
+        }
         self.ask_for_status(cx, if is_alone { CHECK_INTERVAL / 50 } else { CHECK_INTERVAL });
     }
 

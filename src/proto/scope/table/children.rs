@@ -389,7 +389,9 @@ impl Table {
     pub(crate) fn are_counts_right(&self, longest_downtime: Option<Time>) -> bool {
         let children = || self.iter().filter_map(|(_, entry)| Some((entry, entry.child()?)));
         let mut counts = [0; Activity::COUNT];
-        children().for_each(|(_, child)| counts[child.activity() as usize] += 1);
+        for (_, child) in children() {
+            counts[child.activity() as usize] += 1;
+        }
         let unplaced = children().filter(|(entry, child)| entry.live().is_some() && child.owner.is_none()).count();
         let downtimes = children().filter_map(|(_, child)| child.downtime()?.since());
         let dormant = children().filter(|(_, child)| child.dormant_since.is_some()).count();

@@ -109,7 +109,8 @@ mod tests {
     /// removals of up to five members, compared with a `BTreeMap` after each.
     #[test]
     fn claims_are_a_map_by_member() {
-        let (mut claims, mut model) = (Claims::default(), BTreeMap::new());
+        let mut claims = Claims::default();
+        let mut model = BTreeMap::new();
         for n in 0..2_000 {
             let instance = InstanceId::new(1 + mix(n) % 5);
             if mix(n ^ 1 << 40).is_multiple_of(2) {

@@ -56,8 +56,8 @@ mod tests {
     #[test]
     fn the_longest_ongoing_downtime_is_known() {
         let at = |secs| Time::ZERO + Duration::from_secs(secs);
-        let (mut downtimes, mut all) =
-            (Downtimes::default(), [Downtime::default(), Downtime::default(), Downtime::default()]);
+        let mut downtimes = Downtimes::default();
+        let mut all = [Downtime::default(), Downtime::default(), Downtime::default()];
         for (downtime, secs) in all.iter_mut().zip([1, 1, 3]) {
             downtimes.begin(downtime, at(secs));
             downtimes.begin(downtime, at(secs + 1));

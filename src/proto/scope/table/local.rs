@@ -331,15 +331,22 @@ impl Run {
     pub(crate) fn take_over(&mut self, round: &mut Round, source: Option<InstanceId>, is_unconfirmed: bool) {
         self.predecessor = round.predecessor.or(source);
         self.downtime = std::mem::take(&mut round.downtime);
-        self.start_wait_mut().into_iter().for_each(|wait| wait.previous = round.previous.or(wait.previous));
+        if let Some(wait) = self.start_wait_mut() {
+            wait.previous = round.previous.or(wait.previous);
+        }
         self.may_lack_state |= is_unconfirmed;
     }
 
     /// Begins the next run of a record. Its epoch follows the last one, unless `may_rise` is false and this is a restart.
     pub(crate) fn launch(&mut self, id: RunId, version: Dot, last: Epoch, now: Time, may_rise: bool) {
-        (self.id, self.version, self.started) = (id, version, now);
+        self.id = id;
+        self.version = version;
+        self.started = now;
         self.is_replaced_without_work = false;
-        self.history.iter_mut().for_each(|history| (history.outlived_run, history.start_wait) = (None, None));
+        for history in self.history.iter_mut() {
+            history.outlived_run = None;
+            history.start_wait = None;
+        }
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let run = if self.epoch.birth == last.birth { last.run.max(self.epoch.run) } else { last.run };
         self.epoch = Epoch { run: run.saturating_add(u32::from(may_rise || self.restarts == 0)), ..last };
@@ -355,7 +362,8 @@ impl Run {
 
     /// Continues as another version with the same spec.
     pub(crate) fn adopt(&mut self, version: Dot) {
-        (self.version, self.discards_state) = (version, false);
+        self.version = version;
+        self.discards_state = false;
     }
 
     pub(super) fn downtime(&self) -> &Downtime {

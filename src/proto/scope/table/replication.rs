@@ -106,7 +106,9 @@ impl Table {
 
     /// Logs that this node has removed a version, which it may never have held.
     pub(crate) fn log_removal(&mut self, key: &ChildKey, version: Dot) {
-        self.changes.iter_mut().for_each(|changes| changes.push((key.clone(), Some(version))));
+        for changes in self.changes.iter_mut() {
+            changes.push((key.clone(), Some(version)));
+        }
     }
 
     /// R1: writes a new version of a child.

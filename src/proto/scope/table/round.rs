@@ -176,7 +176,9 @@ mod tests {
     #[test]
     fn old_attempts_are_forgotten() {
         let mut round = Round::new(1, Dot { writer: InstanceId::new(1), n: 1 });
-        (0..2 * ATTEMPTS_KEPT as u64).for_each(|n| round.begin_attempt(Time::from_nanos(n)));
+        for n in 0..2 * ATTEMPTS_KEPT as u64 {
+            round.begin_attempt(Time::from_nanos(n));
+        }
         assert_eq!((round.sent.len(), round.sent_at(1)), (ATTEMPTS_KEPT, None));
         assert_eq!(round.sent_at(round.attempt), Some(Time::from_nanos(2 * ATTEMPTS_KEPT as u64 - 1)));
     }

@@ -51,7 +51,9 @@ mod tests {
             Arc::new(spec.spec().clone())
         };
         let mut all = ["a", "b", "a", "b"].map(spec);
-        all.iter_mut().for_each(|spec| specs.share(spec));
+        for spec in all.iter_mut() {
+            specs.share(spec);
+        }
         assert!(Arc::ptr_eq(&all[0], &all[2]) && Arc::ptr_eq(&all[1], &all[3]));
         assert_eq!([&*all[0], &*all[1]], [&*spec("a"), &*spec("b")]);
     }

@@ -110,6 +110,8 @@ fn claims_and_members_are_iterated_in_key_order() {
         assert_eq!(sorted(found), inside.copied().collect::<Vec<_>>());
     }
     assert_eq!(RecordStore::<OwnedKey, Owned>::len(&storage), keys.len());
-    keys.iter().for_each(|key| assert!(RecordStore::<OwnedKey, Owned>::remove(&mut storage, key).is_some()));
+    for key in keys.iter() {
+        assert!(RecordStore::<OwnedKey, Owned>::remove(&mut storage, key).is_some());
+    }
     assert_eq!((RecordStore::<OwnedKey, Owned>::len(&storage), storage.entries.len()), (0, 0));
 }

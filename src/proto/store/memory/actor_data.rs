@@ -93,7 +93,8 @@ impl RowTables for Transaction<'_> {
     }
 
     fn remove_dropped(&mut self, count_max: usize) -> Result<bool> {
-        let (MemoryRows { rows, dropped, .. }, mut room) = (&mut self.scope.actors, count_max);
+        let MemoryRows { rows, dropped, .. } = &mut self.scope.actors;
+        let mut room = count_max;
         let has_found = !dropped.is_empty();
         dropped.retain(|id| {
             let table = rows.entry(*id).or_default();

@@ -97,12 +97,14 @@ impl<T: Tables> Transaction<'_, T> {
     fn query(&mut self, RowRead { key: of, query, .. }: &RowRead, total: &mut usize) -> Result<Found> {
         let (table, range, count_max) = match query {
             Query::Call(key) => {
-                let (row, now) = (self.tables.request_key(of, key)?, self.tables.now());
+                let row = self.tables.request_key(of, key)?;
+                let now = self.tables.now();
                 return Ok(Found::Call(row.filter(|row| row.expires >= now).map(|row| row.call)));
             }
             Query::Rows { table, range, count_max } => (self.tables.table(of, table)?, range, *count_max),
         };
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         match table {
             Some(_) if *total >= ANSWER_BYTES_TARGET => return Ok(Found::Rows { rows, has_more: true }),
             Some(table) if range.from < range.to => self.tables.scan(table, range, &mut |row| {
@@ -136,7 +138,9 @@ impl<T: Tables> Transaction<'_, T> {
     ) -> Result<Answer> {
         let lowest = of.map_or(&[][..], |of| of.id().as_bytes());
         let (id, name) = after.map_or((lowest, ""), |it| (it.of.id().as_bytes(), &it.table));
-        let (mut from, mut rows, mut bytes) = ((id.to_vec(), name.to_owned()), Vec::new(), 0);
+        let mut from = (id.to_vec(), name.to_owned());
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         while rows.len() < count_max && bytes < ANSWER_BYTES_TARGET {
             let next = first(|visit| self.tables.tables_from((&from.0, &from.1), visit))?;
             let Some(head) = next.filter(|head| of.is_none_or(|of| *of == head.of)) else { break };

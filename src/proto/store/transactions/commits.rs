@@ -185,7 +185,9 @@ impl<T: Tables> Transaction<'_, T> {
             row.map(|row| self.tables.set_message(*id, Some(&given_back(row)))).transpose()?;
         }
         for (id, Outgoing { to, spec, due, content, .. }) in commit.sends() {
-            let (to, content, due) = (to.clone(), content.clone(), due.unwrap_or(now));
+            let to = to.clone();
+            let content = content.clone();
+            let due = due.unwrap_or(now);
             let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
             // `finish` sets the wake row of the sender.
             if row.to == save.key { self.tables.set_message(id, Some(&row)) } else { self.put(&row, spec.as_ref()) }?;
@@ -216,12 +218,16 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     fn finish(&mut self, commit @ Commit { save, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
-        let (key, mark, now) = (&save.key, (save.token, save.number), self.tables.now());
+        let key = &save.key;
+        let mark = (save.token, save.number);
+        let now = self.tables.now();
         // A16: whatever puts a message behind the cursor lowers the wake time, and only a poll raises that again.
         let wake = self.tables.wake(key)?;
         let shown = wake.as_ref().map_or(now, |wake| if wake.polls > 0 { 0 } else { wake.at.min(now) });
-        let (cursor, mut committed) = (commit.cursor().min(shown), Committed::from(Saved::Done));
-        let (mut messages, mut has_more) = (Vec::new(), None);
+        let cursor = commit.cursor().min(shown);
+        let mut committed = Committed::from(Saved::Done);
+        let mut messages = Vec::new();
+        let mut has_more = None;
         match &exchange.fetch {
             Some(held) if is_new || self.rules.lacks(Rule::RepeatedFetchesAreEqual) => {
                 let lookahead = exchange.lookahead.map(|Lookahead { for_alarms, from }| {
@@ -329,7 +335,8 @@ impl<T: Tables> Transaction<'_, T> {
     fn mark_fetched(&mut self, mut rows: Vec<MessageRow>, mark: (u64, u64)) -> Result<Vec<MessageRow>> {
         let now = self.tables.now();
         for row in &mut rows {
-            (row.attempts, row.fetched) = (row.attempts.saturating_add(1), Some(mark));
+            row.attempts = row.attempts.saturating_add(1);
+            row.fetched = Some(mark);
             // The backoff begins now in case the message kills its process. A first attempt is exempt, or a move would reorder messages.
             if row.attempts > 1 || self.rules.lacks(Rule::FirstAttemptsKeepTheirPlace) {
                 row.next_at = retry_at(now, row);
@@ -344,8 +351,12 @@ impl<T: Tables> Transaction<'_, T> {
     /// A run goes on fetching by itself, and its node makes a wake call for what is due soon. The time then matters only if the run ends, so it is
     /// moved seldom: in PostgreSQL each move leaves a dead row, which later commits pass while a snapshot is open.
     fn renew_wake(&mut self, Commit { save, spec, exchange, .. }: &Commit, cursor: u64) -> Result<Committed> {
-        let (key, now, is_fetch) = (&save.key, self.tables.now(), exchange.fetch.is_some());
-        let (old, soon, latest) = (self.tables.wake(key)?, now + micros(SOON), now + micros(WAKE.min));
+        let key = &save.key;
+        let now = self.tables.now();
+        let is_fetch = exchange.fetch.is_some();
+        let old = self.tables.wake(key)?;
+        let soon = now + micros(SOON);
+        let latest = now + micros(WAKE.min);
         // The cursor is only a hint, so it never decides that nothing is to be done soon.
         let first = match self.first_from(key, cursor)? {
             Some(first) if first <= soon => Some(first),
@@ -369,7 +380,8 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// A8: sets the wake time of a child from its messages, after someone else has removed some.
     fn reset_wake(&mut self, key: &ChildKey) -> Result<()> {
-        let (now, old) = (self.tables.now(), self.tables.wake(key)?);
+        let now = self.tables.now();
+        let old = self.tables.wake(key)?;
         let has_due = self.first_from(key, 0)?.is_some_and(|at| at <= now);
         let again = has_due.then(|| old.as_ref().map_or(u64::MAX, |old| old.at).min(now + micros(WAKE.min)));
         let at = again.into_iter().chain(self.first_from(key, now + 1)?).min();
@@ -396,7 +408,11 @@ fn retry_at(now: u64, row: &MessageRow) -> u64 {
 // Polls and operators.
 impl<T: Tables> Transaction<'_, T> {
     pub(super) fn poll(&mut self, count_max: usize, counts_overdue: bool, scan: &Scan) -> Result<Polled> {
-        let (now, mut wakes, mut bytes, mut passed, mut next) = (self.tables.now(), Vec::new(), 0, 0, None);
+        let now = self.tables.now();
+        let mut wakes = Vec::new();
+        let mut bytes = 0;
+        let mut passed = 0;
+        let mut next = None;
         let mut scanned = if count_max == 0 { Scanned::UpTo(scan.from.clone()) } else { Scanned::All };
         self.tables.wakes(&scan.from, &mut |(key, wake)| {
             if wake.at > now || scanned != Scanned::All {

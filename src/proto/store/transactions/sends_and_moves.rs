@@ -61,8 +61,8 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// O1: it only appends.
     pub(super) fn send(&mut self, rows: &[OutsideRow], admission: &Admission) -> Result<Answer> {
-        let (now, is_open) =
-            (self.tables.now(), *admission == Admission::Any || self.tables.accepted("", "")?.is_some());
+        let now = self.tables.now();
+        let is_open = *admission == Admission::Any || self.tables.accepted("", "")?.is_some();
         let send = |row: &OutsideRow| {
             let spec = match admission {
                 _ if !is_open => return Ok(Sent::NotOptedIn),

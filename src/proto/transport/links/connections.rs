@@ -123,7 +123,8 @@ impl Connections<'_> {
     pub(crate) fn greeted(&mut self, conn: ConnId, peer: InstanceId, purpose: Purpose) {
         let Some(link) = self.table.links.get_mut(&conn) else { return };
         self.table.half_open.remove(conn);
-        (link.stage, link.purpose) = (Stage::Open, purpose);
+        link.stage = Stage::Open;
+        link.purpose = purpose;
         if let Some(meant) = link.peer.filter(|meant| *meant != peer)
             && self.table.by_peer.get(&meant) == Some(&conn)
         {

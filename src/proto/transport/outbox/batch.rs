@@ -92,7 +92,8 @@ impl Batch {
         let Some(delta) = Delta::between(&mut last.message, message) else { return false };
         encode_delta(&mut self.bytes, &delta);
         self.saved += last.whole_bytes.saturating_sub(self.bytes.len() - item.end);
-        (item.messages, item.end) = (item.messages + 1, self.bytes.len());
+        item.messages = item.messages + 1;
+        item.end = self.bytes.len();
         true
     }
 
@@ -111,7 +112,8 @@ impl Batch {
     pub(super) fn clear(&mut self) -> usize {
         self.bytes.clear();
         self.items.clear();
-        (self.last, self.saved) = (None, 0);
+        self.last = None;
+        self.saved = 0;
         self.bytes.capacity()
     }
 

@@ -72,7 +72,8 @@ impl Transfer {
         if self.in_flight() == 0 {
             self.waits_since = now;
         }
-        let (from, len) = (self.sent, self.content.len());
+        let from = self.sent;
+        let len = self.content.len();
         let to = if self.is_whole { len } else { len.min(from + CHUNK_BYTES) };
         if to - from == len {
             // The whole state needs no announcement, unless it is not acknowledged.
@@ -228,7 +229,8 @@ impl Outgoing {
             if transfer.reported <= transfer.acked || transfer.stage == Stage::Arrived {
                 return None;
             }
-            (transfer.acked, transfer.waits_since) = (transfer.reported, now);
+            transfer.acked = transfer.reported;
+            transfer.waits_since = now;
             transfer.sent = transfer.sent.max(transfer.acked);
             if receipt == Receipt::Complete {
                 transfer.stage = Stage::Arrived;
@@ -236,7 +238,8 @@ impl Outgoing {
             Some(transfer.acked)
         };
         let Some(acked) = self.update(key, acknowledge).flatten() else { return false };
-        (self.last_progress, self.stalled_for) = (now, Duration::ZERO);
+        self.last_progress = now;
+        self.stalled_for = Duration::ZERO;
         if let Some(probe) = self.probe.take_if(|probe| probe.key == *key && probe.position <= acked) {
             self.window.adapt(now.since(probe.sent), probe.in_flight);
             self.retries = 0;
@@ -283,7 +286,9 @@ impl Outgoing {
 
     fn update<T>(&mut self, key: &ChildKey, change: impl FnOnce(&mut Transfer) -> T) -> Option<T> {
         let transfer = self.transfers.get_mut(key)?;
-        let (in_flight, backlog, place) = (transfer.in_flight(), transfer.backlog(), transfer.place());
+        let in_flight = transfer.in_flight();
+        let backlog = transfer.backlog();
+        let place = transfer.place();
         let result = change(transfer);
         self.in_flight = self.in_flight - in_flight + transfer.in_flight();
         self.backlog = self.backlog - backlog + transfer.backlog();

@@ -27,17 +27,22 @@ fn transfer(sizes: &[usize], rate: usize, mut is_lost: impl FnMut() -> bool) -> 
     for (number, len) in sizes.iter().enumerate() {
         outgoing.add(Time::ZERO, &key(number), state(number, *len), false);
     }
-    let (mut link, mut credit, mut longest) = (VecDeque::new(), 0, Duration::ZERO);
-    let (mut incoming, mut arrived) = (BTreeMap::<ChildKey, Incoming>::new(), BTreeMap::new());
+    let mut link = VecDeque::new();
+    let mut credit = 0;
+    let mut longest = Duration::ZERO;
+    let mut incoming = BTreeMap::<ChildKey, Incoming>::new();
+    let mut arrived = BTreeMap::new();
     let mut now = Time::ZERO;
     while outgoing.backlog() > 0 {
         assert!(now.since(Time::ZERO) < Duration::from_secs(600), "{} bytes are left", outgoing.backlog());
         link.extend(outgoing.poll_chunks(now).into_iter().map(|chunk| (now, chunk)));
-        (now, credit) = (now + STEP, if link.is_empty() { 0 } else { credit + rate });
+        now = now + STEP;
+        credit = if link.is_empty() { 0 } else { credit + rate };
         while link.front().is_some_and(|(_, (_, chunk))| len_of(chunk) <= credit) {
             let (sent, (key, chunk)) = link.pop_front().unwrap();
             assert!(chunk.is_valid());
-            (credit, longest) = (credit - len_of(&chunk), longest.max(now.since(sent)));
+            credit = credit - len_of(&chunk);
+            longest = longest.max(now.since(sent));
             if is_lost() {
                 continue;
             }

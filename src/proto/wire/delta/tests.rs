@@ -11,10 +11,13 @@ use crate::spec::{ChildId, ChildSpec};
 fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
     let key = ChildKey::new(ChildId::new(format!("child/{n}")).unwrap());
     let [version, own, over] = [(); 3].map(|()| dot(off(), n.wrapping_add(off())));
-    let (birth, over) = (version.n.wrapping_add(off()), (off() == 0).then_some(over));
+    let birth = version.n.wrapping_add(off());
+    let over = (off() == 0).then_some(over);
     let spec = ChildSpec::raw("id", off().to_string(), vec![7; off() as usize % (2 * INLINE_SPEC_BYTES_MAX)]);
     let spec = Arc::new(spec.unwrap().spec().clone());
-    let (round, attempt, run) = (own.n as u32, off() as u32, off() as u32);
+    let round = own.n as u32;
+    let attempt = off() as u32;
+    let run = off() as u32;
     match kind % 4 {
         0 => ScopeMessage::Put(key, Record { dot: version, birth, over, value: Desired { spec, run } }),
         1 => {
@@ -28,7 +31,8 @@ fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
         }
         _ => {
             let state = if off() == 0 { ClaimState::Running } else { ClaimState::Stopping };
-            let (epoch, last_error) = (Epoch { birth, run }, (off() != 0).then(Arc::default));
+            let epoch = Epoch { birth, run };
+            let last_error = (off() != 0).then(Arc::default);
             let value = Owned::Claim(Claim { state, version, epoch, since_ms: off(), restarts: attempt, last_error });
             ScopeMessage::PutOwned(OwnedKey::claim(&key, own.writer), Record { dot: own, birth: own.n, over, value })
         }
@@ -72,7 +76,8 @@ fn deltas_lose_nothing() {
     let mut queued = Vec::new();
     let batch = batch(true, |outbox, to| {
         for n in (0..20_000u64).map(|n| n.wrapping_sub(10_007)) {
-            let (scope, message) = (ScopeId::of(&off().to_string()), message(n.wrapping_add(9) / 50, n, &mut off));
+            let scope = ScopeId::of(&off().to_string());
+            let message = message(n.wrapping_add(9) / 50, n, &mut off);
             queued.push((scope, message.clone()));
             match fmix64(n) % 20 {
                 0 => outbox.push_together([to].into_iter(), scope, &[message]),

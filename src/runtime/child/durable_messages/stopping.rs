@@ -29,7 +29,9 @@ impl ChildContext {
     pub(in super::super) fn send_last_report(&self) {
         let Some(store) = self.store_use().filter(|store| store.has_last_report()) else { return };
         let report = store.with_mailbox(|mailbox| store.begin_fetch(mailbox)).flatten();
-        report.into_iter().for_each(|report| self.send_event(ChildEvent::Commit(None, report)));
+        if let Some(report) = report {
+            self.send_event(ChildEvent::Commit(None, report));
+        }
     }
 
     /// Waits until the store has that report, or has failed.

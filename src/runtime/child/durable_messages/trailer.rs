@@ -12,7 +12,9 @@ const END: &[u8] = b"\xc1md";
 
 pub(super) fn append(request: &[u8], metadata: &Metadata) -> Bytes {
     let mut body = request.to_vec();
-    metadata.iter().for_each(|(name, value)| body.extend([name, "\0", value, "\0"].into_iter().flat_map(str::bytes)));
+    for (name, value) in metadata.iter() {
+        body.extend([name, "\0", value, "\0"].into_iter().flat_map(str::bytes));
+    }
     body.extend(END);
     body.into()
 }
@@ -23,7 +25,8 @@ pub(super) fn read(body: &[u8]) -> Metadata {
         take_value(&mut rest)?;
         std::str::from_utf8(rest.strip_suffix(END)?).ok()
     });
-    let (mut metadata, mut parts) = (Metadata::default(), text.flatten().unwrap_or_default().split_terminator('\0'));
+    let mut metadata = Metadata::default();
+    let mut parts = text.flatten().unwrap_or_default().split_terminator('\0');
     while let Some((name, value)) = parts.next().zip(parts.next())
         && metadata.push(name, value).is_ok()
     {}
@@ -40,7 +43,8 @@ mod tests {
         let mut metadata = Metadata::default();
         metadata.push("a", "b").unwrap();
         let forged = Bytes::from(append(b"", &metadata).to_vec());
-        let (plain, extended) = (values::write(&forged).unwrap(), values::write(&Some(None::<u8>)).unwrap());
+        let plain = values::write(&forged).unwrap();
+        let extended = values::write(&Some(None::<u8>)).unwrap();
         assert!(plain.ends_with(END) && extended.starts_with(&EXTENDED));
         assert_eq!(read(&plain), Metadata::default());
         let [plain, extended] = [plain, extended].map(|request| append(&request, &metadata));

@@ -432,7 +432,9 @@ async fn a_process_pause_does_not_count_as_blocking() {
 #[tokio::test]
 async fn runs_of_a_burst_can_be_ended_before_they_are_spawned() {
     let mut bench = Bench::new();
-    (1..=4).for_each(|run| bench.start(RunId(run), kinds::closure(|_, _| std::future::pending()), vec![]));
+    for run in 1..=4 {
+        bench.start(RunId(run), kinds::closure(|_, _| std::future::pending()), vec![]);
+    }
     bench.tasks.stop(at(0), RunId(3), Shutdown::Infinity, StopReason::Terminated);
     bench.tasks.stop(at(0), RunId(4), Shutdown::Brutal, StopReason::Terminated);
     for _ in 1..=4 {

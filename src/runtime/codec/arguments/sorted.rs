@@ -44,7 +44,9 @@ fn sort(from: &mut &[u8], to: &mut Sorted, level: usize) -> Option<()> {
     if count > from.len() {
         return None;
     }
-    let (first, ranks, width) = (to.bytes.len(), to.order.len(), rank_bytes(count));
+    let first = to.bytes.len();
+    let ranks = to.order.len();
+    let width = rank_bytes(count);
     to.order.resize(ranks + count * width, 0);
     let mut entries = Vec::with_capacity(count);
     for index in 0..count {

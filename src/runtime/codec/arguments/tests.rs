@@ -181,7 +181,8 @@ fn the_order_of_a_map_does_not_count() {
     }
     let inner = || (0..20).map(|number| (number, number)).collect::<HashMap<_, _>>();
     let outer = || Outer { zone: 1, inner: (0..20).map(|number| (number.to_string(), inner())).collect() };
-    let (one, other) = (spec(outer()).unwrap(), spec(outer()).unwrap());
+    let one = spec(outer()).unwrap();
+    let other = spec(outer()).unwrap();
     assert_ne!(one.spec.args, other.spec.args);
     assert!(one.is_equivalent_to(&other.clone().desired(Encoding::Exact)));
     assert!(!one.is_equivalent_to(&other.desired(Encoding::Plain)), "they can't be compared without names");
@@ -249,7 +250,8 @@ fn both_forms_are_what_they_were() {
 /// appended fields can be recognised.
 #[test]
 fn a_type_may_change_in_any_way_that_serde_allows() {
-    let (host, port) = (|| "db".to_string(), 5);
+    let host = || "db".to_string();
+    let port = 5;
     let last = || Last { host: host(), port, ..Last::default() };
     assert_eq!(after(old()), (Ok(last()), Ok(last())));
     let nested = |of| Nested { name: "n".into(), of };

@@ -55,7 +55,8 @@ fn search(bytes: &[u8], decode: Decode<'_>) -> (Result<(), String>, Report) {
         let more = accepted.iter().chain(some).copied().collect();
         let next = attempt(bytes, decode, Some(&more));
         if next.result.is_ok() {
-            (best, accepted) = (next, more);
+            best = next;
+            accepted = more;
         } else if some.len() > 1 {
             untried.extend(some.chunks(some.len().div_ceil(2)));
         }

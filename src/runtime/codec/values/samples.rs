@@ -181,7 +181,8 @@ impl Generator {
         match self.below(11) {
             0 => Value::Empty,
             1 => {
-                let (signed, float) = ((self.edge() as i64).wrapping_neg(), self.edge() as f64 / 3.0);
+                let signed = (self.edge() as i64).wrapping_neg();
+                let float = self.edge() as f64 / 3.0;
                 Value::Scalars(len > 16, signed, self.edge(), float as f32, -float, ['a', 'ß', '🦭'][len % 3])
             }
             2 => Value::Text("x".repeat(len)),
@@ -248,7 +249,8 @@ impl Generator {
             8 => Value::Adjacent(Box::new(Adjacent::Buffered(self.untagged(depth)))),
             9 => Value::Untagged(Box::new(self.untagged(depth))),
             10 => {
-                let (direct, extra) = (inner(self), Extra { buffered: self.value(depth, true) });
+                let direct = inner(self);
+                let extra = Extra { buffered: self.value(depth, true) };
                 Value::Flat(Box::new(Flat { direct, extra, rest: self.ordered(0, true) }))
             }
             _ => self.leaf(is_buffered),

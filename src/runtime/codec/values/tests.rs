@@ -123,7 +123,8 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
         let Sample { value, reversed, has_set: false, .. } = sample(seed) else { continue };
         let (Ok(one), Ok(other)) = (spec(value.clone()), spec(reversed)) else { continue };
         assert!(one.is_equivalent_to(&other.to_desired(Encoding::Exact)), "seed {seed}");
-        let (forms, released) = (one.forms(), replicated(&one, Encoding::Named));
+        let forms = one.forms();
+        let released = replicated(&one, Encoding::Named);
         assert!(one.is_equivalent_to(&released.to_desired(Encoding::Exact)) && one == released, "seed {seed}");
         assert_eq!(identity(&one).0.plain, identity(&released).0.plain, "seed {seed}");
         if forms.identifying().is_none() || !forms.is_extended() {
@@ -154,8 +155,8 @@ fn some_none_and_none_are_different_specs() {
 #[test]
 fn the_encodings_are_what_they_were() {
     let steps = spec(Ordered(vec![("unpack".into(), 1_u8), ("run".into(), 2)])).unwrap();
-    let (plain, named) =
-        (Some(&b"\x02\x06unpack\x01\x03run\x02"[..]), Some(&b"\x81\xa5value\x82\xa3run\x02\xa6unpack\x01"[..]));
+    let plain = Some(&b"\x02\x06unpack\x01\x03run\x02"[..]);
+    let named = Some(&b"\x81\xa5value\x82\xa3run\x02\xa6unpack\x01"[..]);
     assert_eq!(steps.forms(), Forms { plain, named, order: Some(&[1, 0]) });
     assert_eq!(replicated(&steps, Encoding::Named).forms(), Forms { plain, named, order: None });
     let cleared = spec(Some(None::<u8>)).unwrap();
@@ -223,7 +224,8 @@ fn a_flattened_field_is_distinguished_from_its_neighbour() {
         #[serde(flatten)]
         flat: Option<Inner<Option<T>>>,
     }
-    let (ip, nothing) = (Some(Ipv4Addr::LOCALHOST), Some(Inner { inner: None }));
+    let ip = Some(Ipv4Addr::LOCALHOST);
+    let nothing = Some(Inner { inner: None });
     assert_arrives(Outer { outer: ip, flat: nothing });
     assert_arrives(Outer { outer: None, flat: Some(Inner { inner: ip }) });
     assert_arrives(Outer { outer: Some(u128::MAX), flat: Some(Inner { inner: None }) });
@@ -253,7 +255,8 @@ fn errors_name_the_field() {
         #[serde(skip_serializing_if = "String::is_empty")]
         note: String,
     }
-    let (epoch, second) = (std::time::UNIX_EPOCH, std::time::Duration::from_secs(1));
+    let epoch = std::time::UNIX_EPOCH;
+    let second = std::time::Duration::from_secs(1);
     let lines = |at, note: &str| BTreeMap::from([(7, vec![Line { at, note: note.into() }])]);
     assert_refused(lines(epoch - second, "early"), "7[0].at`");
     assert_refused(lines(epoch, ""), "7[0]`: missing field `note`");
@@ -307,8 +310,8 @@ fn damaged_values_do_not_panic() {
 #[test]
 fn scalars_are_read_as_rmp_serde_reads_them() {
     fn check<T: DeserializeOwned + Debug>(bytes: &[u8]) {
-        let (own, theirs) =
-            (read_own::<T>(bytes), rmp_serde::from_slice::<T>(bytes).map_err(|error| error.to_string()));
+        let own = read_own::<T>(bytes);
+        let theirs = rmp_serde::from_slice::<T>(bytes).map_err(|error| error.to_string());
         assert_eq!(format!("{own:?}"), format!("{theirs:?}"), "{bytes:x?}");
     }
     for marker in (0..=0x7f).chain(0xa0..=0xc0).chain(0xc2..=0xdb).chain(0xe0..=0xff) {

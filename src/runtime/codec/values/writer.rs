@@ -174,7 +174,8 @@ impl Output<'_> {
     #[inline]
     fn part<T: Serialize + ?Sized>(&mut self, outer: Position, step: u64, value: &T) -> Written {
         let at = outer.then(step ^ fingerprint(type_name::<T>().as_bytes()).rotate_left(32));
-        let (start, has_two_forms) = (self.bytes.len(), Cell::new(false));
+        let start = self.bytes.len();
+        let has_two_forms = Cell::new(false);
         value.serialize(Writer { out: self, at, has_two_forms: &has_two_forms })?;
         if has_two_forms.get() && !self.is_readable && self.wants_mark(at, Risk::Form)? {
             self.prepend_readable(at, start, value)?;
@@ -242,7 +243,8 @@ impl<'a, 'd> Writer<'a, 'd> {
         }
         let start = out.bytes.len();
         heads.put(&mut out.bytes, len);
-        let (head, at) = (start..out.bytes.len(), Position { depth: at.depth + 1, ..at });
+        let head = start..out.bytes.len();
+        let at = Position { depth: at.depth + 1, ..at };
         Ok(Parts { out, at, heads, head, declared: len, count: 0, variant: None, key_start: 0, key_step: 0 })
     }
 
@@ -481,7 +483,8 @@ struct Parts<'a, 'd> {
 impl Parts<'_, '_> {
     #[inline]
     fn element<T: Serialize + ?Sized>(&mut self, step: u64, value: &T) -> Written {
-        let (index, variant) = (self.count, self.variant);
+        let index = self.count;
+        let variant = self.variant;
         self.count += 1;
         self.out.part(self.at, step, value).map_err(|error| in_variant(variant, error.under(Step::Index(index))))
     }

@@ -116,7 +116,8 @@ async fn a_large_frame_before_the_handshake_closes_the_connection() {
     assert_eq!((Some(closed), announced), (conn, MAX_FRAME_BYTES));
 
     let (mut polite, conn) = bench.peer().await;
-    let (conn, mut bytes) = (conn.unwrap(), Vec::new());
+    let conn = conn.unwrap();
+    let mut bytes = Vec::new();
     frames::encode(&[1; 100], &mut bytes);
     frames::encode(&[2; 100_000], &mut bytes);
     polite.write_all(&bytes).await.unwrap();
@@ -229,7 +230,8 @@ async fn the_kernel_keeps_idle_connections_alive() {
 
 #[test]
 fn accept_failures_are_logged_at_first_and_once_a_minute() {
-    let (mut shortage, began) = (Shortage::default(), Instant::now());
+    let mut shortage = Shortage::default();
+    let began = Instant::now();
     let mut warned = |after: &[u64]| {
         let at = after.iter().map(|millis| began + Duration::from_millis(*millis));
         at.map(|now| shortage.should_warn(now)).collect::<Vec<_>>()

@@ -72,7 +72,8 @@ pub(crate) struct Totals {
 
 impl KindCounters {
     pub(super) fn new(scope: &str, kind: &'static str) -> Self {
-        let (requests, other) = ([const { OnceLock::new() }; REQUESTS_MAX], OnceLock::new());
+        let requests = [const { OnceLock::new() }; REQUESTS_MAX];
+        let other = OnceLock::new();
         KindCounters { scope: ScopeId::of(scope), scope_name: scope.into(), kind, requests, other }
     }
 

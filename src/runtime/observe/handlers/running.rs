@@ -127,7 +127,9 @@ impl Running {
             }
             true
         });
-        due.into_iter().for_each(|(scope, hung)| log(&scope, hung));
+        for (scope, hung) in due {
+            log(&scope, hung);
+        }
     }
 
     /// Returns how many handlers of a scope are hung, and the age of the oldest.

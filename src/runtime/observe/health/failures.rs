@@ -44,7 +44,10 @@ impl FailureLog {
     }
 
     pub(super) fn note_backoff(&mut self, until: SystemTime, id: &ChildId) {
-        self.0.get_mut(id).into_iter().for_each(|it| (it.failures.next_retry, it.restarted) = (Some(until), until));
+        if let Some(it) = self.0.get_mut(id) {
+            it.failures.next_retry = Some(until);
+            it.restarted = until;
+        }
     }
 
     /// A restart continues the series. A new spec, or a run on another node, has ended it.

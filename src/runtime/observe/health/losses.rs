@@ -60,8 +60,12 @@ mod tests {
 
     fn member(node: u16, instance: u64) -> MemberInfo {
         let (kinds, labels, version, draining, drained, left, waits_for_place) = Default::default();
-        let (name, place, addr) = (node.to_string().into(), node.to_string().into(), ([127, 0, 0, 1], node).into());
-        let (instance, weight, settled) = (InstanceId::new(instance), 1, true);
+        let name = node.to_string().into();
+        let place = node.to_string().into();
+        let addr = ([127, 0, 0, 1], node).into();
+        let instance = InstanceId::new(instance);
+        let weight = 1;
+        let settled = true;
         MemberInfo {
             name,
             addr,
@@ -81,14 +85,18 @@ mod tests {
 
     #[test]
     fn losses_are_bounded_and_end_after_an_hour() {
-        let (mut losses, at) = (Losses::default(), |secs| SystemTime::UNIX_EPOCH + Duration::from_secs(secs));
-        (1..100).for_each(|node| losses.note_down(at(0), &member(node, node.into()), true, Vec::new));
+        let mut losses = Losses::default();
+        let at = |secs| SystemTime::UNIX_EPOCH + Duration::from_secs(secs);
+        for node in 1..100 {
+            losses.note_down(at(0), &member(node, node.into()), true, Vec::new);
+        }
         assert_eq!([3_599, 3_600].map(|secs| losses.current(at(secs)).len()), [LOST_MAX, 0]);
     }
 
     #[test]
     fn a_restart_that_is_seen_before_its_crash_is_no_loss_and_ends_no_other() {
-        let (mut losses, now) = (Losses::default(), SystemTime::UNIX_EPOCH);
+        let mut losses = Losses::default();
+        let now = SystemTime::UNIX_EPOCH;
         losses.note_down(now, &member(1, 1), true, Vec::new);
         losses.note_up(now, &member(2, 3), || vec![member(2, 2), member(2, 3)]);
         losses.note_down(now, &member(2, 2), false, || vec![member(2, 3)]);

@@ -32,13 +32,15 @@ impl Suspects {
 
     pub(crate) fn note_check(&mut self, id: &ChildId, has_failed: bool) {
         self.0.retain(|it| has_failed || it.id != *id);
-        self.0.iter_mut().filter(|it| it.id == *id).for_each(|it| it.is_confirmed = true);
+        for it in self.0.iter_mut().filter(|it| it.id == *id) {
+            it.is_confirmed = true;
+        }
     }
 
     /// Returns each with its first failure: the confirmed ones, and then the newest.
     pub(crate) fn by_likelihood(&self) -> impl Iterator<Item = (ChildId, SystemTime)> {
-        let (confirmed, others) =
-            (self.0.iter().filter(|it| it.is_confirmed), self.0.iter().filter(|it| !it.is_confirmed));
+        let confirmed = self.0.iter().filter(|it| it.is_confirmed);
+        let others = self.0.iter().filter(|it| !it.is_confirmed);
         confirmed.chain(others.rev()).map(|it| (it.id.clone(), it.since))
     }
 }
@@ -49,10 +51,13 @@ mod tests {
 
     #[test]
     fn a_flood_of_other_failures_does_not_displace_an_unreadable_state() {
-        let (mut suspects, id) = (Suspects::default(), |n: usize| ChildId::new(n.to_string()).unwrap());
+        let mut suspects = Suspects::default();
+        let id = |n: usize| ChildId::new(n.to_string()).unwrap();
         suspects.note_failure(SystemTime::UNIX_EPOCH, &id(0));
         suspects.note_check(&id(0), true);
-        (0..1_000).for_each(|n| suspects.note_failure(SystemTime::UNIX_EPOCH, &id(n)));
+        for n in 0..1_000 {
+            suspects.note_failure(SystemTime::UNIX_EPOCH, &id(n));
+        }
         suspects.note_check(&id(999), false);
         let ids = Vec::from_iter(suspects.by_likelihood().map(|(id, _)| id));
         assert_eq!((ids.len(), &ids[..2]), (SUSPECTS_MAX - 1, &[id(0), id(998)][..]));

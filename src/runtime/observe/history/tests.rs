@@ -29,7 +29,9 @@ fn timeline(histories: &Histories) -> Vec<String> {
 #[test]
 fn a_burst_becomes_five_entries_and_a_summary_and_each_child_keeps_its_story() {
     let mut histories = histories(1);
-    (0..100).for_each(|child| stop(&mut histories, child, child));
+    for child in 0..100 {
+        stop(&mut histories, child, child);
+    }
     assert_eq!((timeline(&histories).len(), histories.poll_timeout()), (5, Some(at(1_099))));
     histories.end_bursts(Some(at(1_099)));
     assert_eq!(
@@ -42,7 +44,9 @@ fn a_burst_becomes_five_entries_and_a_summary_and_each_child_keeps_its_story() {
 #[test]
 fn repeats_of_one_child_keep_its_name() {
     let mut histories = histories(1);
-    (0..8).for_each(|millis| stop(&mut histories, millis, 7));
+    for millis in 0..8 {
+        stop(&mut histories, millis, 7);
+    }
     histories.end_bursts(None);
     let summary = histories.timeline(scope(), 0).0.pop().unwrap();
     assert_eq!((summary.child, summary.count), (Some(id(7)), 3));
@@ -62,7 +66,8 @@ fn routine_entries_displace_no_others_and_are_bounded() {
 
 #[test]
 fn a_follower_gets_what_a_node_has_inherited() {
-    let (mut leaving, mut staying) = (histories(1), histories(2));
+    let mut leaving = histories(1);
+    let mut staying = histories(2);
     stop(&mut leaving, 0, 1);
     stop(&mut staying, 5, 2);
     let (_, position) = staying.timeline(scope(), 0);

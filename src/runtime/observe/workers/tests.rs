@@ -31,7 +31,9 @@ fn a_blocked_queue_does_not_block_others() {
     assert_eq!(begun.recv_timeout(LONG), Ok(1));
     let (sender, arrived) = mpsc::channel();
     let free = workers.queue(move |item| sender.send(item).unwrap());
-    (0..1_000).for_each(|item| free.push(item));
+    for item in 0..1_000 {
+        free.push(item);
+    }
     drop(free);
     assert!(arrived.iter().eq(0..1_000), "all arrive in their order, then the route ends");
     go_on.send(()).unwrap();
@@ -47,7 +49,9 @@ fn only_the_newest_value_waits() {
     let (queue, begun, go_on) = held(&workers);
     queue.replace(1);
     assert_eq!(begun.recv_timeout(LONG), Ok(1));
-    (2..5).for_each(|value| queue.replace(value));
+    for value in 2..5 {
+        queue.replace(value);
+    }
     go_on.send(()).unwrap();
     assert_eq!(begun.recv_timeout(LONG), Ok(4));
     drop((queue, go_on));
@@ -68,7 +72,8 @@ impl Drop for ReportsDrop {
 fn a_deferred_drop_runs_on_a_worker() {
     let workers = Workers::start(0).unwrap();
     let (sender, dropped) = mpsc::channel();
-    let (first, second) = (workers.defer_drop(ReportsDrop(sender.clone())), workers.defer_drop(ReportsDrop(sender)));
+    let first = workers.defer_drop(ReportsDrop(sender.clone()));
+    let second = workers.defer_drop(ReportsDrop(sender));
     drop(first);
     let name = dropped.recv_timeout(LONG).unwrap().expect("it has a name");
     assert!(name.starts_with("haulout-0-"), "{name}");

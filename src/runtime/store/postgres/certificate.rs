@@ -64,7 +64,8 @@ impl<'a> Version1<'a> {
         let (parts, _) = split(certificate)?;
         let [fields, algorithm, signature] = elements(parts)?;
         let [_, signed_algorithm, issuer, validity, subject, key] = elements(fields)?;
-        let (signed, signature) = (&parts[..parts.len() - split(parts)?.1.len()], signature.strip_prefix(&[0])?);
+        let signed = &parts[..parts.len() - split(parts)?.1.len()];
+        let signature = signature.strip_prefix(&[0])?;
         let is_version_1 = fields.first() != Some(&VERSION_TAG) && algorithm == signed_algorithm;
         is_version_1.then_some(Version1 { signed, algorithm, signature, issuer, validity, subject, key })
     }
@@ -102,7 +103,8 @@ impl<'a> Version1<'a> {
 
     /// Compares the host with the first common name. As in libpq, `*.` stands for one label.
     pub(super) fn check_name(&self, host: &ServerName<'_>) -> Result<(), CertificateError> {
-        let (name, text) = (self.common_name().ok_or(CertificateError::NotValidForName)?, host.to_str());
+        let name = self.common_name().ok_or(CertificateError::NotValidForName)?;
+        let text = host.to_str();
         let (name, text) = match (name.strip_prefix(b"*."), text.split_once('.')) {
             (Some(domain), Some((_, own))) if matches!(host, ServerName::DnsName(_)) => (domain, own),
             _ => (name, &*text),

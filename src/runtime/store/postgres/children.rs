@@ -43,7 +43,8 @@ async fn compare(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)], all: boo
 }
 
 fn compared(rows: &[tokio_postgres::Row]) -> Result<(u64, Vec<Difference>)> {
-    let ((scope, rows), mut decoder) = (rows.split_first().ok_or_else(malformed)?, RowDecoder::default());
+    let (scope, rows) = rows.split_first().ok_or_else(malformed)?;
+    let mut decoder = RowDecoder::default();
     let differences = rows.iter().map(|columns| {
         let (key, row) = child(&mut decoder, columns)?;
         Ok(Difference { key, row, is_over: get(columns, IS_OVER)? })
@@ -53,7 +54,8 @@ fn compared(rows: &[tokio_postgres::Row]) -> Result<(u64, Vec<Difference>)> {
 
 pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, changes: &[Change]) -> Result<Answer> {
     let removed = || changes.iter().flat_map(|change| change.removed.iter().map(|dot| (&change.key, *dot)));
-    let (removed_ids, removed) = (ids(removed().map(|(key, _)| key)), dots(removed().map(|(_, dot)| Some(dot))));
+    let removed_ids = ids(removed().map(|(key, _)| key));
+    let removed = dots(removed().map(|(_, dot)| Some(dot)));
     let column = |of: &dyn Fn(&Change, &Record<Desired>) -> Option<u64>| -> Vec<Option<i64>> {
         changes.iter().map(|change| of(change, change.record.as_ref()?).map(u64::cast_signed)).collect()
     };
@@ -61,7 +63,8 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
     let runs = column(&|_, record| Some(record.value.run.into()));
     let runners = column(&|change, _| change.runs_here.then_some(instance.get()));
     let hashes = column(&|change, record| Some(record_hash(change.key.hash(), record.dot)));
-    let (ids, dot) = (ids(changes.iter().map(|change| &change.key)), dots(changes.iter().map(held)));
+    let ids = ids(changes.iter().map(|change| &change.key));
+    let dot = dots(changes.iter().map(held));
     let over = dots(changes.iter().map(|change| change.record.as_ref()?.over));
     let spec = |change: &Change| change.record.as_ref().map(|it| columns::spec_column(&it.value.spec)).transpose();
     let specs = changes.iter().map(spec).collect::<Result<Vec<_>>>()?;
@@ -115,12 +118,14 @@ pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result
 pub(super) async fn read_all(caller: &Caller<'_>, unless: Option<u64>) -> Result<(Answer, bool)> {
     let result = caller.call("snapshot", &[&unless.map(u64::cast_signed)]).await?;
     let (scope, children) = result.split_first().ok_or_else(malformed)?;
-    let (top, checksum) = (top(get(scope, TOP)?)?, get::<i64>(scope, CHECKSUM)?.cast_unsigned());
+    let top = top(get(scope, TOP)?)?;
+    let checksum = get::<i64>(scope, CHECKSUM)?.cast_unsigned();
     let seen = columns::seen(get::<Vec<i64>>(scope, SEEN)?.as_chunks().0.iter().copied())?;
     if unless == Some(checksum) {
         return Ok((Answer::Snapshot(Snapshot { top, seen, rows: None }), false));
     }
-    let (mut decoder, mut rows) = (RowDecoder::default(), Vec::with_capacity(children.len()));
+    let mut decoder = RowDecoder::default();
+    let mut rows = Vec::with_capacity(children.len());
     for columns in children {
         let (key, row) = child(&mut decoder, columns)?;
         rows.push((key, row.ok_or_else(malformed)?));

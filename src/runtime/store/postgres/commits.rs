@@ -109,9 +109,12 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: &Sent) -> R
     let verdicts: Vec<i64> = array(first, AFTER_MESSAGE + 1, commits.len())?;
     let numbers =
         |column| get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + column).map(Option::unwrap_or_default);
-    let (times, with_more, unread) = (numbers(2)?, numbers(4)?, numbers(5)?);
+    let times = numbers(2)?;
+    let with_more = numbers(4)?;
+    let unread = numbers(5)?;
     let newer = |column| if AFTER_MESSAGE + column < first.len() { numbers(column) } else { Ok(Vec::new()) };
-    let (wake_calls, cursors) = (newer(6)?, newer(7)?);
+    let wake_calls = newer(6)?;
+    let cursors = newer(7)?;
     let time = |all: &[Option<i64>], at: usize| all.get(at).copied().flatten().map(columns::time);
     let cursor = |at| time(&cursors, at).unwrap_or(0);
     let has_due = get::<Option<Vec<bool>>>(first, AFTER_MESSAGE + 3)?.unwrap_or_default();
@@ -121,7 +124,8 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: &Sent) -> R
             Some((commit, unread.get(at)?.filter(|count| *count > 0)?, lookaheads.found_from(at).unwrap_or(cursor(at))))
         }
     });
-    let (unread, mut fetched) = (Vec::from_iter(unread), BTreeMap::<_, Vec<MessageRow>>::new());
+    let unread = Vec::from_iter(unread);
+    let mut fetched = BTreeMap::<_, Vec<MessageRow>>::new();
     for row in read_fetched(caller, unread).await?.iter().chain(inline) {
         let row = message(row)?;
         fetched.entry(row.to.clone()).or_default().push(row);
@@ -179,7 +183,9 @@ async fn send(
     saves: &SaveColumns<'_>,
     carrying: Option<&Carrying<'_>>,
 ) -> Result<Sent> {
-    let (each, own, own_specs) = (|| commits.iter(), &saves.ids, specs(commits.iter().map(|it| &it.spec))?);
+    let each = || commits.iter();
+    let own = &saves.ids;
+    let own_specs = specs(commits.iter().map(|it| &it.spec))?;
     let (touches, fetches): (Vec<_>, Vec<_>) =
         each().map(|it| (it.touches_own(), it.exchange.fetch.is_some())).collect();
     let held = message_ids(each().flat_map(|it| &it.exchange.fetch).flatten());
@@ -193,9 +199,12 @@ async fn send(
     let (failed, errors): (Vec<_>, Vec<_>) = failures.iter().map(|(id, error)| (&id.0[..], error.as_bytes())).unzip();
 
     let (sent_of, sends) = numbered(commits, Commit::sends);
-    let (sent, each) = (message_ids(sends.iter().map(|(id, _)| id)), || sends.iter().map(|(_, send)| *send));
-    let (targets, dues) = (ids(each().map(|it| &it.to)), Vec::from_iter(each().map(|it| it.due.map(ordered))));
-    let ((alarms, names, bodies), specs) = (contents(each().map(|it| &it.content)), specs(each().map(|it| &it.spec))?);
+    let sent = message_ids(sends.iter().map(|(id, _)| id));
+    let each = || sends.iter().map(|(_, send)| *send);
+    let targets = ids(each().map(|it| &it.to));
+    let dues = Vec::from_iter(each().map(|it| it.due.map(ordered)));
+    let (alarms, names, bodies) = contents(each().map(|it| &it.content));
+    let specs = specs(each().map(|it| &it.spec))?;
 
     let cursors = Vec::from_iter(commits.iter().map(|it| ordered(it.cursor())));
     let (returned_of, returned) = numbered(commits, |it| message_ids(&it.exchange.returns));

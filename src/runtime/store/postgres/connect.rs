@@ -108,7 +108,8 @@ impl Connector {
     }
 
     pub(super) async fn connect(&self, progress: Arc<Progress>, plan: Plan) -> Result<Connection> {
-        let (shared, settings) = (self.0.clone(), &self.0.settings);
+        let shared = self.0.clone();
+        let settings = &self.0.settings;
         let tls = spawn_blocking(move || tls::configure(&shared.settings)).await.map_err(|_| thread_ended())??;
         let mut config = settings.login.clone();
         if let Some(password) = &self.0.password {
@@ -116,7 +117,8 @@ impl Connector {
             config.password(password.map_err(|reason| StoreError::Password(printable(&reason)))?);
         }
         let login = Arc::new(Login { shared: self.0.clone(), config, tls: Arc::new(tls), progress, plan });
-        let (first, count) = (self.0.primary.load(Ordering::Relaxed), settings.hosts.len());
+        let first = self.0.primary.load(Ordering::Relaxed);
+        let count = settings.hosts.len();
         let hosts = (0..count).map(|offset| (first + offset) % count).collect();
         let result = first_success(HostRace(login.clone()), hosts).await;
         let (at, connection) = result.map_err(|_| login.progress.error(SILENCE))?;

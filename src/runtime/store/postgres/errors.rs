@@ -33,7 +33,8 @@ pub(super) fn classify(error: Error) -> StoreError {
 
 /// Leaves out the error's detail, which may quote a saved state.
 fn classify_reply(error: &DbError) -> StoreError {
-    let (code, text) = (error.code().code(), printable(error.message()));
+    let code = error.code().code();
+    let text = printable(error.message());
     match code {
         // Raised by `enter`, or the schema, a table or a function is missing.
         "HL001" | "3F000" | "42P01" | "42883" => StoreError::Replaced,

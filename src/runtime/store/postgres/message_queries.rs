@@ -40,7 +40,8 @@ pub(super) async fn call_newest(
         caller.schema.note_usable(Addition::Cursors);
         return Ok(rows);
     }
-    let (with, without) = (caller.call(newer, arguments), call(caller, older, &arguments[..count]));
+    let with = caller.call(newer, arguments);
+    let without = call(caller, older, &arguments[..count]);
     caller.by_addition(Addition::Cursors, with, without).await
 }
 
@@ -147,8 +148,10 @@ pub(super) async fn poll(
         caller.schema.move_cursors.set(caller.scope, MoveCursor::default());
         outside = OutsideStatus::Waiting;
     }
-    let (targets, mut decoder) = (get::<Vec<&[u8]>>(row, 4)?, RowDecoder::default());
-    let (times, polls) = (array(row, 5, targets.len())?, array(row, 6, targets.len())?);
+    let targets = get::<Vec<&[u8]>>(row, 4)?;
+    let mut decoder = RowDecoder::default();
+    let times = array(row, 5, targets.len())?;
+    let polls = array(row, 6, targets.len())?;
     let wake = |(n, spec): (usize, Option<&[u8]>)| {
         let spec = spec.and_then(|spec| decoder.spec(spec));
         Ok((columns::key(targets[n])?, Wake { at: columns::time(times[n]), polls: columns::tries(polls[n]), spec }))
@@ -202,7 +205,8 @@ pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {
 }
 
 async fn put(caller: &Caller<'_>, all: &[Listed]) -> Result<Vec<Row>> {
-    let (rows, specs) = (|| all.iter().map(|(row, _)| row), specs(all.iter().map(|(_, spec)| spec))?);
+    let rows = || all.iter().map(|(row, _)| row);
+    let specs = specs(all.iter().map(|(_, spec)| spec))?;
     let (ids, targets) = (message_ids(rows().map(|row| &row.id)), ids(rows().map(|row| &row.to)));
     let (alarms, names, bodies) = contents(rows().map(|row| &row.content));
     let (dues, times, attempts): (Vec<_>, Vec<_>, Vec<_>) =

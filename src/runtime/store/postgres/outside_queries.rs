@@ -20,7 +20,9 @@ use crate::runtime::store::columns::{self, RowDecoder, ordered};
 const SURVEYED_MAX: i64 = 500_000;
 
 pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Result<Answer> {
-    let (mut kinds, mut requests, mut specs) = (vec![&[][..]], vec![&[][..]], vec![None]);
+    let mut kinds = vec![&[][..]];
+    let mut requests = vec![&[][..]];
+    let mut specs = vec![None];
     for AcceptedKind { spec, requests: names } in accepted {
         for name in names {
             kinds.push(spec.kind.as_str().as_bytes());
@@ -33,7 +35,8 @@ pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Re
 
 pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &Admission) -> Result<Answer> {
     let kind = if let Admission::Known(kind) = admission { kind.as_bytes() } else { &[] };
-    let (targets, specs) = (ids(rows.iter().map(|it| &it.to)), specs(rows.iter().map(|it| &it.spec))?);
+    let targets = ids(rows.iter().map(|it| &it.to));
+    let specs = specs(rows.iter().map(|it| &it.spec))?;
     let (names, bodies, keys, digests): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = rows
         .iter()
         .map(|it| (it.name.as_bytes(), &it.body[..], it.key.as_deref(), it.digest.0.cast_signed()))

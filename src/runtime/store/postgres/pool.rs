@@ -79,7 +79,9 @@ enum Need {
 impl Pool {
     pub(super) fn new(connector: Connector) -> Pool {
         let now = Instant::now();
-        let (queues, connections, logins) = (Queues::new(now), Connections::new(now), Logins::new(connector, now));
+        let queues = Queues::new(now);
+        let connections = Connections::new(now);
+        let logins = Logins::new(connector, now);
         Pool {
             schema: None,
             queues,
@@ -103,7 +105,9 @@ impl Pool {
     pub(super) async fn serve(mut self, mut jobs: Jobs) {
         // One timer serves all jobs, and is set again only when it fires. So a fast job costs no timer.
         let mut timer = std::pin::pin!(sleep(Duration::ZERO));
-        let (mut is_open, mut is_timing, mut tick_at) = (true, false, Instant::now());
+        let mut is_open = true;
+        let mut is_timing = false;
+        let mut tick_at = Instant::now();
         while is_open || self.has_jobs() {
             tokio::select! {
                 Some(ended) = self.tasks.join_next_with_id() => self.handle_end(ended),
@@ -278,7 +282,8 @@ impl Pool {
     /// Inspects the suspects over a connection, or pings it if there are none.
     fn check(&mut self, connection: Arc<Connection>, suspects: Vec<Suspect>, now: Instant) {
         let purpose = if suspects.is_empty() { Purpose::Ping } else { Purpose::Inspection };
-        let (own, schema) = (connection.clone(), self.schema.clone());
+        let own = connection.clone();
+        let schema = self.schema.clone();
         let task = self.tasks.spawn(async move {
             let schema = schema.as_ref().map_or("", |schema| &schema.name);
             Outcome::Checked(inspection::check(&own.client, schema, &suspects).await)

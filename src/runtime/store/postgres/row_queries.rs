@@ -78,7 +78,10 @@ pub(super) async fn commit_with(
     let names = Vec::from_iter(tables.iter().map(|(_, _, (name, _))| &***name));
     let (kinds, actors): (Vec<_>, Vec<_>) =
         tables.iter().map(|(of, kind, _)| columns::kind_and_actor(of, kind)).unzip();
-    let (mut row_tables, mut keys, mut json_keys, mut values) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut row_tables = Vec::new();
+    let mut keys = Vec::new();
+    let mut json_keys = Vec::new();
+    let mut values = Vec::new();
     for (at, (_, _, (_, table))) in (1i64..).zip(&tables) {
         for (key, value) in &table.rows {
             row_tables.push(at);
@@ -158,8 +161,8 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
         }
     });
     let (tables, froms, tos, reversed, counts): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<i64>) = queries.collect();
-    let (ids, [page, answer]) =
-        (ids(reads.iter().map(|it| &it.key)), [PAGE_BYTES_TARGET, ANSWER_BYTES_TARGET].map(|it| it as i64));
+    let ids = ids(reads.iter().map(|it| &it.key));
+    let [page, answer] = [PAGE_BYTES_TARGET, ANSWER_BYTES_TARGET].map(|it| it as i64);
     let arguments: [&dyn Parameter; 10] =
         [&ids, &tokens, &confirmed, &tables, &froms, &tos, &reversed, &counts, &page, &answer];
     let rows = call(caller, "read_rows", &arguments).await?;
@@ -177,7 +180,8 @@ fn found(query: &Query, row: &Row) -> Result<Option<Found>> {
             Found::Call(get::<Option<i64>>(row, 3)?.zip(get(row, 4)?).map(|(digest, reply)| recorded(digest, reply)))
         }
         (_, Query::Rows { count_max, .. }) => {
-            let (keys, values) = (get::<Option<Vec<&[u8]>>>(row, 1)?, get::<Option<Vec<&str>>>(row, 2)?);
+            let keys = get::<Option<Vec<&[u8]>>>(row, 1)?;
+            let values = get::<Option<Vec<&str>>>(row, 2)?;
             let rows = keys.into_iter().flatten().zip(values.into_iter().flatten());
             let copied =
                 |(key, value): (&[u8], &str)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes()));
@@ -213,7 +217,8 @@ pub(super) async fn list(
     let (id, table, key) = after.map_or((of, "", &[][..]), |it| (it.of.id().as_bytes(), &it.table, &it.key));
     let arguments: [&dyn Parameter; 6] = [&of, &id, &table, &key, &(count_max as i64), &(ANSWER_BYTES_TARGET as i64)];
     let listed = |row: &Row| {
-        let (of, key) = (columns::key(get(row, 0)?)?, Bytes::copy_from_slice(get(row, 3)?));
+        let of = columns::key(get(row, 0)?)?;
+        let key = Bytes::copy_from_slice(get(row, 3)?);
         let position = RowPosition { of, table: get::<&str>(row, 2)?.into(), key };
         Ok(ListedRow { position, kind: get::<&str>(row, 1)?.into(), value: get::<String>(row, 4)?.into() })
     };

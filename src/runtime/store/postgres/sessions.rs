@@ -11,8 +11,10 @@ use crate::runtime::store::columns::{self, SessionColumns, ordered};
 pub(super) type Arguments<'a> = Vec<Box<dyn Parameter + Send + 'a>>;
 
 pub(super) async fn open(caller: &Caller<'_>, session: &Session, floor: u64) -> Result<Answer> {
-    let (lease, instance) = (columns::lease_column(session.lease), columns::instance_column(session.instance));
-    let (name, addr) = (session.name.as_bytes(), session.addr.to_string());
+    let lease = columns::lease_column(session.lease);
+    let instance = columns::instance_column(session.instance);
+    let name = session.name.as_bytes();
+    let addr = session.addr.to_string();
     let arguments: [&dyn Parameter; 6] = [&ordered(floor), &lease, &instance, &name, &addr, &session.is_settled];
     let result = caller.call_one("open_session", &arguments).await?;
     Ok(Answer::Opened { id: columns::token(get(&result, 3)?)?, sessions: sessions(&result)? })
@@ -89,7 +91,8 @@ fn grant((verdict, holder): (i64, i64)) -> Result<Grant> {
 /// Reads the first three columns, which come from `list_sessions`.
 fn sessions(result: &Row) -> Result<Vec<Session>> {
     let names: Vec<&[u8]> = get(result, 1)?;
-    let (numbers, addrs) = (array::<i64>(result, 0, names.len() * 5)?, array::<&str>(result, 2, names.len())?);
+    let numbers = array::<i64>(result, 0, names.len() * 5)?;
+    let addrs = array::<&str>(result, 2, names.len())?;
     let sessions = numbers.as_chunks().0.iter().zip(names).zip(addrs);
     sessions
         .map(|((&[id, number, lease_ms, instance, is_settled], name), addr)| {

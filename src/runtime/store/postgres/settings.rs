@@ -122,7 +122,8 @@ impl Settings {
             _ => return Err(invalid("sslcert and sslkey must be set together")),
         };
         let connect_timeout = seconds.map_or(CONNECT_TIMEOUT_DEFAULT, |it| Duration::from_secs(it.into()));
-        let (login, tls_versions) = (values.login(ssl_mode)?, values.tls_versions()?);
+        let login = values.login(ssl_mode)?;
+        let tls_versions = values.tls_versions()?;
         Ok(Settings { hosts: values.hosts()?, login, connect_timeout, ssl_mode, roots, tls_versions, identity, schema })
     }
 }
@@ -188,7 +189,9 @@ impl Values {
     }
 
     fn hosts(&self) -> Result<Vec<Host>> {
-        let (names, addrs, ports) = (self.list("host"), self.list("hostaddr"), self.list("port"));
+        let names = self.list("host");
+        let addrs = self.list("hostaddr");
+        let ports = self.list("port");
         let count = names.len().max(addrs.len()).max(1);
         if ![0, count].contains(&names.len())
             || ![0, count].contains(&addrs.len())

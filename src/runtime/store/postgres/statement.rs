@@ -183,7 +183,8 @@ impl Caller<'_> {
     ///
     /// A block takes no parameters, so `variables` declares the arguments that follow the common ones.
     pub(super) async fn run_block(&self, block: &str, variables: &str) -> Result<Vec<i64>> {
-        let (cluster, scope) = (literal(self.scope.cluster.as_bytes()), literal(self.scope.scope.as_bytes()));
+        let cluster = literal(self.scope.cluster.as_bytes());
+        let scope = literal(self.scope.scope.as_bytes());
         let settings = schema::FUNCTION_SETTINGS.map(|setting| format!("SET LOCAL {setting};")).concat();
         let sql = format!(
             "DO $block$ DECLARE _store bigint := {}; _version integer := {}; _cluster bytea := {cluster}; _name bytea := {scope}; \
@@ -214,7 +215,8 @@ impl Caller<'_> {
         loop {
             let result = if self.sets_isolation || repeats > 0 {
                 // Each is queued when it is first polled, so they are sent together and in this order. After an error, COMMIT rolls back.
-                let (begin, commit) = (self.client.batch_execute(BEGIN), self.client.batch_execute("COMMIT"));
+                let begin = self.client.batch_execute(BEGIN);
+                let commit = self.client.batch_execute("COMMIT");
                 let (begun, result, committed) = tokio::join!(begin, send(), commit);
                 begun.and(result).and_then(|value| committed.map(|()| value))
             } else {

@@ -21,9 +21,12 @@ use crate::spec::Kind;
 
 pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
     let result = take_tokens(caller, instance, floor, loads).await?;
-    let (verdicts, sizes) = (array(&result, 0, loads.len())?, array::<Option<i32>>(&result, 1, loads.len())?);
+    let verdicts = array(&result, 0, loads.len())?;
+    let sizes = array::<Option<i32>>(&result, 1, loads.len())?;
     let states: Option<Vec<Option<&[u8]>>> = statement::get(&result, 2)?;
-    let (mut loaded, mut unread, mut total) = (Vec::with_capacity(loads.len()), Vec::new(), 0);
+    let mut loaded = Vec::with_capacity(loads.len());
+    let mut unread = Vec::new();
+    let mut total = 0;
     for (at, (verdict, size)) in verdicts.into_iter().zip(sizes).enumerate() {
         let bytes = size.unwrap_or(0).unsigned_abs() as usize;
         loaded.push(match verdict {
@@ -88,8 +91,10 @@ async fn call_load(
         Basis::Token { token, number } => (Some(ordered(token)), Some(ordered(number)), None, None),
     });
     let (tokens, numbers, runs, versions): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = bases.collect();
-    let (ids, (writers, serials)) = (ids(loads.iter().map(|load| &load.key)), dots(versions.into_iter()));
-    let (instance, floor) = (columns::instance_column(instance), ordered(floor));
+    let ids = ids(loads.iter().map(|load| &load.key));
+    let (writers, serials) = dots(versions.into_iter());
+    let instance = columns::instance_column(instance);
+    let floor = ordered(floor);
     let (lists, (other_lists, other_kinds)) = other_kinds(loads);
     let arguments: [&dyn Parameter; 11] =
         [&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials, &lists, &other_lists, &other_kinds];
@@ -103,7 +108,8 @@ type KindLists<'a> = (Vec<i64>, Vec<&'a [u8]>);
 
 /// Returns for each load the number of its list of other kinds, and those lists. Loads of one kind share theirs.
 fn other_kinds(loads: &[Load]) -> (Vec<Option<i64>>, KindLists<'_>) {
-    let (mut numbers, mut lists) = (Vec::with_capacity(loads.len()), Vec::<&[Kind]>::new());
+    let mut numbers = Vec::with_capacity(loads.len());
+    let mut lists = Vec::<&[Kind]>::new();
     for kinds in loads.iter().map(|load| &*load.other_kinds) {
         if !kinds.is_empty() && !lists.contains(&kinds) {
             lists.push(kinds);
@@ -204,7 +210,8 @@ pub(super) async fn erase(
     slots: &[(ChildKey, u64)],
     with_keys: bool,
 ) -> Result<Answer> {
-    let (floor, ids) = (ordered(floor), ids(slots.iter().map(|(key, _)| key)));
+    let floor = ordered(floor);
+    let ids = ids(slots.iter().map(|(key, _)| key));
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
     let arguments: &[&dyn Parameter] = &[&floor, &ids, &tokens];
     let function = |name| async move { statement::get(&caller.call_one(name, arguments).await?, 0) };

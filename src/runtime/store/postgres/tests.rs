@@ -78,7 +78,8 @@ fn port(server: &str) -> u16 {
 
 /// Returns a connection string for the primary and a new schema, with these parameters on top. `DIR` is the servers' directory.
 fn with(parameters: &str) -> String {
-    let (port, schema) = (port(PRIMARY), unique_name());
+    let port = port(PRIMARY);
+    let schema = unique_name();
     let parameters = parameters.replace("DIR", &required("HAULOUT_TEST_POSTGRES_DIR"));
     format!(
         "host=127.0.0.1 port={port} user=haulout password=test-password dbname=haulout schema={schema} {parameters}"
@@ -179,7 +180,8 @@ impl Submitted {
 }
 
 fn submit(scope: &Scope, operation: Operation, timeout: Duration) -> Submitted {
-    let ((sender, answer), reports) = (oneshot::channel(), Arc::new(AtomicUsize::new(0)));
+    let (sender, answer) = oneshot::channel();
+    let reports = Arc::new(AtomicUsize::new(0));
     let counter = reports.clone();
     let progress = Box::new(move || _ = counter.fetch_add(1, Relaxed));
     let done = Box::new(|result| _ = sender.send(result));

@@ -31,7 +31,8 @@ fn parse_url(url: &str) -> Result<(Parameters, Parameters)> {
     }
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) = hosts.split(',').map(host_and_port).collect::<Result<_>>()?;
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let implied = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
     let pair = |(name, value): (&str, &str)| Ok((decode(name)?, decode(value)?));
     let no_value = || invalid(format!("a parameter of the URL has no value: {HOW_TO_ENCODE}"));
@@ -51,7 +52,8 @@ fn host_and_port(text: &str) -> Result<(&str, &str)> {
 
 fn decode(text: &str) -> Result<String> {
     let malformed = || invalid(format!("the URL has an invalid percent-encoding: {HOW_TO_ENCODE}"));
-    let (mut bytes, mut decoded) = (text.bytes(), Vec::new());
+    let mut bytes = text.bytes();
+    let mut decoded = Vec::new();
     while let Some(byte) = bytes.next() {
         let mut digit = || bytes.next().and_then(|it| char::from(it).to_digit(16)).ok_or_else(malformed);
         decoded.push(if byte == b'%' { (digit()? * 16 + digit()?) as u8 } else { byte });
@@ -66,7 +68,8 @@ fn parse_pairs(mut text: &str) -> Result<Parameters> {
     while !text.trim_start().is_empty() {
         let (name, rest) = text.split_once('=').ok_or_else(malformed)?;
         let rest = rest.trim_start();
-        let (mut chars, mut value) = (rest.strip_prefix('\'').unwrap_or(rest).chars(), String::new());
+        let mut chars = rest.strip_prefix('\'').unwrap_or(rest).chars();
+        let mut value = String::new();
         loop {
             match (chars.next(), rest.starts_with('\'')) {
                 (Some('\\'), _) => value.extend(chars.next()),

@@ -65,7 +65,9 @@ impl Queue {
         if self.waiting.iter().any(|it| it.deadline <= now) {
             let expired: VecDeque<Waiting>;
             (expired, self.waiting) = self.waiting.drain(..).partition(|it| it.deadline <= now);
-            expired.into_iter().for_each(|it| (it.job.done)(Err(StoreError::Timeout)));
+            for it in expired {
+                (it.job.done)(Err(StoreError::Timeout));
+            }
             self.is_blocked &= self.waiting.iter().any(|it| !is_read(&it.job.operation));
         }
     }
@@ -117,7 +119,9 @@ mod tests {
         }
 
         fn push(&mut self, name: &'static str, operation: Operation) {
-            let (log, same, timeout) = (self.log.clone(), self.log.clone(), Duration::from_millis(300));
+            let log = self.log.clone();
+            let same = self.log.clone();
+            let timeout = Duration::from_millis(300);
             let progress = Box::new(move || log.lock().unwrap().push(format!("{name} progress")));
             let done = Box::new(move |result| same.lock().unwrap().push(format!("{name} {result:?}")));
             let job = Job { scope: export::name("shop", "bank"), operation, timeout, progress, done };
@@ -144,9 +148,13 @@ mod tests {
     fn a_job_behind_others_that_complete_reports_progress_and_never_times_out() {
         for operation in [Operation::Probe, Operation::Scopes] {
             let mut it = Fixture::new();
-            (0..40).for_each(|_| it.push("early", operation.clone()));
+            for _ in 0..40 {
+                it.push("early", operation.clone());
+            }
             it.push("last", Operation::Probe);
-            (0..41).for_each(|_| it.step(false));
+            for _ in 0..41 {
+                it.step(false);
+            }
             assert_eq!(it.lines("Ok(Done)").len(), 41);
             assert_eq!(it.lines("last progress").len(), 20);
         }
@@ -156,8 +164,12 @@ mod tests {
     fn reads_that_overtake_a_blocked_write_do_not_keep_it_alive() {
         let mut it = Fixture::new();
         it.push("write", Operation::Probe);
-        (0..20).for_each(|_| it.push("read", Operation::Identify));
-        (0..30).for_each(|_| it.step(true));
+        for _ in 0..20 {
+            it.push("read", Operation::Identify);
+        }
+        for _ in 0..30 {
+            it.step(true);
+        }
         assert_eq!(it.lines("write"), ["write Err(Timeout)"]);
         assert_eq!(it.lines("read Ok(Done)").len(), 20);
     }
@@ -171,7 +183,9 @@ mod tests {
             it.step(true);
         }
         assert_eq!(it.lines("write"), ["write progress"; 10]);
-        (0..6).for_each(|_| it.step(true));
+        for _ in 0..6 {
+            it.step(true);
+        }
         assert_eq!(it.lines("write")[10..], ["write Err(Timeout)"]);
     }
 
@@ -182,7 +196,9 @@ mod tests {
         it.push("first", Operation::Renew(renewal(1, 1)));
         it.step(true);
         it.push("second", Operation::Renew(renewal(1, 2)));
-        [true, false, false, false].into_iter().for_each(|is_locked| it.step(is_locked));
+        for is_locked in [true, false, false, false] {
+            it.step(is_locked);
+        }
         assert_eq!(it.lines("Ok"), ["first Ok(Done)", "second Ok(Done)", "probe Ok(Done)"]);
     }
 }

@@ -55,7 +55,8 @@ impl<'a> ScopeTables<'a> {
         mut decode: impl FnMut(&rusqlite::Row<'_>) -> Result<Option<T>>,
     ) -> Result<Vec<T>> {
         let mut statement = self.connection.prepare_cached(sql).map_err(classify)?;
-        let (mut rows, mut all) = (statement.query(params).map_err(classify)?, Vec::new());
+        let mut rows = statement.query(params).map_err(classify)?;
+        let mut all = Vec::new();
         while let Some(row) = rows.next().map_err(classify)?
             && let Some(value) = decode(row)?
         {
@@ -154,9 +155,12 @@ impl Tables for ScopeTables<'_> {
         let Some(Row { record, runner }) = row else {
             return self.execute("DELETE FROM haulout_children WHERE scope = ? AND id = ?", self.of(key));
         };
-        let ((scope, id), birth) = (self.of(key), record.birth.cast_signed());
-        let (dot, over) = (columns::dot_columns(Some(record.dot)), columns::dot_columns(record.over));
-        let (runner, spec) = (runner.map(columns::instance_column), columns::spec_column(&record.value.spec)?);
+        let (scope, id) = self.of(key);
+        let birth = record.birth.cast_signed();
+        let dot = columns::dot_columns(Some(record.dot));
+        let over = columns::dot_columns(record.over);
+        let runner = runner.map(columns::instance_column);
+        let spec = columns::spec_column(&record.value.spec)?;
         let values = params![scope, id, dot.0, dot.1, birth, over.0, over.1, record.value.run, runner, spec];
         self.execute("INSERT OR REPLACE INTO haulout_children VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
     }
@@ -211,11 +215,13 @@ impl Tables for ScopeTables<'_> {
     }
 
     fn set_session(&mut self, id: u64, session: Option<&Session>) -> Result<()> {
-        let (scope, id) = (self.scope, ordered(id));
+        let scope = self.scope;
+        let id = ordered(id);
         let Some(Session { number, lease, instance, name, addr, is_settled, .. }) = session else {
             return self.execute("DELETE FROM haulout_sessions WHERE scope = ? AND id = ?", [scope, id]);
         };
-        let (lease, instance) = (columns::lease_column(*lease), columns::instance_column(*instance));
+        let lease = columns::lease_column(*lease);
+        let instance = columns::instance_column(*instance);
         let values =
             params![scope, id, ordered(*number), lease, instance, name.as_bytes(), addr.to_string(), is_settled];
         self.execute("INSERT OR REPLACE INTO haulout_sessions VALUES (?, ?, ?, ?, ?, ?, ?, ?)", values)
@@ -315,7 +321,8 @@ impl Tables for ScopeTables<'_> {
 
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>> {
         let sql = "SELECT id, state FROM haulout_states WHERE scope = ? AND id > ? ORDER BY id LIMIT ?";
-        let (after, mut total) = (after.map_or(&[][..], |key| key.id().as_bytes()), 0);
+        let after = after.map_or(&[][..], |key| key.id().as_bytes());
+        let mut total = 0;
         self.all(sql, (self.scope, after, LISTED_MAX as i64), |row| {
             if total > ANSWER_BYTES_TARGET {
                 return Ok(None);

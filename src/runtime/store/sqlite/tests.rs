@@ -61,9 +61,11 @@ async fn a_full_or_read_only_database_says_so_and_keeps_its_state() {
 #[tokio::test]
 async fn jobs_wait_for_the_write_lock_in_order_of_urgency() {
     let place = Place::sqlite();
-    let (scope, other) = (place.connect().await, rusqlite::Connection::open(path(&place)).unwrap());
+    let scope = place.connect().await;
+    let other = rusqlite::Connection::open(path(&place)).unwrap();
     other.execute_batch("BEGIN IMMEDIATE").unwrap();
-    let (load, open) = (scope.load("a", 1), scope.open());
+    let load = scope.load("a", 1);
+    let open = scope.open();
     let meanwhile = async {
         scope.snapshot().await;
         scope.kind("a").await;
@@ -81,8 +83,8 @@ async fn jobs_wait_for_the_write_lock_in_order_of_urgency() {
 #[tokio::test]
 async fn only_commits_of_other_connections_are_seen_and_a_probe_is_one() {
     let place = Place::sqlite();
-    let (other, mut database) =
-        (place.connect().await, Database::open(&Location::parse(&path(&place)).unwrap()).unwrap());
+    let other = place.connect().await;
+    let mut database = Database::open(&Location::parse(&path(&place)).unwrap()).unwrap();
     assert!(!database.has_new_commits());
     database.execute(&other.name, &write(Vec::new())).unwrap();
     other.snapshot().await;
@@ -94,11 +96,14 @@ async fn only_commits_of_other_connections_are_seen_and_a_probe_is_one() {
 /// Method: 300 saves are queued together. Each answer takes 2 ms, so the last job waits three times as long as its timeout.
 #[tokio::test]
 async fn a_long_queue_times_no_job_out() {
-    let (place, (sender, mut answers)) = (Place::sqlite(), tokio::sync::mpsc::unbounded_channel());
-    let (scope, reports) = (place.connect().await, Arc::new(AtomicU64::new(0)));
+    let place = Place::sqlite();
+    let (sender, mut answers) = tokio::sync::mpsc::unbounded_channel();
+    let scope = place.connect().await;
+    let reports = Arc::new(AtomicU64::new(0));
     let (token, _) = scope.load("a", 1).await;
     for number in 0..300 {
-        let (sender, reports) = (sender.clone(), reports.clone());
+        let sender = sender.clone();
+        let reports = reports.clone();
         scope.store.submit(Job {
             scope: scope.name.clone(),
             operation: save("a", token, number, b""),
@@ -129,12 +134,16 @@ fn an_escape_in_a_path_keeps_its_meaning_and_is_logged() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use() {
-    let (host, container) = (Place::sqlite(), Place::sqlite());
+    let host = Place::sqlite();
+    let container = Place::sqlite();
     let mounting = |from: &str, to: &str| format!("mount --bind '{from}' '{to}' && exec \"$0\" \"$@\"");
-    let (from, to) = (path(&host), path(&container));
-    [&from, &to].into_iter().for_each(|file| std::fs::write(file, "").unwrap());
-    let (file, directory) =
-        (mounting(&from, &to), mounting(&from.replace("store.db", ""), &to.replace("store.db", "")));
+    let from = path(&host);
+    let to = path(&container);
+    for file in [&from, &to] {
+        std::fs::write(file, "").unwrap();
+    }
+    let file = mounting(&from, &to);
+    let directory = mounting(&from.replace("store.db", ""), &to.replace("store.db", ""));
     let allowed = std::process::Command::new("unshare").args(["-rm", "sh", "-c", &file, "true"]).output();
     if !allowed.is_ok_and(|output| output.status.success()) {
         return;
@@ -158,8 +167,11 @@ async fn a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use() {
 #[tokio::test]
 async fn a_stream_of_saves_lets_other_processes_renew() {
     let place = Place::sqlite();
-    let (saver, renewer, saved) = (place.connect().await, place.connect().await, Arc::new(AtomicU64::new(0)));
-    let ((token, _), session) = (saver.load("a", 1).await, renewer.open().await);
+    let saver = place.connect().await;
+    let renewer = place.connect().await;
+    let saved = Arc::new(AtomicU64::new(0));
+    let (token, _) = saver.load("a", 1).await;
+    let session = renewer.open().await;
     let states = [save("a", token, 1, &[0; 2_000_000]), save("a", token, 1, &[1; 1_999_999])];
     for operation in states.into_iter().cycle().take(300) {
         let saved = saved.clone();
@@ -178,7 +190,8 @@ async fn simultaneous_first_opens_by_processes_succeed() {
         Scope::connect(url).await.open().await;
         return;
     }
-    let (place, mut command) = (Place::sqlite(), std::process::Command::new(std::env::current_exe().unwrap()));
+    let place = Place::sqlite();
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
     command.arg("simultaneous_first_opens_by_processes_succeed").env("HAULOUT_TEST_OPEN", place.url());
     let processes: Vec<_> = (0..8).map(|_| command.stdout(std::process::Stdio::piped()).spawn().unwrap()).collect();
     for output in processes.into_iter().map(|process| process.wait_with_output().unwrap()) {

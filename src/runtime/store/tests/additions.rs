@@ -39,7 +39,8 @@ async fn a_kind_follows_new_tokens_and_goes_with_its_state(place: Place) {
 }
 
 async fn a_token_of_a_node_without_the_additions_makes_the_kind_unknown(place: Place) {
-    let (new, old) = (place.connect().await, place.connect_without_additions().await);
+    let new = place.connect().await;
+    let old = place.connect_without_additions().await;
     new.save_cart("loaded", 1).await;
     new.save_cart("granted", 1).await;
     let session = place.hiding_additions(old.open()).await;
@@ -57,7 +58,8 @@ async fn a_token_of_a_node_without_the_additions_makes_the_kind_unknown(place: P
 
 /// Method: the first save of a cart races with the load of a wish list, 100 times.
 async fn no_load_gets_a_state_that_another_kind_is_saving(place: Place) {
-    let (cart, list) = (place.connect().await, place.connect().await);
+    let cart = place.connect().await;
+    let list = place.connect().await;
     for id in (0..100).map(|n| n.to_string()) {
         let (token, _) = cart.load(&id, 1).await;
         let (saved, loaded) = tokio::join!(cart.run(cart_save(&id, token)), list.load_all(as_wish_list(&id, 2)));
@@ -67,7 +69,9 @@ async fn no_load_gets_a_state_that_another_kind_is_saving(place: Place) {
 
 async fn an_erased_state_cannot_be_saved_again(place: Place) {
     let scope = place.connect().await;
-    let (token, own, other) = (scope.save_cart("a", 1).await, scope.open().await, scope.open().await);
+    let token = scope.save_cart("a", 1).await;
+    let own = scope.open().await;
+    let other = scope.open().await;
     assert_eq!(scope.erase("a", 0).await, Erased::Token(token));
     assert_eq!((scope.erase("a", token).await, scope.erase("a", token).await), (Erased::Done, Erased::Done));
     assert_eq!(scope.save("a", token, 2, b"late").await, Saved::Superseded);
@@ -96,7 +100,8 @@ async fn simultaneous_connections_extend_a_released_schema(place: Place) {
     place.restore("1").await;
     let stores = JoinSet::from_iter((0..8).map(|_| Store::connect(place.url()))).join_all().await;
     for (at, store) in stores.into_iter().enumerate() {
-        let (scope, id) = (Scope::of(&store.unwrap(), "shop", "bank"), at.to_string());
+        let scope = Scope::of(&store.unwrap(), "shop", "bank");
+        let id = at.to_string();
         scope.save_cart(&id, 1).await;
         assert_eq!((scope.kind(&id).await, scope.kind("account").await), (Some(kind("cart")), None));
     }

@@ -34,8 +34,10 @@ super::for_each_back_end!(
 );
 
 async fn the_largest_state_is_saved_and_fills_an_answer(place: Place) {
-    let (scope, state) = (place.connect().await, b"0123456789abcdef".repeat(SAVED_BYTES_MAX / 16));
-    let ((large, _), (small, _)) = (scope.load("a", 1).await, scope.load("b", 1).await);
+    let scope = place.connect().await;
+    let state = b"0123456789abcdef".repeat(SAVED_BYTES_MAX / 16);
+    let (large, _) = scope.load("a", 1).await;
+    let (small, _) = scope.load("b", 1).await;
     assert_eq!(scope.save("a", large, 1, &state).await, Saved::Done);
     assert_eq!(scope.save("b", small, 1, b"small").await, Saved::Done);
     let loaded = scope.load_all(vec![first_load("a", 2), first_load("b", 2)]).await;
@@ -78,7 +80,8 @@ async fn a_trigger_of_the_user_rejects_only_the_save_or_commit_that_it_refuses(p
 }
 
 async fn full_batches_are_stored_and_listed_in_pages(place: Place) {
-    let (scope, ids) = (place.connect().await, Vec::from_iter((0..2_048).map(|n| format!("child-{n:04}"))));
+    let scope = place.connect().await;
+    let ids = Vec::from_iter((0..2_048).map(|n| format!("child-{n:04}")));
     // Every other serial number first, so that the second batch closes 1,024 gaps.
     for parity in [0, 1] {
         let changes = (0..).zip(&ids).filter(|(n, _)| n % 2 == parity).map(|(n, id)| start(id, dot(1, n + 1)));
@@ -96,7 +99,8 @@ async fn full_batches_are_stored_and_listed_in_pages(place: Place) {
         Save { key: key(id), token, number: 1, state: Some(id.clone().into()), kind: None }
     });
     scope.run(Operation::Save(saves.collect())).await.unwrap();
-    let (states, mut listed) = (scope.store.saved_states("shop", "bank"), Vec::new());
+    let states = scope.store.saved_states("shop", "bank");
+    let mut listed = Vec::new();
     for len in [LISTED_MAX, LISTED_MAX, 48, 0] {
         let page = states.page(listed.last().map(crate::SavedState::id)).await.unwrap();
         assert_eq!(page.len(), len);
@@ -164,15 +168,18 @@ async fn concurrent_runs_lose_no_acknowledged_save(place: Place) {
 
 async fn tokens_start_at_the_clock_and_rise_across_scopes(place: Place) {
     let since_2020 = || (crate::runtime::system::clock::wall_ms() - 1_577_836_800_000) * 1_000;
-    let (before, scope) = (since_2020(), place.connect().await);
+    let before = since_2020();
+    let scope = place.connect().await;
     let first = scope.open().await;
     assert!((before..since_2020() + 2_000).contains(&first));
     assert!(Scope::of(&scope.store, "other", "bank").load("a", 1).await.0 > first);
 }
 
 async fn an_operator_reads_and_deletes_states(place: Place) {
-    let (scope, books) = (place.connect().await, serde_json::json!({ "balance": 7, "notes": ["a", null] }));
-    let (states, (token, _)) = (scope.store.saved_states("shop", "bank"), scope.load("a", 1).await);
+    let scope = place.connect().await;
+    let books = serde_json::json!({ "balance": 7, "notes": ["a", null] });
+    let states = scope.store.saved_states("shop", "bank");
+    let (token, _) = scope.load("a", 1).await;
     scope.save("a", token, 1, &values::write(&books).unwrap()).await;
     let state = states.get("a").await.unwrap().unwrap();
     assert_eq!(state.decode::<serde_json::Value>().unwrap(), books);
@@ -197,7 +204,8 @@ async fn assert_all_fail(scope: &Scope, error: StoreError) {
 async fn an_operator_copies_the_children_of_a_cluster(place: Place) {
     let scope = place.connect().await;
     scope.run(write(vec![start("b", dot(1, 1)), start("a", dot(1, 2))])).await.unwrap();
-    let (store, children) = (&scope.store, scope.store.export_children("shop", "bank").await.unwrap());
+    let store = &scope.store;
+    let children = scope.store.export_children("shop", "bank").await.unwrap();
     assert_eq!(store.scopes("shop").await.unwrap(), ["bank"]);
     assert!(store.scopes("sho").await.unwrap().is_empty());
     for expected in [(2, 0), (0, 2)] {
@@ -210,7 +218,8 @@ async fn an_operator_copies_the_children_of_a_cluster(place: Place) {
 }
 
 async fn a_newer_schema_is_refused(place: Place) {
-    let (scope, error) = (place.connect().await, StoreError::NewerSchema { found: 99, supported: 1 });
+    let scope = place.connect().await;
+    let error = StoreError::NewerSchema { found: 99, supported: 1 };
     place.sql("UPDATE @store SET version = 99").await;
     assert_eq!(Store::connect(place.url()).await.unwrap_err(), error);
     assert_all_fail(&scope, error).await;
@@ -239,7 +248,8 @@ async fn dropped_or_replaced_tables_fail_every_operation(place: Place) {
 
 async fn invalid_rows_are_reported(place: Place) {
     let store = place.connect().await.store;
-    let (snapshot, open) = (Operation::Snapshot { unless: None }, Operation::Open { session: session(1), floor: 0 });
+    let snapshot = Operation::Snapshot { unless: None };
+    let open = Operation::Open { session: session(1), floor: 0 };
     let damages = [
         ("children SET spec = substr(spec, 1, 3)", &snapshot, r#"child "a\n" has an invalid spec"#),
         ("children SET run = -1", &snapshot, "an invalid run number"),
@@ -281,7 +291,8 @@ async fn a_job_that_has_timed_out_is_not_sent(place: Place) {
 }
 
 async fn queued_jobs_finish_after_the_last_clone_is_dropped(place: Place) {
-    let (scope, (sender, answer)) = (place.connect().await, tokio::sync::oneshot::channel());
+    let scope = place.connect().await;
+    let (sender, answer) = tokio::sync::oneshot::channel();
     let (exit_sender, exited) = tokio::sync::oneshot::channel::<()>();
     thread_local!(static ON_EXIT: std::cell::Cell<Option<tokio::sync::oneshot::Sender<()>>> = const { std::cell::Cell::new(None) });
     let done = Box::new(move |result| {

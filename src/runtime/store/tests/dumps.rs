@@ -25,7 +25,8 @@ async fn the_data_of_the_dumps_can_be_written() {
     let update =
         Change { removed: [dot(1, 2)].into(), record: Some(updated()), runs_here: true, ..start("job", dot(1, 2)) };
     scope.run(write(vec![start("account", dot(1, 1)), update])).await.unwrap();
-    let (session, (token, _)) = (scope.open().await, scope.load("account", 4).await);
+    let session = scope.open().await;
+    let (token, _) = scope.load("account", 4).await;
     let save = Save { key: key("account"), token, number: 3, state: Some("\x07".into()), kind: Some(kind("account")) };
     scope.run(Operation::Save(vec![save])).await.unwrap();
     scope.acquire(session, 6, "job").await;
@@ -73,7 +74,8 @@ async fn the_dump_of_each_version_opens_whole(place: Place) {
 }
 
 async fn check_messages(scope: &Scope) {
-    let (rows, sent) = (scope.messages().await, [message("account"), setting_alarm("sender").sends.remove(0)]);
+    let rows = scope.messages().await;
+    let sent = [message("account"), setting_alarm("sender").sends.remove(0)];
     assert!(rows.iter().map(|it| (&it.to, &it.content)).eq(sent.iter().map(|it| (&it.to, &it.content))), "{rows:?}");
     assert_eq!(Some(rows[1].due), sent[1].due);
     let Ok(Answer::Polled(polled)) = scope.run(POLL).await else { panic!("no claim") };

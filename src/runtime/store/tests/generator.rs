@@ -21,8 +21,10 @@ pub(super) const SECOND: u64 = 1_000_000;
 /// Returns a function that runs an operation on a scope of a new store, at a time of its clock.
 #[cfg(feature = "postgres")]
 pub(super) async fn postgres_with_clock(server: &str) -> impl AsyncFnMut(&str, u64, &Operation) -> Answer {
-    let (place, admin) = (Place::postgres(server), crate::runtime::store::postgres::tests::admin().await);
-    let (store, mut shown) = (place.connect().await.store, 0);
+    let place = Place::postgres(server);
+    let admin = crate::runtime::store::postgres::tests::admin().await;
+    let store = place.connect().await.store;
+    let mut shown = 0;
     let clock = "CREATE SEQUENCE @clock; \
                  CREATE OR REPLACE FUNCTION @clock_micros() RETURNS bigint LANGUAGE sql AS 'SELECT last_value FROM @clock'";
     place.sql(clock).await;

@@ -39,7 +39,8 @@ pub(super) fn message(to: &str) -> Outgoing {
 /// Returns the changes that set an alarm for the year 2096.
 pub(super) fn setting_alarm(id: &str) -> Changes {
     let mut alarm = message(id);
-    (alarm.due, alarm.content.alarm) = (Some(4_000_000_000_000_000), Some("interest".into()));
+    alarm.due = Some(4_000_000_000_000_000);
+    alarm.content.alarm = Some("interest".into());
     Changes { cancels: ["interest".into()].into(), sends: vec![alarm], ..Changes::default() }
 }
 
@@ -64,7 +65,8 @@ impl Scope {
 }
 
 async fn the_largest_commit_is_stored_whole(place: Place) {
-    let (scope, mut send) = (place.connect().await, message("b"));
+    let scope = place.connect().await;
+    let mut send = message("b");
     send.content.body = vec![7; COMMIT_BYTES_MAX / COMMIT_MESSAGES_MAX].into();
     let sends = (0..COMMIT_MESSAGES_MAX).map(|n| Outgoing { to: key(n.to_string()), ..send.clone() }).collect();
     let committed = scope.commit("a", scope.load("a", 1).await.0, 1, Changes { sends, ..Changes::default() }).await;
@@ -75,8 +77,10 @@ async fn the_largest_commit_is_stored_whole(place: Place) {
 }
 
 async fn a_poll_passes_over_a_backlog_in_bounded_steps(place: Place) {
-    let (scope, mut send) = (place.connect().await, message("other"));
-    (send.spec, send.due) = (None, Some(SCANNED_MAX as u64 + 10));
+    let scope = place.connect().await;
+    let mut send = message("other");
+    send.spec = None;
+    send.due = Some(SCANNED_MAX as u64 + 10);
     scope.commit("a", scope.load("a", 1).await.0, 1, Changes { sends: vec![send], ..Changes::default() }).await;
     let id = if place.is_sqlite() { "CAST(CAST(n AS text) AS blob)" } else { "n::text::bytea" };
     let fill = format!(

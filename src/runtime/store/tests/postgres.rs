@@ -169,7 +169,8 @@ async fn adding_takes_no_lock_that_nodes_need() {
 #[ignore = "needs .ci/postgres"]
 async fn a_probe_waits_for_what_loads_and_saves_wait_for() {
     let place = Place::postgres(PRIMARY);
-    let (new, old) = (place.connect().await, place.connect_without_additions().await);
+    let new = place.connect().await;
+    let old = place.connect_without_additions().await;
     new.open().await;
     new.save_cart("a", 1).await;
     for scope in [&new, &old] {
@@ -238,8 +239,10 @@ async fn erasing_skips_a_locked_slot() {
 #[ignore = "needs .ci/postgres"]
 async fn a_renewal_overtakes_one_that_waits_for_the_counter() {
     let place = Place::postgres(PRIMARY);
-    let (scope, spare) = (place.connect().await, place.connect().await);
-    let (session, blocker) = (scope.open().await, holding(&place, "SELECT FROM @counter FOR UPDATE").await);
+    let scope = place.connect().await;
+    let spare = place.connect().await;
+    let session = scope.open().await;
+    let blocker = holding(&place, "SELECT FROM @counter FOR UPDATE").await;
     let waiting = Operation::Renew(acquiring(session, 1));
     let answer = run_blocked(&scope, waiting, &blocker, spare.renew(renewal(session, 2))).await;
     assert!(matches!(answer, Answer::Ignored), "{answer:?}");
@@ -262,10 +265,8 @@ async fn a_load_that_has_waited_for_the_counter_answers_only_what_is_durable() {
         CREATE CONSTRAINT TRIGGER record AFTER INSERT OR UPDATE ON @slots INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @record()";
     place.sql(trigger).await;
     let loads = vec![first_load("kept", 2), first_load("lost", 2)];
-    let (load, blocker) = (
-        Operation::Load { instance: InstanceId::new(1), floor: 0, loads },
-        holding(&place, "SELECT FROM @counter FOR UPDATE").await,
-    );
+    let load = Operation::Load { instance: InstanceId::new(1), floor: 0, loads };
+    let blocker = holding(&place, "SELECT FROM @counter FOR UPDATE").await;
     let wait = async { tokio::time::sleep(Duration::from_millis(5)).await };
     let Answer::Loaded(loaded) = run_blocked(&scope, load, &blocker, wait).await else { panic!("another answer") };
     assert!(matches!(loaded[..], [Loaded::State(new, Some(_)), Loaded::Superseded] if new > token), "{loaded:?}");
@@ -281,7 +282,8 @@ async fn a_load_that_has_waited_for_the_counter_answers_only_what_is_durable() {
 async fn a_renewal_that_waits_for_its_session_does_not_hold_the_counter() {
     let place = Place::postgres(PRIMARY);
     let scope = place.connect().await;
-    let (session, lock_counter) = (scope.open().await, place.expand("SELECT FROM @counter FOR UPDATE NOWAIT"));
+    let session = scope.open().await;
+    let lock_counter = place.expand("SELECT FROM @counter FOR UPDATE NOWAIT");
     for (number, step, expected) in
         [(1, "SELECT FROM @sessions FOR UPDATE", "grants: [Token"), (2, "DELETE FROM @sessions", "SessionGone")]
     {
@@ -297,7 +299,8 @@ async fn a_renewal_that_waits_for_its_session_does_not_hold_the_counter() {
 #[ignore = "needs .ci/postgres"]
 async fn a_delete_passes_over_a_child_whose_wake_row_is_locked() {
     let place = Place::postgres(PRIMARY);
-    let (scope, mut slots) = (place.connect().await, Vec::new());
+    let scope = place.connect().await;
+    let mut slots = Vec::new();
     for id in ["a", "b"] {
         let (token, _) = scope.load(id, 1).await;
         scope.commit(id, token, 1, setting_alarm(id)).await;
@@ -325,7 +328,8 @@ async fn statements_run_at_read_committed_and_conflicts_are_repeated_a_few_times
         CREATE TRIGGER conflict BEFORE UPDATE ON @slots FOR EACH ROW EXECUTE FUNCTION @conflict()";
     for server in [PRIMARY, "HAULOUT_TEST_PGBOUNCER"] {
         // PgBouncer knows one user, but any database.
-        let (name, url) = (unique_name(), required(server));
+        let name = unique_name();
+        let url = required(server);
         let setting = format!("ALTER DATABASE {name} SET default_transaction_isolation = 'repeatable read'");
         for sql in [format!("CREATE DATABASE {name}"), setting] {
             admin().await.batch_execute(&sql).await.unwrap();
@@ -351,8 +355,8 @@ async fn statements_run_at_read_committed_and_conflicts_are_repeated_a_few_times
 async fn a_node_is_not_ready_without_the_rights_for_messages_and_still_saves() {
     let place = Place::postgres(PRIMARY);
     place.restore("1").await;
-    let (store, (sender, mut results)) =
-        (Store::connect(&service(&place).await).await.unwrap(), tokio::sync::mpsc::unbounded_channel());
+    let store = Store::connect(&service(&place).await).await.unwrap();
+    let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
     let node = Node::builder(Config { bind: ([127, 0, 0, 1], 0).into(), ..Config::default() }).start().await.unwrap();
     let scope = node.scope("s").store(store).durable_messages().kind_fn("plain", move |ctx, _| {
         let sender = sender.clone();
@@ -391,7 +395,8 @@ async fn an_alarm_that_is_due_soon_leaves_its_wake_row_alone() {
     place
         .sql("CREATE OR REPLACE FUNCTION @clock_micros() RETURNS bigint LANGUAGE sql AS 'SELECT 5000000::bigint'")
         .await;
-    let ((token, _), mut changes) = (scope.load("a", 1).await, setting_alarm("a"));
+    let (token, _) = scope.load("a", 1).await;
+    let mut changes = setting_alarm("a");
     let mut versions = Vec::new();
     for number in 1..=3 {
         changes.sends[0].due = Some(5_100_000 + number);

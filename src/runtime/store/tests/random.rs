@@ -27,7 +27,9 @@ const KINDS: [&str; 3] = ["cart", "cart\0", "'{é,\"}"];
 /// Goal: the SQL means what `transactions` does.
 async fn answers_equal_those_of_the_store_in_memory(place: Place) {
     let answers = compare(Some(&place.connect().await.store), None).await;
-    ["OtherKind", "kinds: [Some"].iter().for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
+    for kind in ["OtherKind", "kinds: [Some"].iter() {
+        assert!(answers.contains(kind), "no answer had {kind}");
+    }
 }
 
 /// Goal: without the additions, only the kinds and the rule for refused changes are missing.
@@ -51,18 +53,22 @@ async fn answers_are_equal_beside_a_released_node() {
 ///
 /// Each seed runs in two new scopes, with few ids and versions so that they collide. Every kind of answer must occur.
 async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
-    let (mut memory, mut answers) = (MemoryStore::default(), String::new());
+    let mut memory = MemoryStore::default();
+    let mut answers = String::new();
     for seed in 0..12 {
         let mut generator = Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0 };
         for step in 0..330 {
-            let (cluster, name) = (if generator.below(5) == 0 { "other\0" } else { "shop" }, format!("seed '{seed}"));
+            let cluster = if generator.below(5) == 0 { "other\0" } else { "shop" };
+            let name = format!("seed '{seed}");
             let id = ScopeId::of(&format!("{cluster}/{name}"));
             let mut operation = generator.operation(memory.scope(id));
             let without = without.filter(|_| with.is_none() || generator.below(4) == 0);
             if let (Some(_), Operation::Write { changes, .. }) = (without, &mut operation) {
                 // Without its addition, PostgreSQL remembers these removals.
                 let rows = &memory.scope(id).rows;
-                changes.iter_mut().filter(|it| it.is_refused_by(rows.get(&it.key))).for_each(|it| it.removed.clear());
+                for it in changes.iter_mut().filter(|it| it.is_refused_by(rows.get(&it.key))) {
+                    it.removed.clear();
+                }
             }
             let hidden = without.map(|_| std::mem::take(&mut memory.scope(id).kinds));
             let expected = describe(memory.execute(id, (0, Rules::default()), &operation));
@@ -78,7 +84,9 @@ async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
         ["SessionGone", "Ignored", "HeldBy", "Token(", "grants: [Over", "Loaded([Over", "Locked", "is_over: true"];
     let more = ["Loaded([Superseded", "Saved([Superseded", "Saved([Done", "runner: Some", "States([(", "rows None"];
     let erased = ["Erased([Done", "Erased([Token", "Some(SlotPosition"];
-    kinds.iter().chain(&more).chain(&erased).for_each(|kind| assert!(answers.contains(kind), "no answer had {kind}"));
+    for kind in kinds.iter().chain(&more).chain(&erased) {
+        assert!(answers.contains(kind), "no answer had {kind}");
+    }
     answers
 }
 
@@ -88,7 +96,9 @@ fn describe(mut answer: Answer) -> String {
         *generation = 0;
     }
     let Answer::Snapshot(mut snapshot) = answer else { return format!("{answer:?}") };
-    snapshot.rows.iter_mut().for_each(|rows| rows.sort_by(|one, other| one.0.cmp(&other.0)));
+    for rows in snapshot.rows.iter_mut() {
+        rows.sort_by(|one, other| one.0.cmp(&other.0));
+    }
     format!("top {} seen {:?} rows {:?}", snapshot.top, snapshot.seen.within(0, 0), snapshot.rows)
 }
 
@@ -193,7 +203,9 @@ impl Generator {
             let removed = (0..it.below(3)).map(|_| it.version(scope, &key)).collect();
             let version = Some(it.version(scope, &key)).filter(|version| it.below(4) > 0 && versions.insert(*version));
             let mut record = version.map(|version| record(version, IDS[it.below(3) as usize]));
-            record.iter_mut().for_each(|record| record.over = (it.below(2) == 0).then(|| it.version(scope, &key)));
+            for record in record.iter_mut() {
+                record.over = (it.below(2) == 0).then(|| it.version(scope, &key));
+            }
             Change { key, removed, record, runs_here: it.below(3) == 0 }
         })
     }

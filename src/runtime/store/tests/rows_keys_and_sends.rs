@@ -107,7 +107,8 @@ impl Place {
 }
 
 async fn the_view_shows_rows_as_json(place: Place) {
-    let (scope, mut pair) = (place.connect().await, Vec::new());
+    let scope = place.connect().await;
+    let mut pair = Vec::new();
     row_keys::write_text(&mut pair, "é'\"");
     row_keys::write_signed(&mut pair, -7);
     let (token, _) = scope.load("order/a/'b", 1).await;
@@ -135,7 +136,8 @@ async fn a_large_table_is_hidden_at_once_and_swept_in_steps(place: Place) {
 }
 
 async fn the_rows_of_an_actor_that_0_1_2_deletes_are_hidden_and_swept(place: Place) {
-    let (new, old) = (place.connect().await, place.connect_without_additions().await);
+    let new = place.connect().await;
+    let old = place.connect_without_additions().await;
     let delete =
         Save { key: key("order/1"), token: new.put_row("order/1", "1").await, number: 2, state: None, kind: None };
     if place.is_sqlite() {

@@ -22,7 +22,8 @@ async fn snapshot(place: &Place) -> Scope {
 
 /// Returns the numbers of scopes, children, states and messages, and the state of `a`.
 async fn contents(scope: &Scope) -> ([usize; 4], Vec<u8>) {
-    let (store, states) = (&scope.store, scope.store.saved_states("shop", "bank"));
+    let store = &scope.store;
+    let states = scope.store.saved_states("shop", "bank");
     let counts = [
         store.scopes("shop").await.unwrap().len(),
         store.export_children("shop", "bank").await.unwrap().len(),

@@ -274,7 +274,8 @@ pub(crate) fn write(changes: Vec<Change>) -> Operation {
 }
 
 pub(crate) fn session(instance: u64) -> Session {
-    let (name, addr) = ("node '\0é".into(), "[::1]:7946".parse().unwrap());
+    let name = "node '\0é".into();
+    let addr = "[::1]:7946".parse().unwrap();
     let instance = InstanceId::new(instance);
     Session { id: 0, number: 0, lease: Duration::from_secs(10), instance, name, addr, is_settled: false }
 }

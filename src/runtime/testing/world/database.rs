@@ -72,13 +72,15 @@ pub(crate) struct Database {
 
 impl Database {
     pub(crate) fn new(seed: u64) -> Arc<Self> {
-        let (rng, (outage, armed, skipped, clusters)) = (Rng::new(seed, "database"), Default::default());
+        let rng = Rng::new(seed, "database");
+        let (outage, armed, skipped, clusters) = Default::default();
         Arc::new(Database { outage, armed, skipped, clusters, latency_max: rng.within(1..6), rng })
     }
 
     /// Returns a process's handle, and the task that takes the place of its store's thread.
     pub(crate) fn connect(self: &Arc<Self>, process: Arc<Process>) -> (Store, BoxCall<()>) {
-        let (database, (sender, mut jobs)) = (self.clone(), mpsc::unbounded_channel::<Queued>());
+        let database = self.clone();
+        let (sender, mut jobs) = mpsc::unbounded_channel::<Queued>();
         let task = async move {
             while let Some((job, _)) = jobs.recv().await {
                 database.submit(process.clone(), job);
@@ -94,7 +96,8 @@ impl Database {
 
     /// Returns the number of messages that are due, in all scopes.
     pub(crate) fn due_messages(&self, now: u64) -> usize {
-        let (now, mut count) = (self.clock(now), 0);
+        let now = self.clock(now);
+        let mut count = 0;
         for (store, scopes) in lock(&self.clusters).values_mut() {
             for name in scopes.iter() {
                 let tables = store.scope(ScopeId::of(name));
@@ -142,7 +145,8 @@ impl Database {
 
     /// Returns the saved states with this id, in all scopes.
     pub(crate) fn states(&self, id: ChildId) -> Vec<Bytes> {
-        let (key, mut states) = (ChildKey::new(id), Vec::new());
+        let key = ChildKey::new(id);
+        let mut states = Vec::new();
         for (store, scopes) in lock(&self.clusters).values_mut() {
             states.extend(scopes.iter().filter_map(|name| store.scope(ScopeId::of(name)).slots.get(&key)?.1.clone()));
         }
@@ -151,7 +155,8 @@ impl Database {
 
     /// Returns the rows of an actor's table, for each scope in which that has any.
     pub(crate) fn rows(&self, id: ChildId, table: &str) -> Vec<Vec<(Bytes, Bytes)>> {
-        let (key, mut all) = (ChildKey::new(id), Vec::new());
+        let key = ChildKey::new(id);
+        let mut all = Vec::new();
         for (store, scopes) in lock(&self.clusters).values_mut() {
             let of_scope =
                 |name: &str| Some(Vec::from_iter(store.scope(ScopeId::of(name)).actors.of(&key, table)?.clone()));
@@ -162,10 +167,14 @@ impl Database {
 
     /// A request that has been sent is carried out even if it times out, or its process ends.
     fn submit(self: &Arc<Self>, process: Arc<Process>, Job { scope, operation, timeout, done, .. }: Job) {
-        let (database, schedule, host) = (self.clone(), process.world.schedule.clone(), Some(process.host));
+        let database = self.clone();
+        let schedule = process.world.schedule.clone();
+        let host = Some(process.host);
         let latency = || self.rng.within(1..self.latency_max + 1) + lock(&self.outage).delay / 2;
-        let (arrival, deadline) = (schedule.now() + latency(), schedule.now() + millis(timeout));
-        let (answered, mut done) = (arrival + latency(), Some(done));
+        let arrival = schedule.now() + latency();
+        let deadline = schedule.now() + millis(timeout);
+        let answered = arrival + latency();
+        let mut done = Some(done);
         if let Some(done) = done.take_if(|_| answered > deadline) {
             schedule.add(deadline, host, || done(Err(StoreError::Timeout)));
         }
@@ -182,7 +191,8 @@ impl Database {
             outage if outage.is_down => return Err(StoreError::Unreachable("the test has taken it down".into())),
             _ => {}
         }
-        let (journal, lost) = (&process.world.journal, || StoreError::Unreachable("the connection was lost".into()));
+        let journal = &process.world.journal;
+        let lost = || StoreError::Unreachable("the connection was lost".into());
         let saves = saves_of(operation);
         if let Some(id) =
             saves.iter().flatten().map(|(it, _)| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
@@ -194,7 +204,9 @@ impl Database {
         let results = match (operation, &answer) {
             (_, Answer::Saved(results)) => results.clone(),
             (Operation::Commit(commits), Answer::Committed { results, .. }) => {
-                commits.iter().zip(results).for_each(|(commit, result)| note_messages(process, commit, result));
+                for (commit, result) in commits.iter().zip(results) {
+                    note_messages(process, commit, result);
+                }
                 results.iter().map(|result| result.saved).collect()
             }
             _ => return Ok(answer),
@@ -261,7 +273,9 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
     let child = commit.save.key.id();
     let note = |what: String| process.world.journal.event(&process.name, Some(child), format_args!("{child} {what}"));
     let request_of = |id| process.world.deliveries.request_of(id);
-    commit.exchange.changes.done.iter().for_each(|id| note(format!("acknowledged message {id}{}", request_of(*id))));
+    for id in commit.exchange.changes.done.iter() {
+        note(format!("acknowledged message {id}{}", request_of(*id)));
+    }
     for (id, error) in commit.exchange.failures.iter().filter(|(_, error)| **error != *INJECTED) {
         process.world.journal.failure(
             &process.name,
@@ -270,7 +284,8 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
         );
     }
     for (name, table) in commit.exchange.changes.rows.iter().flat_map(|rows| &rows.tables) {
-        let (cleared, count) = (if table.clears { ", after clearing it" } else { "" }, table.rows.len());
+        let cleared = if table.clears { ", after clearing it" } else { "" };
+        let count = table.rows.len();
         note(format!("wrote {count} rows of the table {name}{cleared}"));
     }
     for (id, Outgoing { to, due, content, .. }) in commit.sends() {

@@ -88,7 +88,8 @@ impl Journal {
         if self.result().is_some() {
             return;
         }
-        let (text, now) = (Escaped(text).to_string(), self.schedule.now());
+        let text = Escaped(text).to_string();
+        let now = self.schedule.now();
         self.hash(text.as_bytes());
         let Lines { all, latest } = &mut *lock(&self.lines);
         let last = child.map_or(all.len().checked_sub(1), |child| latest.get(child).copied());

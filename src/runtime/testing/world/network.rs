@@ -61,7 +61,8 @@ struct Host {
 
 impl State {
     fn reaches(&self, from: SocketAddr, to: SocketAddr) -> bool {
-        let (from, to) = (host_of(from), host_of(to));
+        let from = host_of(from);
+        let to = host_of(to);
         let is_linked = |target: &Host| from == TEST_HOST || to == TEST_HOST || self.hosts[from].side == target.side;
         self.hosts.get(to).is_some_and(|target| !target.is_off && is_linked(target))
     }
@@ -100,7 +101,9 @@ impl Network {
     pub(crate) fn partition(&self, group: impl Iterator<Item = HostId>) {
         let hosts = &mut lock(&self.state).hosts;
         let side = hosts.iter().map(|host| host.side).max().unwrap_or(0) + 1;
-        group.for_each(|host| hosts[host].side = side);
+        for host in group {
+            hosts[host].side = side;
+        }
     }
 
     /// Returns whether there was a partition.
@@ -120,7 +123,9 @@ impl Network {
         let mut state = lock(&self.state);
         state.ports.retain(|addr, _| host_of(*addr) != host);
         let ends: Vec<_> = state.ends.iter().filter(|(_, end)| end.host() == host).map(|(id, _)| *id).collect();
-        ends.into_iter().for_each(|id| self.close(&mut state, id));
+        for id in ends {
+            self.close(&mut state, id);
+        }
     }
 
     /// Returns when a packet arrives that is sent now.

@@ -198,7 +198,8 @@ impl ScopeMessages {
         let known = BTreeSet::from_iter(self.keys.iter().map(|key| (key.to(), key.to_bytes())));
         let is_other =
             |key: &&StoredKey| self.replaced.contains(key.to()) && !known.contains(&(key.to(), key.to_bytes()));
-        let (mut page, mut actors) = (messages.keys_from(first).await?, BTreeSet::new());
+        let mut page = messages.keys_from(first).await?;
+        let mut actors = BTreeSet::new();
         while page.first().is_some_and(|key| key.to().as_bytes() <= last) {
             actors.extend(page.iter().filter(is_other).map(|key| key.to().clone()));
             page = messages.keys(page.last()).await?;

@@ -36,7 +36,9 @@ impl<R: BufRead> Records<R> {
             if !self.append_line(&mut text)? {
                 break;
             }
-            text[start..].iter().for_each(|byte| nesting.take(*byte));
+            for byte in text[start..].iter() {
+                nesting.take(*byte);
+            }
         }
         Ok(Some((number, text)))
     }

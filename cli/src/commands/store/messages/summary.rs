@@ -120,7 +120,9 @@ mod tests {
 
     fn rows(errors: impl Iterator<Item = Option<String>>) -> Vec<(Option<String>, bool, usize)> {
         let mut summary = Summary::default();
-        errors.for_each(|error| summary.count("credit", error.as_deref(), true, SystemTime::UNIX_EPOCH));
+        for error in errors {
+            summary.count("credit", error.as_deref(), true, SystemTime::UNIX_EPOCH);
+        }
         summary.rows().into_iter().map(|(_, row)| (row.error, row.is_example, row.count)).collect()
     }
 

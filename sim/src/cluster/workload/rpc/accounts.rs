@@ -63,7 +63,9 @@ impl Cluster {
 
     /// Kills the processes that do not know durable messages. All later ones do.
     pub(crate) fn end_older_processes(&mut self) {
-        self.accounts.since.values_mut().for_each(|since| *since = Time::ZERO);
+        for since in self.accounts.since.values_mut() {
+            *since = Time::ZERO;
+        }
         for node in self.nodes() {
             if self.instance(node).is_some_and(|instance| self.accounts.older.contains(&instance)) {
                 self.crash(node);
@@ -142,10 +144,14 @@ impl Cluster {
 
     /// Returns `None` unless the account waits for a call.
     fn poll_account(&mut self, (at, boot, entry): (NodeIdx, u32, usize), to: &Target) -> Option<()> {
-        let (now, process) = (self.now, self.slots[at.0].process.as_mut()?);
-        let (local, allowed_until) = (process.local(now), process.node.requests_allowed_until());
-        let (account, state) = (self.accounts.runs.get_mut(&entry)?, process.rpc_state.as_mut()?);
-        let (reader, run) = (state.runs.get(to)?, account.run);
+        let now = self.now;
+        let process = self.slots[at.0].process.as_mut()?;
+        let local = process.local(now);
+        let allowed_until = process.node.requests_allowed_until();
+        let account = self.accounts.runs.get_mut(&entry)?;
+        let state = process.rpc_state.as_mut()?;
+        let reader = state.runs.get(to)?;
+        let run = account.run;
         let mut send = |event: Option<ChildEvent>| event.map(|event| process.node.handle_child(local, run, event));
         send(account.rows.as_mut().and_then(Rows::poll_read));
         send(account.poll_request(now, reader.stops));
@@ -204,6 +210,8 @@ impl Cluster {
             (Output::Committed { result, .. }, Some(account)) => account.handle_saved(self.now, result),
             (other, _) => return self.follow_store(at, boot, other),
         }
-        entry.into_iter().for_each(|entry| self.continue_account(entry, next));
+        if let Some(entry) = entry {
+            self.continue_account(entry, next);
+        }
     }
 }

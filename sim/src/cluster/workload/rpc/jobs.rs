@@ -139,7 +139,8 @@ impl Cluster {
             jobs.began.push(self.now);
             self.queue.push(self.now + jobs.length, Scheduled::Call(at, boot, Due::JobEnds(entry)));
         }
-        let (run, has_work) = (jobs.run, jobs.running.or(jobs.waiting).is_some());
+        let run = jobs.run;
+        let has_work = jobs.running.or(jobs.waiting).is_some();
         let has_ended = jobs.grace_began.is_some() && jobs.running.is_none();
         let workload = match (jobs.running, jobs.waiting) {
             (None, None) => Workload::None,

@@ -82,7 +82,8 @@ impl Cluster {
     /// Sends items until the stream is full or all are sent.
     pub(super) fn send_items(&mut self, at: NodeIdx, number: usize) {
         while let Some(&Subscription { plan, sent, back: Some(back), .. }) = self.subscriptions.get(&number) {
-            let (item, mut result) = (body(sent, if sent % 3 == 1 { plan.large_bytes } else { 0 }), ItemResult::Closed);
+            let item = body(sent, if sent % 3 == 1 { plan.large_bytes } else { 0 });
+            let mut result = ItemResult::Closed;
             let bytes = item.len();
             self.with_calls(at, |state, local, _| {
                 if sent < plan.items {

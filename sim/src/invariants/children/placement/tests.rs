@@ -24,7 +24,8 @@ fn cluster() -> (Cluster, Vec<ChildInfo>) {
 fn a_child_that_runs_elsewhere_or_nowhere_is_misplaced() {
     let (cluster, mut children) = cluster();
     let bounds = Bounds::new(&cluster.options().config, 3, cluster.options().link);
-    let (core, view) = (cluster.up(), View::of(&cluster, cluster.scope()));
+    let core = cluster.up();
+    let view = View::of(&cluster, cluster.scope());
     let check = |children: &[ChildInfo]| {
         let evidence = Evidence { view: &view, bounds: &bounds, startup: &[], core: &core, converged: Some(children) };
         children_run_where_they_belong(&evidence).map_err(|violation| violation.detail)
@@ -92,7 +93,9 @@ fn a_run_belongs_to_its_own_version_or_to_a_later_declined_one() {
     let started: Vec<Run> = cluster.journal().runs().iter().filter(|run| run.id == children[0].id).cloned().collect();
     let run = |member: &MemberInfo, birth: u64, began: u64, ending: Option<Ending>| {
         let mut run = started[0].clone();
-        (run.instance, run.epoch.birth, run.ending) = (member.instance, birth, ending);
+        run.instance = member.instance;
+        run.epoch.birth = birth;
+        run.ending = ending;
         run.began = Time::from_nanos(began);
         run.ended = run.ending.is_some().then_some(run.began);
         run

@@ -97,7 +97,8 @@ fn a_run_after_the_child_was_done_or_with_an_old_number_is_found_unless_a_fault_
 /// A Transient child runs on node 0 from `began`, and with the same epoch on node 1 from second 300. The first run succeeds at `until`,
 /// unless that is 0.
 fn repeated(began: u64, until: u64) -> Fixture {
-    let (mut fixture, child) = (Fixture::new(3), spec("x").restart(Restart::Transient));
+    let mut fixture = Fixture::new(3);
+    let child = spec("x").restart(Restart::Transient);
     fixture.all_meet();
     fixture.run_of(&child, 0, (1, 1), (began, until), Outcome::Success);
     fixture.run_of(&child, 1, (1, 1), (300, 0), Outcome::Success);
@@ -153,7 +154,8 @@ fn restarts_are_counted_anew_when_a_child_comes_back() {
 #[test]
 fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_version() {
     let again = |pause: bool| {
-        let (mut fixture, child) = (Fixture::new(3), spec("x"));
+        let mut fixture = Fixture::new(3);
+        let child = spec("x");
         fixture.start(0, "x", 90).start(2, "x", 200);
         fixture.run_of(&child, 1, (1, 1), (100, 110), Outcome::Stopped);
         fixture.run_of(&child, 1, (1, 1), (320, 0), Outcome::Stopped);

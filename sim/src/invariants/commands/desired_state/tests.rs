@@ -158,7 +158,9 @@ fn a_call_of_the_same_instant_may_be_overtaken_by_a_later_one() {
     let mut fixture = Fixture::new(2);
     fixture.start(0, "x", 100).terminate(0, "x", 100).terminate(0, "x", 100).start(0, "x", 100);
     for (place, call) in fixture.history.calls.iter_mut().enumerate() {
-        call.answer.iter_mut().filter(|_| place != 2).for_each(|(answered, _)| *answered = at(100));
+        for (answered, _) in call.answer.iter_mut().filter(|_| place != 2) {
+            *answered = at(100);
+        }
     }
     assert!(answers_follow_from_earlier_ones(&fixture.facts()).is_ok());
     fixture.history.calls.pop();

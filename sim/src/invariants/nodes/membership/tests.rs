@@ -25,7 +25,8 @@ fn a_member_that_comes_up_again_has_renewed_its_identity_each_time() {
 fn an_event_at_the_end_of_an_instance_belongs_to_that_instance() {
     let mut fixture = Fixture::new(2);
     fixture.up(0, 1, 25).up(0, 1, 30);
-    let (now, next) = (crate::invariants::testing::at(25), crate::invariants::testing::instance(9));
+    let now = crate::invariants::testing::at(25);
+    let next = crate::invariants::testing::instance(9);
     fixture.history.end_life(crate::invariants::testing::instance(0), now, crate::checker::history::LifeEnd::Crashed);
     let successor = crate::checker::history::Life { instance: next, from: now, ..fixture.history.lives[0] };
     fixture.history.lives.push(crate::checker::history::Life { told_before: 1, to: None, end: None, ..successor });

@@ -25,7 +25,8 @@ pub(super) fn events(setting: &Setting<'_>) -> Vec<Timed> {
         let split = Act::Split { sides: vec![vec![node.clone()], others], class: Class::All, flap: None, lasting };
         let mut events = vec![Timed::new(at, split), Timed::new(at, slow_store(setting, random, lasting))];
         for kind in ["long-job", "long-job", "stubborn", "steady"] {
-            let (id, on) = (format!("contended-{}", random.below(6)), pick(random, &setting.names));
+            let id = format!("contended-{}", random.below(6));
+            let on = pick(random, &setting.names);
             let mut after = |range| at + round(random.duration(range));
             let [started, updated] = [Range::millis(0, 6_000), Range::millis(6_000, 9_000)].map(&mut after);
             let restored = updated + Duration::from_millis(300);

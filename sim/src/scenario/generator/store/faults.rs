@@ -138,7 +138,8 @@ fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
 /// Children start while one node can't load or save. No command is about them, so it shows whether they find another node.
 fn outcast(setting: &Setting<'_>) -> Vec<Timed> {
     let mut random = setting.draw.stream("store: outcast");
-    let (links, at) = (vec![LinkName::both(&setting.node(&mut random), STORE_HOST)], setting.draw.duration / 4);
+    let links = vec![LinkName::both(&setting.node(&mut random), STORE_HOST)];
+    let at = setting.draw.duration / 4;
     let spec = SpecPlan { kind: "steady".into(), args: SAVES.into(), ..SpecPlan::default() };
     let start = Act::StartMany { id: "late".into(), on: setting.node(&mut random), count: 6, spec };
     let events =
@@ -163,7 +164,8 @@ fn of_network(setting: &Setting<'_>) -> Vec<Timed> {
         Act::Split { sides: vec![one, other], class: Class::All, flap: None, lasting }
     };
     let link = |random: &mut Random| {
-        let (from, to) = (setting.node(random), setting.node(random));
+        let from = setting.node(random);
+        let to = setting.node(random);
         Vec::from_iter((from != to).then(|| LinkName::both(&from, &to)))
     };
     let cut =

@@ -66,7 +66,8 @@ impl Users<'_> {
     }
 
     fn command(&self, random: &mut Random, id: &str, spec: SpecPlan) -> Act {
-        let (id, on) = (id.to_owned(), pick(random, &self.setting.names));
+        let id = id.to_owned();
+        let on = pick(random, &self.setting.names);
         match random.below(10) {
             0..5 => Act::Start { id, on, replicated: 0, spec },
             5..7 => Act::Update { id, on, replicated: 0, spec },
@@ -75,13 +76,16 @@ impl Users<'_> {
     }
 
     fn any_command(&self, random: &mut Random, at: Duration) -> Timed {
-        let (id, spec) = (self.id(random), self.spec(random));
+        let id = self.id(random);
+        let spec = self.spec(random);
         Timed::new(at, self.command(random, &id, spec))
     }
 
     /// Returns a few commands about one child in quick succession, some of them with the same spec.
     fn race(&self, random: &mut Random, at: Duration) -> Vec<Timed> {
-        let (id, shared, within) = (self.id(random), self.spec(random), pick(random, &[1, 10, 100]));
+        let id = self.id(random);
+        let shared = self.spec(random);
+        let within = pick(random, &[1, 10, 100]);
         let command = |_| {
             let spec = if random.chance(0.3) { shared.clone() } else { self.spec(random) };
             Timed::new(at + round(random.duration(Range::millis(0, within))), self.command(random, &id, spec))
@@ -91,7 +95,8 @@ impl Users<'_> {
 
     /// Returns calls to one child: a burst through one node, and slower ones through all that continue through whatever happens next.
     fn calls(&self, random: &mut Random, at: Duration) -> Vec<Timed> {
-        let (id, within) = (self.id(random), round(random.duration(Range::millis(50, 6_000))));
+        let id = self.id(random);
+        let within = round(random.duration(Range::millis(50, 6_000)));
         let ask = |on, count, every| Timed::new(at, Act::Ask { id: id.clone(), on, count, every, within });
         let burst = ask(pick(random, &self.setting.names), 20, round(random.duration(Range::millis(0, 20))));
         self.setting.names.iter().map(|on| ask(on.clone(), 40, Duration::from_millis(250))).chain([burst]).collect()
@@ -106,11 +111,13 @@ impl Users<'_> {
 }
 
 pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
-    let (users, mut random) = (Users { setting, ids }, setting.draw.stream("store: commands"));
+    let users = Users { setting, ids };
+    let mut random = setting.draw.stream("store: commands");
     let rate = COMMANDS_PER_MINUTE / pick(&mut random, &[1.0, 2.0, 4.0]);
     let mut events = Vec::new();
     for number in 0..ids {
-        let (on, spec) = (pick(&mut random, &setting.names), users.spec(&mut random));
+        let on = pick(&mut random, &setting.names);
+        let spec = users.spec(&mut random);
         events.push(Timed::new(Duration::ZERO, Act::Start { id: format!("child-{number}"), on, replicated: 0, spec }));
     }
     let all = times(&mut random, rate, setting.draw.duration);
@@ -118,13 +125,16 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
     events.extend(setting.each("conflict", |random, at| users.race(random, at)));
     events.extend(setting.each("full-stop", |random, at| users.last_words(random, at)));
     events.extend(setting.each("errands", |random, at| {
-        let (id, on, spec) = (users.id(random), setting.names.clone(), SpecPlan::default());
+        let id = users.id(random);
+        let on = setting.names.clone();
+        let spec = SpecPlan::default();
         [Timed::new(at, Act::Errands { id, on, users: random.between(1, 3), count: 6, spec })]
     }));
     events.extend(setting.each("asks", |random, at| users.calls(random, at)));
     events.extend(setting.each("sets", |random, at| {
         let apply = |_| {
-            let (on, revision) = (pick(random, &setting.names), at.as_secs() / 4 + random.between(1, 3) as u64);
+            let on = pick(random, &setting.names);
+            let revision = at.as_secs() / 4 + random.between(1, 3) as u64;
             Timed::new(
                 at + round(random.duration(Range::millis(0, 30))),
                 Act::Apply { id: "set".into(), on, revision, count: 4 },

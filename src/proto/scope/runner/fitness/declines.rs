@@ -93,12 +93,14 @@ impl Kinds<'_> {
     /// Declines a child that is idle here.
     fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         let Some(record) = self.table.record(key) else { return };
-        let (version, epoch) = (record.dot, Epoch { birth: record.birth, run: record.value.run });
+        let version = record.dot;
+        let epoch = Epoch { birth: record.birth, run: record.value.run };
         if epoch.run == 0 {
             // Members learn of a new child from its owner's asks, and there have been none.
             cx.publish(self.table.scope(), ScopeMessage::Put(key.clone(), record.clone()));
         }
-        let (state, last_error) = (ClaimState::Declined, Some(Arc::new(error.to_owned())));
+        let state = ClaimState::Declined;
+        let last_error = Some(Arc::new(error.to_owned()));
         let claim = Claim { state, version, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error };
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));

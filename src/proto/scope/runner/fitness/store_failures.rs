@@ -70,12 +70,15 @@ impl Runner<'_> {
         }
         self.review_work(cx);
         if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
-            let (error, is_failing) = (error.clone(), healthy_since.is_none());
+            let error = error.clone();
+            let is_failing = healthy_since.is_none();
             self.break_kinds(cx, &error);
             if is_failing {
                 self.give_up_loads(cx, &error);
             }
-            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now() + PROBE_INTERVAL));
+            for store in self.store.iter_mut() {
+                store.saves.health.probe_at(cx.now() + PROBE_INTERVAL);
+            }
         } else if self.state.fitness.store.has_deferred
             && self.kinds().health().is_some_and(|it| it.is_confirmed(cx.now()))
         {
@@ -132,8 +135,9 @@ impl Runner<'_> {
         let mut error = format!("its node can't load or save: {error}");
         error.truncate((0..=error.len().min(256)).rfind(|end| error.is_char_boundary(*end)).unwrap_or(0));
         let error = Arc::<str>::from(error);
-        new.into_iter()
-            .for_each(|kind| self.mark_broken(cx, kind, Broken { error: error.clone(), cause: Cause::Store }));
+        for kind in new {
+            self.mark_broken(cx, kind, Broken { error: error.clone(), cause: Cause::Store });
+        }
         for key in self.table.unstable() {
             if self.table.run(&key).is_some_and(|run| run.phase().is_waiting()) {
                 self.decline_if_unfit(cx, &key);
@@ -177,7 +181,9 @@ impl Kinds<'_> {
     pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
         self.state.fitness.store.has_deferred = true;
         if !self.state.is_unfit_for_store() {
-            self.store.iter_mut().for_each(|store| store.saves.health.probe_at(cx.now()));
+            for store in self.store.iter_mut() {
+                store.saves.health.probe_at(cx.now());
+            }
         }
         Course::Defer
     }
@@ -185,12 +191,14 @@ impl Kinds<'_> {
     fn update_standing(&mut self, cx: &mut Context) {
         let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
         let other_works = || self.roster.others().any(|(_, it)| it.is_candidate() && it.is_store_working());
-        let (now, fitness) = (cx.now(), &mut self.state.fitness.store);
+        let now = cx.now();
+        let fitness = &mut self.state.fitness.store;
         match (&mut fitness.standing, health.failing()) {
             (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
             (Standing::Unfit { healthy_since, period, .. }, _) => {
                 if now.since(*healthy_since.get_or_insert(now)) >= *period || !other_works() {
-                    (fitness.recovered, fitness.standing) = (Some((*period, now)), Standing::Fit);
+                    fitness.recovered = Some((*period, now));
+                    fitness.standing = Standing::Fit;
                     self.restore_kinds(cx);
                 }
             }
@@ -221,7 +229,9 @@ impl Kinds<'_> {
             info!(scope = &*scope, "loads and saves work again, so this node takes its share")
         );
         let is_broken = |health: &super::KindHealth| health.broken.as_ref().is_some_and(|it| it.cause == Cause::Store);
-        self.state.fitness.kinds_where(is_broken).iter().for_each(|kind| self.restore(cx, kind, false));
+        for kind in self.state.fitness.kinds_where(is_broken).iter() {
+            self.restore(cx, kind, false);
+        }
         // The children that have stayed elsewhere without a decline are marked with the next successful request.
         self.state.fitness.store.has_deferred = true;
     }

@@ -59,7 +59,9 @@ impl AskQueue {
     }
 
     fn begin_tick(&mut self, now: Time) {
-        (self.tick_began, self.began_in_tick, self.has_timer) = (now, 0, false);
+        self.tick_began = now;
+        self.began_in_tick = 0;
+        self.has_timer = false;
     }
 }
 
@@ -112,7 +114,8 @@ impl Runner<'_> {
                 asks.has_timer = true;
                 return cx.set_scope_timer(self.table.scope(), tick(cx), Wakeup::Ask, ScopeTimer::AskTick);
             }
-            (round.is_counted, round.is_requeued) = (true, false);
+            round.is_counted = true;
+            round.is_requeued = false;
             asks.asking += 1;
             asks.began_in_tick += 1;
             let number = round.number;

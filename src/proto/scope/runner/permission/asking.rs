@@ -35,7 +35,8 @@ impl Runner<'_> {
         let mut round = Round::new(number, version);
         round.suspended = suspended;
         if let Some(run) = &mut round.suspended {
-            (round.predecessor, round.downtime) = (run.predecessor(), std::mem::take(run.downtime_mut()));
+            round.predecessor = run.predecessor();
+            round.downtime = std::mem::take(run.downtime_mut());
         }
         let mut is_queued = false;
         if let Some(void) = self.table.round_mut(key) {
@@ -94,7 +95,9 @@ impl Runner<'_> {
         self.permissions().end_round(cx, key);
         if let Some(mut round) = self.table.take_round(key) {
             self.end_downtime(cx, key, &mut round.downtime);
-            round.suspended.iter().for_each(|run| self.release_run(cx, key, run));
+            for run in round.suspended.iter() {
+                self.release_run(cx, key, run);
+            }
         }
         self.permissions().update_parking(cx, key);
     }
@@ -166,7 +169,8 @@ impl Runner<'_> {
             return false;
         }
         cx.count().frees_expired += round.expire_frees(cx.now()) as u64;
-        let (has_slot, active) = (round.slot.was_granted(), cx.membership().active());
+        let has_slot = round.slot.was_granted();
+        let active = cx.membership().active();
         // Every active member counts, because even one that drains or runs other kinds may still run the child.
         let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
         if cx.lacks(Rule::AskAll) {
@@ -296,7 +300,10 @@ impl Permissions<'_> {
     fn send_asks(&mut self, cx: &mut Context, key: &ChildKey, targets: &[Identity]) {
         let now = cx.now();
         let Some(record) = self.table.record(key) else { return };
-        let (version, birth, over, run) = (record.dot, record.birth, record.over, record.value.run);
+        let version = record.dot;
+        let birth = record.birth;
+        let over = record.over;
+        let run = record.value.run;
         let spec = Some(record.value.spec.clone()).filter(|spec| spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX);
         // A member that lacks the record would start the child again for its next call. Gossip does not carry one of this size.
         let is_unspread = spec.is_none() && !cx.is_small() && record.value.spec.is_on_demand();

@@ -41,7 +41,8 @@ impl Runner<'_> {
         // The child may have been removed and added since, and then waits further back in the queue or not at all.
         if let Some(round) = self.table.round_mut(&key).filter(|round| round.slot == Slot::Awaited) {
             round.slot = Slot::Unneeded;
-            let (number, has_asked) = (round.number, round.attempt > 0);
+            let number = round.number;
+            let has_asked = round.attempt > 0;
             if !self.try_to_start(cx, &key, has_asked) {
                 self.permissions().take_slot(cx, &key);
                 self.ask(cx, &key, number);
@@ -57,7 +58,8 @@ impl Runner<'_> {
         let Some(key) = self.waiters.demand_mut().admit_next(cx, self.table) else { return };
         self.permissions().end_round(cx, &key);
         if let Some(round) = self.table.round_mut(&key) {
-            (round.slot, round.is_requeued) = (Slot::Reserved, false);
+            round.slot = Slot::Reserved;
+            round.is_requeued = false;
             let number = round.number;
             self.ask(cx, &key, number);
         } else {

@@ -97,7 +97,8 @@ impl Limits {
     /// Records that a run is being stopped as idle.
     pub(in super::super) fn note_stopping(&mut self, run: &Run) {
         if let Some(limit) = self.0.get_mut(&run.spec().kind).filter(|_| run.room().is_some()) {
-            (limit.stopping, limit.retry) = (limit.stopping + 1, Duration::ZERO);
+            limit.stopping = limit.stopping + 1;
+            limit.retry = Duration::ZERO;
         }
     }
 }
@@ -198,8 +199,8 @@ impl Stops<'_> {
         let kind = run.spec().kind.clone();
         let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room().is_none()) else { return false };
         // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
-        let (must_wait, may_search) =
-            (is_new && limit.count >= limit.max, limit.retry <= RETRY.nth(2) || limit.timer.is_none());
+        let must_wait = is_new && limit.count >= limit.max;
+        let may_search = limit.retry <= RETRY.nth(2) || limit.timer.is_none();
         if must_wait {
             run.begin_wait_for_room(cx.now());
             limit.waiting.insert((run.started(), key.clone()));
@@ -224,7 +225,9 @@ impl Stops<'_> {
             limit.awaited.clear();
             return (limit.retry, limit.is_held) = (Duration::ZERO, false);
         }
-        let (scope, delay, count) = (self.table.scope(), limit.retry.max(RETRY.min), limit.excess());
+        let scope = self.table.scope();
+        let delay = limit.retry.max(RETRY.min);
+        let count = limit.excess();
         if limit.timer.is_none_or(|due| cx.now() + delay < due) {
             limit.timer = Some(cx.now() + delay);
             cx.set_scope_timer(scope, delay, Wakeup::Call, ScopeTimer::Limit(kind.clone()));

@@ -245,7 +245,9 @@ impl Stops<'_> {
         stops.is_forced = true;
         stops.queued = OrdMap::new();
         stops.window = Window::default();
-        Vec::from_iter(stops.waits.keys().copied()).into_iter().for_each(|run| self.end_save_wait(cx, run));
+        for run in Vec::from_iter(stops.waits.keys().copied()) {
+            self.end_save_wait(cx, run);
+        }
     }
 
     fn set_stops_timer(&mut self, cx: &mut Context) {

@@ -11,7 +11,9 @@ fn a_child_starts_on_its_new_owner_when_the_old_one_has_stopped_it() {
     nodes.cut_off.insert(1);
     nodes.run_until(|nodes| nodes.nodes[0].is_quiet());
     let ids: Vec<String> = (0..12).map(|n| format!("child-{n}")).collect();
-    ids.iter().for_each(|id| drop(nodes.start(0, spec(id))));
+    for id in ids.iter() {
+        drop(nodes.start(0, spec(id)));
+    }
     let before: Vec<_> = ids.iter().map(|id| nodes.runs_of(id)).collect();
     nodes.cut_off.clear();
     nodes.run_until(|nodes| {
@@ -38,7 +40,9 @@ fn a_silent_member_delays_a_start_until_the_timeout() {
     let mut nodes = Nodes::settled(3);
     nodes.cut_off.insert(2);
     let ids: Vec<String> = (0..6).map(|n| format!("child-{n}")).collect();
-    ids.iter().for_each(|id| drop(nodes.start(0, spec(id))));
+    for id in ids.iter() {
+        drop(nodes.start(0, spec(id)));
+    }
     nodes.run_for(Duration::from_millis(900));
     assert!(nodes.running.is_empty());
     nodes.run_for(Duration::from_millis(300));

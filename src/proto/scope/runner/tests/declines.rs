@@ -16,7 +16,9 @@ fn tried(nodes: &Nodes) -> Vec<ChildId> {
 #[test]
 fn others_are_tried_when_the_first_were_terminated() {
     let mut nodes = Nodes::settled(2);
-    (0..60).for_each(|n| drop(nodes.start(0, spec(&format!("child-{n}")))));
+    for n in 0..60 {
+        drop(nodes.start(0, spec(&format!("child-{n}"))));
+    }
     nodes.run_for(Duration::from_secs(5));
     nodes.hanging.insert(2);
     nodes.nodes.push(Nodes::node(2, "haulout", nodes.now));

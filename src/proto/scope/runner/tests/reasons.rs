@@ -32,7 +32,9 @@ impl Nodes {
     fn with_children(node: usize) -> (Self, Vec<String>) {
         let mut nodes = Nodes::settled(3);
         let ids: Vec<String> = (0..12).map(|n| format!("child-{n}")).collect();
-        ids.iter().for_each(|id| drop(nodes.start(0, spec(id))));
+        for id in ids.iter() {
+            drop(nodes.start(0, spec(id)));
+        }
         nodes.run_until(|nodes| ids.iter().all(|id| nodes.runs_of(id).len() == 1));
         let there: Vec<String> = ids.into_iter().filter(|id| nodes.runs_of(id)[0].0 == node).collect();
         assert!(!there.is_empty());
@@ -71,7 +73,9 @@ fn the_reasons_of_a_move_name_the_other_node() {
     nodes.cut_off.insert(1);
     nodes.run_until(|nodes| nodes.nodes[0].is_quiet());
     let ids: Vec<String> = (0..12).map(|n| format!("child-{n}")).collect();
-    ids.iter().for_each(|id| drop(nodes.start(0, spec(id))));
+    for id in ids.iter() {
+        drop(nodes.start(0, spec(id)));
+    }
     nodes.cut_off.clear();
     nodes.run_until(|nodes| nodes.nodes.iter().all(|node| node.is_quiet() && node.active().len() == 1));
     let moved: Vec<&String> = ids.iter().filter(|id| nodes.runs_of(id)[0].0 == 1).collect();

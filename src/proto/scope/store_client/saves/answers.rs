@@ -45,10 +45,11 @@ impl Saves {
         let mut findings = Findings::default();
         let mut lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
         let Some(lane) = lanes.find(|lane| lane.channel.awaits(ticket)) else { return findings };
-        let (batch, forgetting) = (std::mem::take(&mut lane.batch), std::mem::take(&mut lane.forgetting));
+        let batch = std::mem::take(&mut lane.batch);
+        let forgetting = std::mem::take(&mut lane.forgetting);
         // The time of a transfer does not count as a failure, even if the request then fails.
-        let (class, sent) =
-            (lane.class.take(), lane.channel.in_flight().map_or(cx.now(), |request| request.progressed));
+        let class = lane.class.take();
+        let sent = lane.channel.in_flight().map_or(cx.now(), |request| request.progressed);
         let verifying = std::mem::take(&mut lane.verifying);
         let result = result.and_then(|answer| {
             let is_valid =
@@ -71,7 +72,9 @@ impl Saves {
             let is_refusal = has_lease && matches!(error, StoreError::Corrupt(_) | StoreError::Database(_));
             return self.expire(cx, &error, if is_refusal { Trouble::Refusal } else { Trouble::Outage });
         };
-        class.into_iter().for_each(|class| self.health.note_answer(cx.now(), class, self.tried()));
+        if let Some(class) = class {
+            self.health.note_answer(cx.now(), class, self.tried());
+        }
         let mut late = Vec::new();
         if verifying.is_empty() && self.verification.may_predate_change(began) {
             late.extend(batch.iter().map(|pending| (pending.key.clone(), pending.run)));
@@ -84,16 +87,14 @@ impl Saves {
                 }
             }
             Answer::Loaded(all) => {
-                batch
-                    .into_iter()
-                    .zip(all)
-                    .for_each(|(it, loaded)| self.loaded(cx, table, (it, sent), loaded, &mut findings));
+                for (it, loaded) in batch.into_iter().zip(all) {
+                    self.loaded(cx, table, (it, sent), loaded, &mut findings);
+                }
             }
             Answer::Saved(all) => {
-                batch
-                    .into_iter()
-                    .zip(all)
-                    .for_each(|(it, saved)| self.saved(cx, (it, sent), saved.into(), &mut findings));
+                for (it, saved) in batch.into_iter().zip(all) {
+                    self.saved(cx, (it, sent), saved.into(), &mut findings);
+                }
             }
             Answer::Committed { now, results } => {
                 findings.clock = Some((began, now));
@@ -130,7 +131,9 @@ impl Saves {
 
     /// Fails all loads and saves that are not in flight, because this node must not use its store.
     pub(crate) fn refuse_all(&mut self, cx: &mut Context, error: &StoreError) -> Findings {
-        std::mem::take(&mut self.delayed).into_iter().for_each(|(_, it)| self.queue_of(&it).push_back(it));
+        for (_, it) in std::mem::take(&mut self.delayed) {
+            self.queue_of(&it).push_back(it);
+        }
         self.fail_where(cx, |_, _| Some(error.clone()))
     }
 
@@ -155,7 +158,8 @@ impl Saves {
     }
 
     fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
-        let (run, may_be_saved) = (pending.run, pending.is_in_doubt);
+        let run = pending.run;
+        let may_be_saved = pending.is_in_doubt;
         self.verify_failed(&pending.key, run);
         match pending.action {
             Action::Load(_) => cx.output(Output::Loaded { run, result: Err(error.into()) }),
@@ -227,7 +231,8 @@ impl Saves {
         loaded: Loaded,
         findings: &mut Findings,
     ) {
-        let (run, key) = (pending.run, pending.key.clone());
+        let run = pending.run;
+        let key = pending.key.clone();
         let Some(user) = self.users.get_mut(&run) else {
             if let Loaded::State(token, None) = loaded {
                 self.unused.entry(key).or_insert(token);
@@ -236,7 +241,9 @@ impl Saves {
         };
         match loaded {
             Loaded::State(token, state) => {
-                (user.token, user.is_loaded, user.has_state) = (Some(token), true, state.is_some());
+                user.token = Some(token);
+                user.is_loaded = true;
+                user.has_state = state.is_some();
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
                 user.confirmed = if pending.token.is_some() { pending.number } else { 0 };
                 user.confirmed_at = cx.now();
@@ -292,7 +299,8 @@ impl Saves {
                     user.changed = pending.number;
                 }
                 if !pending.action.keeps_state() {
-                    (user.has_state, user.has_kind) = (pending.state().is_some(), pending.state().is_some());
+                    user.has_state = pending.state().is_some();
+                    user.has_kind = pending.state().is_some();
                     cx.count().states_saved += 1;
                 }
                 self.end_save(cx, &pending, Ok(Fetched { number: pending.number, ..fetched }), findings);

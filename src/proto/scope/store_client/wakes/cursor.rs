@@ -81,7 +81,8 @@ mod tests {
     /// Goal: polls continue where the last one ended, and a sweep that needs several polls takes every other one.
     #[test]
     fn a_long_sweep_alternates_with_polls_of_new_rows() {
-        let (mut cursor, clock) = (Cursor::default(), |millis: u64| 5_000_000 + millis * 1_000);
+        let mut cursor = Cursor::default();
+        let clock = |millis: u64| 5_000_000 + millis * 1_000;
         let mut poll = |millis, up_to: Option<u64>| {
             let from = cursor.begin(at(millis), true).0;
             (from, cursor.end((at(millis), at(millis + 100)), up_to.map(|it| (it, None)), clock(millis)))

@@ -111,7 +111,8 @@ impl WakeCalls {
         } else if self.room(cx, group) == 0 {
             return Err(wake_call);
         } else {
-            let (id, start) = (key.id().clone(), wake_call.start.clone());
+            let id = key.id().clone();
+            let start = wake_call.start.clone();
             let body = carried.map(|carried| carried.encode()).unwrap_or_default();
             cx.output(Output::WakeCall { scope: table.scope(), id, start, body, timeout: WAKE_CALL_TIMEOUT });
             self.groups.entry(group.clone()).or_default().taken += 1;
@@ -132,7 +133,9 @@ impl WakeCalls {
         let Some(Open { wake_call, group, sent, is_repeated }) = self.open.remove(key) else { return };
         let Err(error) = result else {
             let again = is_repeated.then(|| (key.clone(), wake_call));
-            self.groups.get_mut(&group).into_iter().zip(again).for_each(|(it, again)| it.waiting.push_front(again));
+            for (it, again) in self.groups.get_mut(&group).into_iter().zip(again) {
+                it.waiting.push_front(again);
+            }
             return self.release(cx, table, &group);
         };
         cx.count().knocks_failed += 1;
@@ -165,7 +168,9 @@ impl WakeCalls {
 
     /// Frees a place in a group, for the wake call that has waited longest.
     fn release(&mut self, cx: &mut Context, table: &Table, group: &WakeGroup) {
-        self.groups.get_mut(group).into_iter().for_each(|it| it.taken -= 1);
+        if let Some(it) = self.groups.get_mut(group) {
+            it.taken -= 1;
+        }
         while self.room(cx, group) > 0
             && let Some((key, wake_call)) = self.groups.get_mut(group).and_then(|it| it.waiting.pop_front())
         {

@@ -175,7 +175,8 @@ where
 {
     let answered = Arc::new(Notify::new());
     let Some(pause) = pause else { return attempt(Arc::new(Traffic::new(answered))).await };
-    let (mut tasks, mut attempts) = (JoinSet::new(), Attempts(Vec::new()));
+    let mut tasks = JoinSet::new();
+    let mut attempts = Attempts(Vec::new());
     let mut next = std::pin::pin!(sleep(pause));
     let start = |tasks: &mut JoinSet<_>| {
         let traffic = Arc::new(Traffic::new(answered.clone()));

@@ -97,7 +97,9 @@ impl Busy {
 
     /// Returns what remains known of the connection if it is lost now.
     fn to_lost(&self, is_unused: bool) -> Lost {
-        let (serial, backend, group) = (self.serial, self.connection.backend, self.group());
+        let serial = self.serial;
+        let backend = self.connection.backend;
+        let group = self.group();
         Lost { serial, backend, group, began: self.began, moved_at: self.moved_at(), is_unused, was_terminated: false }
     }
 }
@@ -304,7 +306,8 @@ impl Connections {
     fn give_up_idle(&mut self, at: usize, now: Instant) -> Arc<Connection> {
         let connection = self.idle.remove(at);
         self.serial += 1;
-        let (serial, backend) = (self.serial, connection.backend);
+        let serial = self.serial;
+        let backend = connection.backend;
         let lost =
             Lost { serial, backend, group: None, began: now, moved_at: now, is_unused: false, was_terminated: false };
         self.remember(lost);
@@ -413,7 +416,9 @@ impl Connections {
         let mut busy = self.busy.remove(at);
         busy.task.abort();
         let error = StoreError::Unreachable(reason.into());
-        busy.waiters.iter_mut().for_each(|waiter| waiter.finish(Err(error.clone())));
+        for waiter in busy.waiters.iter_mut() {
+            waiter.finish(Err(error.clone()));
+        }
         busy
     }
 

@@ -42,7 +42,8 @@ async fn call(
     locks_first: bool,
     renewals: &[(&ScopeName, &Renewal)],
 ) -> Result<Vec<Row>> {
-    let (name, mut sql) = (&caller.schema.name, ON_PRIMARY.to_owned());
+    let name = &caller.schema.name;
+    let mut sql = ON_PRIMARY.to_owned();
     let mut all: Arguments<'_> = vec![Box::new(caller.schema.id), Box::new(schema::VERSION.cast_signed())];
     let columns = renewal_columns();
     let store = caller.store_argument("$1");

@@ -42,7 +42,8 @@ pub(super) struct Waiter {
 
 impl Waiter {
     pub(super) fn new((Job { scope, operation, timeout, progress, done }, submitted): Queued) -> Waiter {
-        let (request, at) = (Arc::new(Request { scope, operation }), Instant::from(submitted));
+        let request = Arc::new(Request { scope, operation });
+        let at = Instant::from(submitted);
         Waiter { request, timeout, progressed_at: at, reported_at: at, progress, done: Some(done), may_retry: true }
     }
 

@@ -51,7 +51,8 @@ async fn each_sslmode_means_what_it_does_in_libpq() {
     for role in ["only_tls", "never_tls", "by_certificate"] {
         create_role(role, "SUPERUSER").await;
     }
-    let (pooler, standby) = (port(PGBOUNCER), port(STANDBY));
+    let pooler = port(PGBOUNCER);
+    let standby = port(STANDBY);
     for (parameters, expected) in [
         ("", "TLS"),
         ("host=DIR sslmode=require", "plain"),
@@ -112,7 +113,8 @@ async fn old_certificates_and_protocol_versions_mean_what_they_do_in_libpq() {
 fn a_version_1_certificate_must_be_intact_and_current() {
     let read =
         |name| CertificateDer::from_pem_file(format!("{}/{name}", required("HAULOUT_TEST_POSTGRES_DIR"))).unwrap();
-    let (own, mut roots) = (read("server-v1.crt").to_vec(), rustls::RootCertStore::empty());
+    let own = read("server-v1.crt").to_vec();
+    let mut roots = rustls::RootCertStore::empty();
     roots.add(read("ca.crt")).unwrap();
     #[allow(deprecated, reason = "haulout uses this provider")]
     let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
@@ -120,7 +122,8 @@ fn a_version_1_certificate_must_be_intact_and_current() {
         let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
         Version1::parse(der).map(|own| own.check_issuer(&roots.roots, algorithms, now))
     };
-    let (now, week) = (UnixTime::now().as_secs(), 7 * 86_400);
+    let now = UnixTime::now().as_secs();
+    let week = 7 * 86_400;
     assert_eq!(check(&own, now), Some(Ok(())));
     assert_eq!(check(&own, now - week), Some(Err(CertificateError::NotValidYet)));
     assert_eq!(check(&own, now + week), Some(Err(CertificateError::Expired)));
@@ -176,7 +179,8 @@ async fn the_error_of_a_login_has_the_cause_for_each_host() {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn the_documented_grants_suffice() {
-    let (name, admin) = (unique_name(), admin().await);
+    let name = unique_name();
+    let admin = admin().await;
     let parameters = format!("user={name} schema={name}");
     create_role(&name, "").await;
     check(&parameters, "Permission").await;

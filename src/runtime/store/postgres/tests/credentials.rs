@@ -17,9 +17,10 @@ enum Vault {
 #[ignore = "needs .ci/postgres"]
 async fn each_login_asks_for_the_password() {
     let store = Watched::with_role("").await;
-    let (vault, (release, released)) =
-        (Arc::new(Mutex::new(Vault::Has("test-password"))), std::sync::mpsc::channel::<()>());
-    let (shared, released) = (vault.clone(), Arc::new(Mutex::new(released)));
+    let vault = Arc::new(Mutex::new(Vault::Has("test-password")));
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let shared = vault.clone();
+    let released = Arc::new(Mutex::new(released));
     let fetch = move || {
         let (state, released) = (*shared.lock().unwrap(), released.clone());
         async move {
@@ -37,7 +38,8 @@ async fn each_login_asks_for_the_password() {
     let builder = Store::builder(url).password(fetch);
     assert!(!format!("{builder:?}").contains("-password"));
     let scope = Scope::of(&builder.connect().await.unwrap(), "shop", "bank");
-    let (session, mut numbers) = (scope.open().await, 1..);
+    let session = scope.open().await;
+    let mut numbers = 1..;
 
     store.sql("ALTER ROLE @ PASSWORD 'next-password'").await;
     assert!(matches!(scope.run(Operation::Scopes).await, Err(StoreError::Authentication(_))));
@@ -65,7 +67,8 @@ fn a_password_function_works_without_a_runtime_of_the_user() {
 #[ignore = "needs .ci/postgres"]
 async fn each_login_reads_the_certificate_files() {
     create_role("by_certificate", "SUPERUSER").await;
-    let (dir, name) = (required("HAULOUT_TEST_POSTGRES_DIR"), unique_name());
+    let dir = required("HAULOUT_TEST_POSTGRES_DIR");
+    let name = unique_name();
     let install = |from: &str| {
         for kind in ["crt", "key"] {
             std::fs::copy(format!("{dir}/{from}.{kind}"), format!("{dir}/{name}.{kind}")).unwrap();

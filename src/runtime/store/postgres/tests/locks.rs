@@ -15,8 +15,10 @@ async fn refusal(place: &Place, id: &str, token: u64) -> Option<String> {
 #[ignore = "needs .ci/postgres"]
 async fn a_checked_token_blocks_a_grant_but_not_a_save() {
     let place = Place::postgres(PRIMARY);
-    let (scope, user) = (place.connect().await, admin().await);
-    let (old, new) = (scope.open().await, scope.open().await);
+    let scope = place.connect().await;
+    let user = admin().await;
+    let old = scope.open().await;
+    let new = scope.open().await;
     let Grant::Token(token) = scope.acquire(old, 1, "job").await else { panic!("no grant") };
     user.batch_execute(&place.expand(&format!("BEGIN; SELECT @check_token('job', {token})"))).await.unwrap();
     assert_eq!(value(&user, "SHOW idle_in_transaction_session_timeout").await, "10s");
@@ -55,7 +57,8 @@ async fn the_token_of_a_load_is_checked_with_its_id() {
 #[ignore = "needs .ci/postgres"]
 async fn a_frozen_transaction_is_ended_after_a_lease() {
     let place = Place::postgres(PRIMARY);
-    let (scope, user) = (place.connect().await, admin().await);
+    let scope = place.connect().await;
+    let user = admin().await;
     let session = scope.open().await;
     place.sql("UPDATE @sessions SET lease_ms = 1000").await;
     let Grant::Token(token) = scope.acquire(session, 1, "job").await else { panic!("no grant") };
@@ -69,8 +72,11 @@ async fn a_frozen_transaction_is_ended_after_a_lease() {
 #[ignore = "needs .ci/postgres"]
 async fn locked_rows_are_skipped() {
     let place = Place::postgres(PRIMARY);
-    let (scope, user) = (place.connect().await, admin().await);
-    let (own, other, (token, _)) = (scope.open().await, scope.open().await, scope.load("a", 1).await);
+    let scope = place.connect().await;
+    let user = admin().await;
+    let own = scope.open().await;
+    let other = scope.open().await;
+    let (token, _) = scope.load("a", 1).await;
     let locks = format!("BEGIN; SELECT FROM @slots FOR UPDATE; SELECT FROM @sessions WHERE id = {other} FOR UPDATE");
     user.batch_execute(&place.expand(&format!("{locks}; SELECT FROM @counter, @scopes FOR UPDATE"))).await.unwrap();
     assert_eq!(scope.save("a", token, 1, b"").await, Saved::Busy);
@@ -85,7 +91,8 @@ async fn locked_rows_are_skipped() {
 #[ignore = "needs .ci/postgres"]
 async fn repetitions_really_write() {
     let place = Place::postgres(PRIMARY);
-    let (scope, admin) = (place.connect().await, admin().await);
+    let scope = place.connect().await;
+    let admin = admin().await;
     let (token, _) = scope.load("a", 1).await;
     let load = Operation::Load { instance: crate::InstanceId::new(1), floor: 0, loads: vec![first_load("a", 1)] };
     for (table, operation) in [("slots", load), ("slots", save("a", token, 1, b"")), ("scopes", write(Vec::new()))] {

@@ -4,7 +4,8 @@ use super::*;
 
 /// Method: each round kills all connections, and the server is never told. Together they are more than the budget.
 async fn check_dead_connections_are_replaced(store: Watched, proxy: &Proxy, is_direct: bool) {
-    let (session, mut numbers) = (store.scope.open().await, 1..);
+    let session = store.scope.open().await;
+    let mut numbers = 1..;
     for _ in 0..3 {
         store.warm_up().await;
         proxy.end_outage();
@@ -84,7 +85,8 @@ async fn failed_logins_are_spaced_out_and_jobs_get_their_error() {
     let proxy = Proxy::to(PRIMARY);
     let store = Watched::with_role(&format!("port={}", proxy.port)).await;
     store.sql("ALTER ROLE @ PASSWORD 'changed'").await;
-    let (began, mut refusals) = (tokio::time::Instant::now(), 0);
+    let began = tokio::time::Instant::now();
+    let mut refusals = 0;
     for _ in 0..100 {
         let error = submit(&store.scope, Operation::Scopes, Duration::from_millis(500)).result().await.unwrap_err();
         refusals += usize::from(matches!(error, StoreError::Authentication(_)));

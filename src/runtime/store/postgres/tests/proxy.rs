@@ -73,7 +73,8 @@ impl Proxy {
         self.hang_if_dead(number).await;
         let mut far = TcpStream::connect(("127.0.0.1", server)).await.unwrap();
         let _ = (near.set_nodelay(true), far.set_nodelay(true));
-        let (near, far) = (near.split(), far.split());
+        let near = near.split();
+        let far = far.split();
         let closed = async {
             while number >= self.closed_below.load(Relaxed) {
                 sleep(Duration::from_millis(10)).await;

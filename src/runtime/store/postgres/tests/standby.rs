@@ -29,7 +29,8 @@ async fn a_cancelled_wait_is_not_an_acknowledgement() {
     let direct = format!("port={} options='-c client_min_messages=error'", port(NO_STANDBY));
     for parameters in [direct, format!("port={} dbname=no_standby", port(PGBOUNCER))] {
         let store = Watched::connect(NO_STANDBY, unique_name(), &parameters).await;
-        let (session, (token, _)) = (store.scope.open().await, store.scope.load("a", 1).await);
+        let session = store.scope.open().await;
+        let (token, _) = store.scope.load("a", 1).await;
         set_waiting(&store, true).await;
         let jobs = [save("a", token, 1, b""), Operation::Renew(renewal(session, 1))];
         let jobs = jobs.map(|operation| submit(&store.scope, operation, PATIENCE));
@@ -50,7 +51,8 @@ async fn check_waiting_backends_are_limited(server: &str, parameters: &str) {
     let store = Watched::connect(NO_STANDBY, unique_name(), &format!("port={} {parameters}", proxy.port)).await;
     let mut requests = Vec::new();
     for n in 0..24 {
-        let (id, session) = (n.to_string(), store.scope.open().await);
+        let id = n.to_string();
+        let session = store.scope.open().await;
         requests.push([save(&id, store.scope.load(&id, 1).await.0, 1, b""), Operation::Renew(renewal(session, 1))]);
     }
     set_waiting(&store, true).await;

@@ -6,7 +6,8 @@ use crate::proto::store::ID_UNKNOWN;
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn a_lazy_store_connects_when_the_database_is_back() {
-    let (proxy, name) = (Proxy::to(PRIMARY), unique_name());
+    let proxy = Proxy::to(PRIMARY);
+    let name = unique_name();
     proxy.refuses.store(true, Relaxed);
     let url = with(&format!("port={} user={name} schema={name}", proxy.port));
     let scope = Scope::of(&Store::builder(&url).connect_lazy().unwrap(), "shop", "bank");

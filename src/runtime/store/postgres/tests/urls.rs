@@ -12,7 +12,8 @@ fn read(url: &str, variables: &[(&str, &str)]) -> Result<Settings, StoreError> {
 fn check(url: &str, variables: &[(&str, &str)], expected: &str) {
     let Settings { login, hosts, .. } = read(url, variables).unwrap();
     let hosts = Vec::from_iter(hosts.iter().map(|host| format!("{}:{}", host.name, host.port))).join(",");
-    let (user, database) = (login.get_user().unwrap_or("-"), login.get_dbname().unwrap_or("-"));
+    let user = login.get_user().unwrap_or("-");
+    let database = login.get_dbname().unwrap_or("-");
     assert_eq!(format!("{user} {} {hosts} {database}", login.get_password().unwrap_or(b"-").escape_ascii()), expected);
 }
 

@@ -67,7 +67,8 @@ impl RowTables for ScopeTables<'_> {
     fn tables_from(&mut self, (id, name): (&[u8], &str), visit: Visit<'_, TableHead>) -> Result<()> {
         let sql = "SELECT id, owner, kind, name FROM haulout_actor_tables WHERE scope = ? AND (owner, name) >= (?, ?) ORDER BY owner, name";
         let head = |row: &Row<'_>| {
-            let (id, of) = (table_id(row)?, columns::key(bytes(row, 1)?)?);
+            let id = table_id(row)?;
+            let of = columns::key(bytes(row, 1)?)?;
             Ok(visit(TableHead { id, of, kind: get(row, 2)?, name: get(row, 3)? }).then_some(()))
         };
         self.all(sql, (self.scope, id, name), head).map(drop)
@@ -98,8 +99,8 @@ impl RowTables for ScopeTables<'_> {
 
     fn remove_dropped(&mut self, count_max: usize) -> Result<bool> {
         let dropped = "SELECT id FROM haulout_actor_tables WHERE scope = ? AND owner IS NULL LIMIT ?";
-        let (dropped, mut room) =
-            (self.all(dropped, [self.scope, count_max as i64], |row| table_id(row).map(Some))?, count_max);
+        let dropped = self.all(dropped, [self.scope, count_max as i64], |row| table_id(row).map(Some))?;
+        let mut room = count_max;
         for id in dropped.iter().map(|id| ordered(*id)) {
             let rows = "DELETE FROM haulout_table_rows WHERE rowid IN (SELECT rowid FROM haulout_table_rows WHERE table_id = ? LIMIT ?)";
             room -= self.delete(rows, [id, room as i64])?;
@@ -165,9 +166,10 @@ impl OutsideTables for ScopeTables<'_> {
     }
 
     fn append_outside(&mut self, row: &OutsideRow) -> Result<()> {
-        let ((scope, to), spec) = (self.of(&row.to), row.spec.as_deref().map(columns::spec_column).transpose()?);
-        let ([due, deadline, sent], digest) =
-            ([row.due, row.deadline, row.sent].map(|it| it.map(ordered)), row.digest.0.cast_signed());
+        let (scope, to) = self.of(&row.to);
+        let spec = row.spec.as_deref().map(columns::spec_column).transpose()?;
+        let [due, deadline, sent] = [row.due, row.deadline, row.sent].map(|it| it.map(ordered));
+        let digest = row.digest.0.cast_signed();
         let values = params![
             scope,
             to,

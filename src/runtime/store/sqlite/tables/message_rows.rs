@@ -47,7 +47,9 @@ impl MessageTables for ScopeTables<'_> {
         };
         let sql = "INSERT INTO haulout_durable_messages VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12) \
                    ON CONFLICT (scope, id) DO UPDATE SET next_at = ?8, attempts = ?9, error = ?10, fetch_token = ?11, fetch_number = ?12";
-        let ((scope, to), name, [due, next_at]) = (self.of(to), name.as_bytes(), [*due, *next_at].map(ordered));
+        let (scope, to) = self.of(to);
+        let name = name.as_bytes();
+        let [due, next_at] = [*due, *next_at].map(ordered);
         let [alarm, error] = [alarm, error].map(|text| text.as_deref().map(str::as_bytes));
         let (token, number) = fetched.map(|(token, number)| (ordered(token), ordered(number))).unzip();
         self.execute(
@@ -59,8 +61,8 @@ impl MessageTables for ScopeTables<'_> {
     fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>> {
         let sql = "SELECT id FROM haulout_durable_messages WHERE scope = ? AND target = ? AND alarm BETWEEN ? AND ?";
         // No UTF-8 has the byte 255.
-        let ((scope, to), (first, last)) =
-            (self.of(key), name.map_or((&[][..], &[255][..]), |it| (it.as_bytes(), it.as_bytes())));
+        let (scope, to) = self.of(key);
+        let (first, last) = name.map_or((&[][..], &[255][..]), |it| (it.as_bytes(), it.as_bytes()));
         unless_missing(self.all(sql, (scope, to, first, last), |row| columns::message_id(bytes(row, 0)?).map(Some)))
     }
 
@@ -115,7 +117,8 @@ impl MessageTables for ScopeTables<'_> {
         let Some(Wake { at, polls, spec }) = wake else {
             return self.execute("DELETE FROM haulout_wakes WHERE scope = ? AND target = ?", self.of(key));
         };
-        let ((scope, to), spec) = (self.of(key), spec.as_deref().map(columns::spec_column).transpose()?);
+        let (scope, to) = self.of(key);
+        let spec = spec.as_deref().map(columns::spec_column).transpose()?;
         self.execute(
             "INSERT OR REPLACE INTO haulout_wakes VALUES (?, ?, ?, ?, ?)",
             (scope, to, ordered(*at), polls, spec),
@@ -124,7 +127,8 @@ impl MessageTables for ScopeTables<'_> {
 
     fn wakes(&mut self, (at, id): &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
         let sql = "SELECT * FROM haulout_wakes WHERE scope = ? AND (at, target) > (?, ?) ORDER BY at, target";
-        let (id, mut decoder) = (id.as_ref().map_or(&[][..], |id| id.as_bytes()), RowDecoder::default());
+        let id = id.as_ref().map_or(&[][..], |id| id.as_bytes());
+        let mut decoder = RowDecoder::default();
         self.all(sql, (self.scope, ordered(*at), id), |row| {
             Ok(visit((columns::key(bytes(row, 1)?)?, wake(row, &mut decoder)?)).then_some(()))
         })

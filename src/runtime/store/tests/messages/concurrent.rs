@@ -41,7 +41,8 @@ async fn nothing_is_lost_above_read_committed() {
 
 /// A deadlock would fail one of the operations.
 async fn exchange(place: &Place, url: String) {
-    let (poller, operator) = (Scope::connect(url.clone()).await, Scope::connect(url.clone()).await);
+    let poller = Scope::connect(url.clone()).await;
+    let operator = Scope::connect(url.clone()).await;
     if !place.is_sqlite() {
         place.sql(WATCH).await;
     }
@@ -54,8 +55,8 @@ async fn exchange(place: &Place, url: String) {
     };
     let (children, deleted, ()) = tokio::join!(children.join_all(), operate(&operator), polls);
     let (sent, done): (Vec<usize>, Vec<Vec<MessageId>>) = children.into_iter().unzip();
-    let (done, left) =
-        (done.concat(), place.number("SELECT count(*) FROM @durable_messages WHERE alarm IS NULL").await);
+    let done = done.concat();
+    let left = place.number("SELECT count(*) FROM @durable_messages WHERE alarm IS NULL").await;
     assert!(!done.is_empty());
     assert_eq!(BTreeSet::from_iter(&done).len(), done.len());
     assert_eq!(sent.iter().sum::<usize>(), done.len() + deleted + left as usize);
@@ -65,7 +66,10 @@ async fn exchange(place: &Place, url: String) {
 
 /// Returns how many messages it has sent, and those that it has acknowledged. It sends rarely, so that queues keep running empty.
 async fn child(scope: Scope, own: u64) -> (usize, Vec<MessageId>) {
-    let (id, mut sent, mut done, mut held) = (own.to_string(), 0, Vec::new(), BTreeSet::new());
+    let id = own.to_string();
+    let mut sent = 0;
+    let mut done = Vec::new();
+    let mut held = BTreeSet::new();
     let (token, _) = scope.load(&id, 1).await;
     for number in 1..=ROUNDS {
         let mut changes = if own < CHILDREN / 2 { setting_alarm(&id) } else { Changes::default() };

@@ -62,7 +62,8 @@ pub(in crate::runtime::store::tests) async fn reads(place: &Place, client: &Clie
          FROM pg_class WHERE relnamespace = '{}'::regnamespace",
         place.schema()
     );
-    let (total, mut reads) = (async || client.query_one(&sql, &[]).await.unwrap().get::<_, i64>(0), Vec::new());
+    let total = async || client.query_one(&sql, &[]).await.unwrap().get::<_, i64>(0);
+    let mut reads = Vec::new();
     client.batch_execute("BEGIN").await.unwrap();
     for call in calls {
         let before = total().await;
@@ -78,7 +79,8 @@ pub(in crate::runtime::store::tests) async fn reads(place: &Place, client: &Clie
 #[ignore = "needs .ci/postgres"]
 async fn plans_for_empty_tables_read_little_of_large_ones() {
     for analyzed in [None, Some("0"), Some("2")] {
-        let (place, client) = (Place::postgres(PRIMARY), admin().await);
+        let place = Place::postgres(PRIMARY);
+        let client = admin().await;
         let run = async |sql: &str| client.batch_execute(&place.expand(sql)).await.unwrap();
         place.connect().await.open().await;
         run("INSERT INTO @slots VALUES (1, 'a', 1, 0)").await;

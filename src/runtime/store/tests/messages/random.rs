@@ -38,11 +38,13 @@ async fn postgres_answers_like_the_store_in_memory() {
 
 /// Each seed has a new scope in the same tables. `HAULOUT_TEST_SEEDS` sets their number.
 async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Operation) -> Answer) {
-    let (mut memory, mut seen) = (MemoryStore::default(), BTreeSet::new());
+    let mut memory = MemoryStore::default();
+    let mut seen = BTreeSet::new();
     for seed in (first_seed..).take(variable("HAULOUT_TEST_SEEDS").map_or(3, |it| it.parse().unwrap())) {
-        let (name, rng) = (seed.to_string(), ChaCha8Rng::seed_from_u64(seed));
-        let (id, mut generator) =
-            (ScopeId::of(&name), Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() });
+        let name = seed.to_string();
+        let rng = ChaCha8Rng::seed_from_u64(seed);
+        let id = ScopeId::of(&name);
+        let mut generator = Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() };
         for step in 0..250 {
             let operation = generator.operation(memory.scope(id), step);
             let expected = memory.execute(id, (generator.now - TOKEN_EPOCH, Rules::default()), &operation);
@@ -101,7 +103,8 @@ impl Generator {
 
     /// Returns none, some or all of the messages to a child, and sometimes one that does not exist.
     fn ids(&mut self, scope: &MemoryScope, key: &ChildKey) -> BTreeSet<MessageId> {
-        let (share, missing) = (self.pick(&[0, 0, 1, 3]), self.maybe(20, |_| MessageId::new(9, 9, 9)));
+        let share = self.pick(&[0, 0, 1, 3]);
+        let missing = self.maybe(20, |_| MessageId::new(9, 9, 9));
         let rows = scope.messages.rows().values().filter(|row| row.to == *key && self.below(3) < share);
         rows.map(|row| row.id).chain(missing).collect()
     }
@@ -166,9 +169,14 @@ impl Generator {
     }
 
     fn imported(&mut self, position: u32) -> Listed {
-        let (id, alarm, due) = (MessageId::new(1, self.below(3), position), self.maybe(2, Self::name), self.time());
-        let (to, content, next_at) = (self.key(), self.content(alarm), due.max(self.time()));
-        let (attempts, error) = (self.pick(&[0, 1, 11, 70]), self.maybe(2, Self::name));
+        let id = MessageId::new(1, self.below(3), position);
+        let alarm = self.maybe(2, Self::name);
+        let due = self.time();
+        let to = self.key();
+        let content = self.content(alarm);
+        let next_at = due.max(self.time());
+        let attempts = self.pick(&[0, 1, 11, 70]);
+        let error = self.maybe(2, Self::name);
         (MessageRow { id, to, content, due, next_at, attempts, error, fetched: None }, self.spec())
     }
 
@@ -181,7 +189,8 @@ impl Generator {
     }
 
     fn commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {
-        let (mut save, mut exchange) = (self.save(scope, key.clone()), Exchange::default());
+        let mut save = self.save(scope, key.clone());
+        let mut exchange = Exchange::default();
         exchange.fetch = (self.below(3) > 0).then(|| self.ids(scope, &key));
         exchange.failures = self.ids(scope, &key).into_iter().take(3).map(|id| (id, self.name())).collect();
         let is_failed = |id: &MessageId| exchange.failures.iter().any(|(failed, _)| failed == id);
@@ -192,7 +201,8 @@ impl Generator {
             exchange.lookahead = self.maybe(3, |generator| generator.lookahead(scope, &key));
         }
         if self.below(3) == 0 {
-            (save.state, exchange.keeps_state) = (None, true);
+            save.state = None;
+            exchange.keeps_state = true;
         }
         if !exchange.keeps_state || self.below(3) == 0 {
             let changes = &mut exchange.changes;
@@ -201,7 +211,9 @@ impl Generator {
             changes.cancels = self.maybe(4, Self::name).into_iter().chain(alarm.clone()).collect();
             for alarm in (0..self.below(4)).map(|_| None).chain(alarm.map(Some)) {
                 let to = if alarm.is_some() { key.clone() } else { self.key() };
-                let (spec, due, content) = (self.spec(), self.maybe(2, Self::time), self.content(alarm));
+                let spec = self.spec();
+                let due = self.maybe(2, Self::time);
+                let content = self.content(alarm);
                 let is_many = content.alarm.is_none() && content.body.is_empty() && self.below(16) == 0;
                 let deferred_until = self.maybe(4, Self::time).filter(|_| content.alarm.is_some());
                 let send = Outgoing { to, spec, due, deferred_until, content };

@@ -42,7 +42,8 @@ const TABLES: [&str; 6] =
 #[ignore = "needs .ci/postgres"]
 async fn plans_for_empty_tables_read_little_of_large_ones() {
     for analyzed in [None, Some("0"), Some("2")] {
-        let (place, client) = (Place::postgres(PRIMARY), admin().await);
+        let place = Place::postgres(PRIMARY);
+        let client = admin().await;
         let run = async |sql: &str| client.batch_execute(&place.expand(sql)).await.unwrap();
         let calls =
             Vec::from_iter([WRITE.into(), place.sending(&[("key", "'k'")])].into_iter().chain(CALLS.map(calling)));

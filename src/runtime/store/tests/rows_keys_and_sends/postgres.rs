@@ -62,7 +62,8 @@ async fn a_role_may_only_send_or_only_read_the_view() {
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn psql_and_a_trigger_send_through_pgbouncer() {
-    let (place, bouncer) = (Place::postgres(PRIMARY), required("HAULOUT_TEST_PGBOUNCER"));
+    let place = Place::postgres(PRIMARY);
+    let bouncer = required("HAULOUT_TEST_PGBOUNCER");
     let scope = place.connect().await;
     scope.accept().await;
     let trigger = "CREATE TABLE @payments (id text, cents bigint); \
@@ -85,7 +86,8 @@ async fn psql_and_a_trigger_send_through_pgbouncer() {
 #[ignore = "needs .ci/postgres"]
 async fn an_open_sender_holds_up_nothing_and_is_not_skipped() {
     let place = Place::postgres(PRIMARY);
-    let (scope, keyed) = (place.connect().await, place.sending(&[("key", "'k'")]));
+    let scope = place.connect().await;
+    let keyed = place.sending(&[("key", "'k'")]);
     scope.accept().await;
     let open = holding(&place, &format!("{keyed}; {}", place.sending(&[]))).await;
     place.sql(&format!("SET lock_timeout = '1ms'; {keyed}")).await;
@@ -103,10 +105,12 @@ async fn an_open_sender_holds_up_nothing_and_is_not_skipped() {
 #[ignore = "needs .ci/postgres"]
 async fn simultaneous_moves_store_each_key_once() {
     let place = std::sync::Arc::new(Place::postgres(PRIMARY));
-    let (scope, mut all) = (place.connect().await, tokio::task::JoinSet::new());
+    let scope = place.connect().await;
+    let mut all = tokio::task::JoinSet::new();
     scope.accept().await;
     for _ in 0..8 {
-        let (place, sender) = (place.clone(), client(&required(PRIMARY)).await);
+        let place = place.clone();
+        let sender = client(&required(PRIMARY)).await;
         all.spawn(async move {
             for n in 0..100 {
                 let sql = place.sending(&[("actor", &format!("'{}'", n % 7)), ("key", &format!("'{n}'"))]);
@@ -165,11 +169,13 @@ async fn only_an_actor_with_rows_needs_their_tables() {
 async fn listings_need_no_new_function_until_there_are_rows() {
     let place = Place::postgres(PRIMARY);
     place.restore("1-addition-3").await;
-    let (url, owner) = (service(&place).await, place.connect().await);
+    let url = service(&place).await;
+    let owner = place.connect().await;
     administer(&place, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC").await;
     for has_rows in [false, true] {
         for store in [Store::connect(&url).await.unwrap(), Store::builder(&url).connect_snapshot().await.unwrap()] {
-            let (rows, messages) = (store.rows("shop", "bank"), store.messages("shop", "bank"));
+            let rows = store.rows("shop", "bank");
+            let messages = store.messages("shop", "bank");
             for count in [
                 rows.page(None, None).await.map(|it| it.len()),
                 messages.keys(None).await.map(|it| it.len()),

@@ -40,11 +40,13 @@ async fn postgres_answers_like_the_store_in_memory() {
 
 /// Each seed has a new scope in the same tables. `HAULOUT_TEST_SEEDS` sets their number.
 async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Operation) -> Answer) {
-    let (mut memory, mut seen) = (MemoryStore::default(), BTreeSet::new());
+    let mut memory = MemoryStore::default();
+    let mut seen = BTreeSet::new();
     for seed in (first_seed..).take(variable("HAULOUT_TEST_SEEDS").map_or(3, |it| it.parse().unwrap())) {
-        let (name, rng) = (seed.to_string(), ChaCha8Rng::seed_from_u64(seed));
-        let (id, mut generator) =
-            (ScopeId::of(&name), Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() });
+        let name = seed.to_string();
+        let rng = ChaCha8Rng::seed_from_u64(seed);
+        let id = ScopeId::of(&name);
+        let mut generator = Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() };
         // PostgreSQL reports messages as waiting if the cursor is far behind the numbers that earlier scopes have used.
         execute(&name, generator.now, &Operation::Move { retention: 0 }).await;
         for step in 0..400 {
@@ -130,7 +132,8 @@ impl Generator {
             2 => Operation::ListMessages(MessageQuery::page(None, None)),
             3 => Operation::ListIds { after: self.key().id().as_bytes().to_vec().into(), before: vec![0xff].into() },
             _ => {
-                let (of, is_one) = (self.key(), self.below(2) == 0);
+                let of = self.key();
+                let is_one = self.below(2) == 0;
                 let after =
                     self.maybe(2, |it| RowPosition { of: of.clone(), table: it.table(), key: it.row_key() }.into());
                 Operation::ListRows { of: is_one.then_some(of), after, count_max: self.pick(&[2, 1_000]) }
@@ -161,9 +164,12 @@ impl Generator {
     }
 
     fn outside_row(&mut self) -> OutsideRow {
-        let (to, spec, name, RecordedCall { digest, reply: body }) =
-            (self.key(), self.spec(), self.name(), self.call());
-        let (due, deadline) = (self.maybe(3, Self::time), self.maybe(4, Self::time));
+        let to = self.key();
+        let spec = self.spec();
+        let name = self.name();
+        let RecordedCall { digest, reply: body } = self.call();
+        let due = self.maybe(3, Self::time);
+        let deadline = self.maybe(4, Self::time);
         let keys: [&'static [u8]; 5] = [b"k", b"k", b"\0", b"\0", &[0xff; 17]];
         let key = (self.below(4) > 0).then(|| self.pick(&keys).into());
         OutsideRow { to, spec, name, body, due, key, digest, deadline, sent: None }
@@ -220,7 +226,8 @@ impl Generator {
 
     fn row_commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {
         let has_state = scope.slots.get(&key).is_some_and(|(_, state)| state.is_some());
-        let (mut save, keeps_state) = (self.save(scope, key), self.below(2) == 0);
+        let mut save = self.save(scope, key);
+        let keeps_state = self.below(2) == 0;
         save.state = save.state.filter(|_| !keeps_state);
         let count = if save.state.is_some() || keeps_state && has_state { self.below(4) } else { 0 };
         let rows = RowChanges {

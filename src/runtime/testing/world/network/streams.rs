@@ -94,7 +94,8 @@ impl Network {
     pub(crate) fn connect(self: &Arc<Self>, host: HostId, peer: SocketAddr) -> Arc<dyn simulation::Stream> {
         let mut state = lock(&self.state);
         state.connections += 1;
-        let (id, local) = (2 * state.connections, SocketAddr::new(ip_of(host), 0x8000 | state.connections as u16));
+        let id = 2 * state.connections;
+        let local = SocketAddr::new(ip_of(host), 0x8000 | state.connections as u16);
         self.send(id, state.ends.entry(id).or_insert(End::new(local, peer, false)), Segment::Connect);
         Arc::new(Stream { network: self.clone(), id, local, peer })
     }
@@ -236,7 +237,9 @@ impl simulation::Stream for Stream {
             (None, 0) => pending(&mut end.outgoing.writer, cx),
             (None, room) => {
                 let mut bytes = Vec::new();
-                parts.iter().for_each(|part| bytes.extend_from_slice(&part[..part.len().min(room - bytes.len())]));
+                for part in parts.iter() {
+                    bytes.extend_from_slice(&part[..part.len().min(room - bytes.len())]);
+                }
                 let length = bytes.len();
                 end.outgoing.unread_bytes += length;
                 self.network.journal.hash(&bytes);

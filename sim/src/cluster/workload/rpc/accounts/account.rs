@@ -103,7 +103,8 @@ impl Account {
     }
 
     pub(super) fn end(&mut self) {
-        (self.phase, self.queued) = (Phase::Ended, None);
+        self.phase = Phase::Ended;
+        self.queued = None;
     }
 
     pub(super) fn apply(&mut self, credit: Credit) {
@@ -133,7 +134,8 @@ impl Account {
             return Some(ChildEvent::Load);
         }
         let Queued { state, changes } = self.queued.take()?;
-        let (deletes, state) = (state.is_none(), state.map(Into::into));
+        let deletes = state.is_none();
+        let state = state.map(Into::into);
         let exchange = match changes {
             Some((generation, changes, change)) => {
                 Some(self.mailbox.send_commit(generation, changes, change, !is_stopping).expect("it has not loaded"))
@@ -153,7 +155,8 @@ impl Account {
             self.kept = credits;
             return Err(SaveError::NotLoaded);
         }
-        let (generation, deletes) = (self.mailbox.check_save()?, intent == Intent::Delete);
+        let generation = self.mailbox.check_save()?;
+        let deletes = intent == Intent::Delete;
         changes.rows = self.rows.as_mut().and_then(|rows| rows.commit((!deletes).then_some(&self.books)));
         let is_open = !(credits.is_empty() && changes.is_empty());
         if is_open {
@@ -188,10 +191,16 @@ impl Account {
                 self.mailbox.set_token(token);
                 self.mailbox.end_load(true);
                 self.saved = None;
-                self.rows.iter_mut().for_each(|rows| rows.end_load(&books));
-                (self.token, self.books, self.phase) = (Some(token), books, Phase::Ready);
+                for rows in self.rows.iter_mut() {
+                    rows.end_load(&books);
+                }
+                self.token = Some(token);
+                self.books = books;
+                self.phase = Phase::Ready;
                 self.draft.due = (!self.kept.is_empty()).then_some(now);
-                std::mem::take(&mut self.kept).into_iter().for_each(|credit| self.apply(credit));
+                for credit in std::mem::take(&mut self.kept) {
+                    self.apply(credit);
+                }
                 return now;
             }
             Err(LoadError::Store(_)) => self.phase = Phase::LoadsAt(now + LOAD_RETRY),

@@ -29,10 +29,13 @@ impl Cluster {
 
     /// Passes a message to the handler of the run with this index in the journal.
     pub(super) fn handle_message(&mut self, boot: u32, entry: usize, (generation, row): (Generation, MessageRow)) {
-        let (index, at, now) = (index_of(&row), self.journal.runs()[entry].node, self.now);
+        let index = index_of(&row);
+        let at = self.journal.runs()[entry].node;
+        let now = self.now;
         self.trace.show(now, at, "delivery", &(entry, index, row.id));
         let is_superseded = self.stored_token(row.to.id()) != self.account(entry).token;
-        let (Sent { cents, fate, .. }, plan) = (&mut self.messages.sent[index], &self.accounts.plans[index]);
+        let Sent { cents, fate, .. } = &mut self.messages.sent[index];
+        let plan = &self.accounts.plans[index];
         let is_carried = row.fetched.is_none();
         fate.deliveries.push(Delivery { at: now, is_superseded, is_carried });
         let fails = plan.fails.unwrap_or(0);
@@ -48,7 +51,8 @@ impl Cluster {
             let run = self.account(entry).run;
             self.change_stop((at, boot, run), SimulatedRun::panic);
         } else {
-            let (credit, steps) = (Credit { generation, id: row.id, index, cents: *cents }, plan.then.clone());
+            let credit = Credit { generation, id: row.id, index, cents: *cents };
+            let steps = plan.then.clone();
             self.account(entry).apply(credit);
             self.take_steps(entry, &steps);
         }
@@ -115,14 +119,16 @@ impl Cluster {
         let origin = self.accounts.clocks.get(&run.instance).expect("a run that has loaded knows the store's clock");
         let now = origin + micros(process.local(self.now).since(Time::ZERO));
         let due = plan.after.or(alarm.as_ref().map(|_| Duration::ZERO)).map(|after| now + micros(after));
-        let (from, body) = (run.id.clone(), (self.messages.sent.len() as u64).to_le_bytes().to_vec().into());
+        let from = run.id.clone();
+        let body = (self.messages.sent.len() as u64).to_le_bytes().to_vec().into();
         let content = Content { alarm: alarm.clone(), name: "credit".into(), body };
         // The node adds the spec of a child that sends to itself.
         let sent_spec = spec.clone().filter(|_| to != from);
         // Every other alarm gets the form of id that a waiting task has, so the invariants of messages cover both forms.
         let deferred_until = due.filter(|_| alarm.is_some() && self.messages.sent.len().is_multiple_of(2));
         let outgoing = Outgoing { to: ChildKey::new(to.clone()), spec: sent_spec, due, deferred_until, content };
-        let (delay, fate) = (plan.after.unwrap_or_default(), Fate::default());
+        let delay = plan.after.unwrap_or_default();
+        let fate = Fate::default();
         self.messages.sent.push(Sent { at: self.now, from, to, spec, cents, alarm, due, delay, fate });
         self.accounts.plans.push(plan.clone());
         let account = self.account(entry);

@@ -46,7 +46,8 @@ impl Rows {
 
     /// Returns the changes that lead to the rows of these books. A delete has none, because the store drops the table.
     pub(super) fn commit(&mut self, books: Option<&Books>) -> Option<Arc<RowChanges>> {
-        let (before, after) = (self.versions.last()?.clone(), books.map(Books::rows).unwrap_or_default());
+        let before = self.versions.last()?.clone();
+        let after = books.map(Books::rows).unwrap_or_default();
         self.versions.push(after.clone());
         // Now and then, it writes all rows anew.
         let clears = books?.applied.len() % 5 == 4 && before != after;
@@ -71,7 +72,8 @@ impl Cluster {
         let found = result.ok().and_then(|mut all| all.pop());
         if let (Some(from), Some(Found::Rows { rows: found, .. })) = (rows.reads.remove(&number), found) {
             let is_own = rows.versions[from..].contains(&RowMap::from_iter(found));
-            let (of, is_restore_hidden) = (self.journal.runs()[entry].id.clone(), self.is_restore_hidden(token));
+            let of = self.journal.runs()[entry].id.clone();
+            let is_restore_hidden = self.is_restore_hidden(token);
             self.messages.reads.push(RowRead { at: self.now, of, is_own, is_restore_hidden });
         }
     }

@@ -55,7 +55,8 @@ impl Cluster {
 
     pub(super) fn begin_outside(&mut self, at: NodeIdx) {
         let Some(&opts_in) = self.accounts.outside.get(self.name(at)) else { return };
-        let (scope, retention) = (self.scope(), self.accounts.retention);
+        let scope = self.scope();
+        let retention = self.accounts.retention;
         self.with_node(at, |node, _| {
             node.use_sweeps(scope);
             if opts_in {
@@ -88,7 +89,8 @@ impl Cluster {
             sent: None,
         };
         self.append_outside(&row).then_some(())?;
-        let (delay, fate) = (plan.after.unwrap_or_default(), Fate::default());
+        let delay = plan.after.unwrap_or_default();
+        let fate = Fate::default();
         self.messages.sent.push(Sent { at: self.now, from, to, spec, cents: 0, alarm: None, due, delay, fate });
         self.accounts.plans.push(plan.clone());
         Some(OutsideSend { row, at: now })

@@ -63,7 +63,10 @@ impl Runner<'_> {
         // If the database fails just after the stop signal, the state would be lost when the shutdown timeout expires.
         let is_patient = !self.state.paced_stops.is_forced && !cx.lacks(Rule::StopsAwaitSaves);
         let timeout = if let Shutdown::Timeout(timeout) = shutdown { Some((timeout, timeout)) } else { None };
-        let (since, is_saving, is_unsaved, is_published) = (cx.now(), false, false, false);
+        let since = cx.now();
+        let is_saving = false;
+        let is_unsaved = false;
+        let is_published = false;
         let wait = SaveWait { is_patient, timeout, since, is_saving, is_unsaved, saved_bytes: 0, is_published };
         store.saves.set_patient(run, is_patient);
         let earlier_save = store.saves.state_bytes(run).filter(|_| store.saves.is_saving(run));
@@ -85,7 +88,8 @@ impl Stops<'_> {
     /// Notes that a run has begun to save a state of this size. `None` is a fetch, behind which a save may have to wait.
     pub(in crate::proto::scope::runner) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: Option<usize>) {
         if let Some((wait, bytes)) = self.state.paced_stops.waits.get_mut(&run).zip(bytes) {
-            (wait.is_unsaved, wait.saved_bytes) = (true, bytes);
+            wait.is_unsaved = true;
+            wait.saved_bytes = bytes;
         }
         self.suspend_timeout(cx, run, bytes.unwrap_or(0));
     }
@@ -96,7 +100,8 @@ impl Stops<'_> {
             *left = left.saturating_sub(cx.now().since(wait.since));
             cx.output(Output::SetShutdownTimeout { run, timeout: None });
         }
-        (wait.is_saving, wait.since) = (true, cx.now());
+        wait.is_saving = true;
+        wait.since = cx.now();
         // After the timeout of a leave, the window only paces idle actors. They must not wait for saves that may never end.
         if !self.state.paced_stops.is_forced {
             self.state.paced_stops.window.insert(run, bytes, None);
@@ -121,7 +126,9 @@ impl Stops<'_> {
             wait.resume(cx, run);
         }
         wait.is_patient = false;
-        self.store.iter_mut().for_each(|store| store.saves.set_patient(run, false));
+        for store in self.store.iter_mut() {
+            store.saves.set_patient(run, false);
+        }
     }
 
     /// Publishes the saves that have waited long. Returns whether there are others.
