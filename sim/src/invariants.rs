@@ -157,7 +157,10 @@ pub fn check_safety(cluster: &Cluster) -> Result<(), Violation> {
     let options = cluster.options();
     let bounds = Bounds::new(&options.config, cluster.nodes().count(), options.link);
     let broken = broken(cluster, &bounds, &[], &cluster.up(), None);
-    broken.into_iter().find(|violation| violation.class == Class::Safety).map_or(Ok(()), Err)
+    match broken.into_iter().find(|violation| violation.class == Class::Safety) {
+        Some(violation) => Err(violation),
+        None => Ok(()),
+    }
 }
 
 /// The state at the end of a run.
@@ -193,19 +196,23 @@ pub fn judge(
             Violation::liveness("converges", cluster.now(), detail)
         })
     };
-    let converged = converge(cluster);
-    // A violation along the way is more informative than the failure to converge.
+
+    let mut settled = converge(cluster);
     let converged_in = cluster.now().since(from);
-    let settled = converged.and_then(|_| {
+    if settled.is_ok() {
         // Jobs may still end and nodes may still leave. Only the lasting state counts.
         cluster.run_for(bounds.aftermath);
-        converge(cluster)
-    });
+        settled = converge(cluster);
+    }
     if settled.is_ok() {
         cluster.run_for(bounds.rest);
     }
+
+    // A violation along the way is more informative than the failure to converge.
     let broken = broken(cluster, bounds, startup, &staying(cluster), settled.as_ref().ok());
-    broken.into_iter().next().map_or(Ok(()), Err)?;
+    if let Some(violation) = broken.into_iter().next() {
+        return Err(violation);
+    }
     let excuses = excuses(cluster, bounds);
     settled.map(|children| Ending { children, converged_in, excuses })
 }

@@ -80,10 +80,9 @@ impl<'a> Facts<'a> {
 
     /// Whether a run was stopped because its lease was ending. `leases-hold` checks the cause.
     pub(super) fn has_lost_lease(&self, run: &Run) -> bool {
-        self.cluster.is_some_and(|cluster| {
-            let mut stopped = cluster.store_log().lease_stops.keys().map(|entry| &cluster.journal().runs()[*entry]);
-            stopped.any(|it| (it.instance, it.scope, &it.id, it.began) == (run.instance, run.scope, &run.id, run.began))
-        })
+        let Some(cluster) = self.cluster else { return false };
+        let mut stopped = cluster.store_log().lease_stops.keys().map(|entry| &cluster.journal().runs()[*entry]);
+        stopped.any(|other| is_same_run(other, run))
     }
 
     /// Returns by how much the saves that a stop waits for have prolonged its timeout. The node computes the rest on its own clock.
@@ -91,8 +90,9 @@ impl<'a> Facts<'a> {
         let Some(cluster) = self.cluster else { return Duration::ZERO };
         let log = cluster.store_log();
         let runs = cluster.journal().runs();
-        let key = |run: &Run| (run.instance, run.scope, run.id.clone(), run.began);
-        let Some(entry) = log.own_stops.keys().find(|it| key(&runs[**it]) == key(run)) else { return Duration::ZERO };
+        let Some(entry) = log.own_stops.keys().find(|entry| is_same_run(&runs[**entry], run)) else {
+            return Duration::ZERO;
+        };
         let slowness = f64::from(-cluster.drift_ppm(run.node).min(0)) / 1e6;
         log.time_in_saves(*entry, run.ended.unwrap_or(self.now)) + timeout.mul_f64(slowness / (1.0 - slowness))
     }
@@ -108,9 +108,9 @@ impl<'a> Facts<'a> {
 
     /// Whether a fault affected the store in this interval. Members that lose their lease end their temporary children.
     pub(super) fn has_store_failed(&self, from: Time, to: Time) -> bool {
-        self.cluster.map(Cluster::store_log).is_some_and(|log| {
-            log.may_be_lost(from, to) || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
-        })
+        let Some(cluster) = self.cluster else { return false };
+        let log = cluster.store_log();
+        log.may_be_lost(from, to) || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
     }
 
     /// Whether the node of `later` may know its version only from the store, which does not count runs.
@@ -121,19 +121,24 @@ impl<'a> Facts<'a> {
         let was_apart = earlier.instance != later.instance
             && !self.counts_throughout(later.instance, earlier.instance, from, from)
             && self.disturbed(from - self.bounds.reach, to);
-        was_apart || cluster.store_log().foundings.iter().any(|it| !it.had_members && (from..=to).contains(&it.at))
+        let foundings = &cluster.store_log().foundings;
+        was_apart || foundings.iter().any(|founding| !founding.had_members && (from..=to).contains(&founding.at))
     }
 
     /// Whether an on-demand child may have had two versions with the logical clock of these runs: one from each side of a partition, or
     /// the second from a call on a node that was paused. That version may reach a node after the first has ended there.
     pub(super) fn may_be_demanded_twice(&self, earlier: &Run, later: &Run) -> bool {
-        let Some(cluster) = self.cluster.filter(|_| later.spec.is_on_demand()) else { return false };
+        let Some(cluster) = self.cluster else { return false };
+        if !later.spec.is_on_demand() {
+            return false;
+        }
+
         let versions = cluster.store_log().versions.get(&(later.scope, later.id.clone()));
         let is_apart = |life: &Life| self.kept_apart([life.node, later.node], earlier.began, later.began);
-        let is_from_other_side = versions.into_iter().flatten().any(|it| {
-            it.birth == later.epoch.birth
-                && it.dot.writer != later.instance
-                && self.life(it.dot.writer).is_some_and(is_apart)
+        let is_from_other_side = versions.into_iter().flatten().any(|version| {
+            version.birth == later.epoch.birth
+                && version.dot.writer != later.instance
+                && self.life(version.dot.writer).is_some_and(is_apart)
         });
         earlier.epoch.birth == later.epoch.birth
             && (is_from_other_side || self.was_demanded_in_pause(cluster, earlier, later))
@@ -180,7 +185,7 @@ impl<'a> Facts<'a> {
         now: Time,
     ) -> Self {
         let mut by_node: BTreeMap<NodeIdx, Vec<&Life>> = BTreeMap::new();
-        for life in history.lives.iter() {
+        for life in &history.lives {
             by_node.entry(life.node).or_default().push(life);
         }
         let reporter = |node: NodeIdx, before: usize, at: Time| {
@@ -190,6 +195,7 @@ impl<'a> Facts<'a> {
         let reports: Vec<Report<'a>> = reports
             .filter_map(|(node, before, at, event)| reporter(node, before, at).map(|by| Report { at, node, by, event }))
             .collect();
+
         let mut facts = Facts {
             journal,
             history,
@@ -283,8 +289,8 @@ impl<'a> Facts<'a> {
     /// Whether another instance did not count this one as a member at `at`. That includes an instance that never did, and ended so
     /// recently that its messages may still arrive.
     pub(super) fn is_missed_by_somebody(&self, instance: InstanceId, at: Time) -> bool {
-        let others = self.lives.values().filter(|life| life.instance != instance && life.from <= at);
-        others.into_iter().any(|life| match life.to.filter(|to| *to < at) {
+        let mut others = self.lives.values().filter(|life| life.instance != instance && life.from <= at);
+        others.any(|life| match life.to.filter(|to| *to < at) {
             None => self.view(life.instance, instance, at) != Some(true),
             Some(to) => to >= at - self.bounds.reach && self.view(life.instance, instance, to).is_none(),
         })
@@ -377,7 +383,8 @@ impl<'a> Facts<'a> {
     /// Whether two instances had never met, and the link was faulty between each member of the one and each member of the other. They
     /// have then joined the two sides of a partition, even if their own links work.
     fn have_joined_two_sides(&self, [one, other]: [InstanceId; 2], at: Time) -> bool {
-        let [ones, others] = [one, other].map(|it| Vec::from_iter(self.members_of(it, at, at).map(|life| life.node)));
+        let [ones, others] =
+            [one, other].map(|instance| Vec::from_iter(self.members_of(instance, at, at).map(|life| life.node)));
         let is_cut = |a: NodeIdx, b: NodeIdx| a != b && self.is_link_faulty([a, b], at, at);
         let have_met = self.had_met(one, other, at) || self.had_met(other, one, at);
         !have_met
@@ -401,8 +408,12 @@ impl<'a> Facts<'a> {
         let life = self.life(instance)?;
         let seen = self.views.iter().filter(|((observer, member), _)| *observer == instance && *member != instance);
         let first = seen.filter_map(|((_, member), seen)| Some((seen.first()?.0, *member))).min();
-        let older = first.filter(|(_, member)| self.life(*member).is_some_and(|member| member.from < life.from));
-        older.map_or(Some(life), |(_, member)| self.founder(member))
+        match first {
+            Some((_, member)) if self.life(member).is_some_and(|member| member.from < life.from) => {
+                self.founder(member)
+            }
+            _ => Some(life),
+        }
     }
 
     /// Whether an instance formed its own cluster because it found no seed, and had not met all others before `at`.
@@ -418,12 +429,8 @@ impl<'a> Facts<'a> {
         };
         // Another instance is a stranger from its admission to a cluster until the two meet or it ends.
         let others = self.lives.values().filter(|other| other.instance != instance);
-        let mut strangers = Spans(
-            others
-                .filter_map(|other| Some((other.entered?, met(other).or(other.to).unwrap_or(END))))
-                .filter(|(from, to)| from < to)
-                .collect(),
-        );
+        let unmet = others.filter_map(|other| Some((other.entered?, met(other).or(other.to).unwrap_or(END))));
+        let mut strangers = Spans(unmet.filter(|(from, to)| from < to).collect());
         strangers.merge();
         strangers.last_end(entered, entered).is_some_and(|end| end < at)
     }
@@ -434,14 +441,14 @@ impl<'a> Facts<'a> {
         let Some(entered) = life.entered else { return false };
         let is_well = |node: NodeIdx| !self.touched.whole(node, life.from, entered);
         let is_seed = |node: NodeIdx| node.0 < cluster.options().seed_nodes && node != life.node && is_well(node);
-        let lives = self.lives.values().filter(|other| is_seed(other.node));
-        !lives.into_iter().any(|seed| seed.from <= entered && seed.to.is_none_or(|to| to >= life.from))
+        let mut seeds = self.lives.values().filter(|other| is_seed(other.node));
+        !seeds.any(|seed| seed.from <= entered && seed.to.is_none_or(|to| to >= life.from))
     }
 
     /// Whether an observer saw any member other than `than` at `at`.
     pub(super) fn sees_another(&self, observer: InstanceId, than: InstanceId, at: Time) -> bool {
-        let others = self.lives.keys().filter(|&&other| other != than && other != observer);
-        others.into_iter().any(|&other| self.view(observer, other, at) == Some(true))
+        let mut others = self.lives.keys().filter(|&&other| other != than && other != observer);
+        others.any(|&other| self.view(observer, other, at) == Some(true))
     }
 
     /// Returns the members that an observer saw at the start or the end of this interval.
@@ -512,8 +519,17 @@ impl<'a> Facts<'a> {
     /// Returns the end of the last fault that affected one of these nodes and began before `until`, or `None` if it is still active.
     pub(super) fn undisturbed_since(&self, nodes: [NodeIdx; 2], from: Time, until: Time) -> Option<Time> {
         let all = nodes.iter().filter_map(|node| self.touched.nodes.get(node)).chain([&self.touched.bad_weather]);
-        all.map(|spans| spans.last_end(from, until)).try_fold(from, |latest, end| Some(end?.max(latest)))
+        let mut latest = from;
+        for spans in all {
+            latest = latest.max(spans.last_end(from, until)?);
+        }
+        Some(latest)
     }
+}
+
+/// Whether two entries, possibly of different journals, describe the same run.
+fn is_same_run(one: &Run, other: &Run) -> bool {
+    one.instance == other.instance && one.scope == other.scope && one.id == other.id && one.began == other.began
 }
 
 /// When faults were active, per node.
@@ -537,12 +553,14 @@ impl FaultIntervals {
         let mut touched = FaultIntervals::default();
         let nodes: BTreeSet<NodeIdx> = history.lives.iter().map(|life| life.node).collect();
         for fault in history.faults.iter().filter(|fault| fault.disturbs()) {
-            let mut span = (fault.from, fault.to.unwrap_or(END));
-            if let (FaultKind::Twin(..), Some(to)) = (fault.kind, fault.to) {
+            let end = match (fault.kind, fault.to) {
                 // A node that finds another process at its address stays silent for this long.
-                span.1 = to + CONFLICT_PAUSE;
-            }
+                (FaultKind::Twin(..), Some(to)) => to + CONFLICT_PAUSE,
+                (_, to) => to.unwrap_or(END),
+            };
+            let span = (fault.from, end);
             touched.any.0.push(span);
+
             let is_heavy = match fault.kind {
                 FaultKind::Loss(loss) => loss >= LOSS_THAT_EXCUSES,
                 FaultKind::Weather(severity) => severity.loss_max() >= LOSS_THAT_EXCUSES || severity.is_heavy(),
@@ -562,6 +580,7 @@ impl FaultIntervals {
             if is_heavy || !matches!(fault.kind, FaultKind::Loss(_) | FaultKind::Weather(_)) {
                 touched.harm.0.push(span);
             }
+
             for &node in nodes.iter().filter(|&&node| fault.touches(node)) {
                 touched.nodes.entry(node).or_default().0.push(span);
                 if fault.kind.link().is_none() {
@@ -569,6 +588,7 @@ impl FaultIntervals {
                 }
             }
         }
+
         for life in &history.lives {
             if let (Some(LifeEnd::Crashed | LifeEnd::PowerLost), Some(to)) = (life.end, life.to) {
                 touched.nodes.entry(life.node).or_default().0.push((to, to));
@@ -579,10 +599,15 @@ impl FaultIntervals {
                 }
             }
         }
-        touched.nodes.values_mut().chain(touched.whole.values_mut()).for_each(Spans::merge);
-        [&mut touched.bad_weather, &mut touched.storms, &mut touched.crashes, &mut touched.any, &mut touched.harm]
-            .into_iter()
-            .for_each(Spans::merge);
+
+        for spans in touched.nodes.values_mut().chain(touched.whole.values_mut()) {
+            spans.merge();
+        }
+        touched.bad_weather.merge();
+        touched.storms.merge();
+        touched.crashes.merge();
+        touched.any.merge();
+        touched.harm.merge();
         touched
     }
 
@@ -605,10 +630,10 @@ struct Spans(Vec<(Time, Time)>);
 impl Spans {
     fn merge(&mut self) {
         self.0.sort_unstable();
-        self.0.dedup_by(|next, last| {
-            let meets = next.0 <= last.1;
+        self.0.dedup_by(|(next_start, next_end), (_, last_end)| {
+            let meets = *next_start <= *last_end;
             if meets {
-                last.1 = last.1.max(next.1);
+                *last_end = (*last_end).max(*next_end);
             }
             meets
         });
@@ -616,14 +641,14 @@ impl Spans {
 
     /// Whether any interval overlaps the time from `from` to `to`.
     fn meets(&self, from: Time, to: Time) -> bool {
-        let next = self.0.partition_point(|span| span.1 < from);
-        self.0.get(next).is_some_and(|span| span.0 <= to)
+        let next = self.0.partition_point(|&(_, end)| end < from);
+        self.0.get(next).is_some_and(|&(start, _)| start <= to)
     }
 
     /// Returns the end of the last interval that overlaps `from` to `to`: `from` if there is none, and `None` if it has not ended.
     fn last_end(&self, from: Time, to: Time) -> Option<Time> {
-        let before = self.0.partition_point(|span| span.0 <= to);
-        let end = self.0[..before].last().map_or(from, |span| span.1.max(from));
+        let before = self.0.partition_point(|&(start, _)| start <= to);
+        let end = self.0[..before].last().map_or(from, |&(_, end)| end.max(from));
         (end != END).then_some(end)
     }
 }

@@ -53,24 +53,34 @@ impl<'a> Demands<'a> {
         let crashes = history.lives.iter().filter(|life| life.end != Some(LifeEnd::Left)).filter_map(|life| life.to);
         let mut leaves = BTreeMap::new();
         let mut ends = BTreeMap::<_, Vec<_>>::new();
-        for (call, instance) in history.calls.iter().filter_map(|call| Some((call, call.instance?))) {
+        for call in &history.calls {
+            let Some(instance) = call.instance else { continue };
             match &call.command {
-                Command::Leave { .. } => _ = leaves.entry(instance).or_insert(call.called),
+                Command::Leave { .. } => {
+                    leaves.entry(instance).or_insert(call.called);
+                }
                 Command::Terminate { id, .. } | Command::Delete { id, .. } => ends.entry(id).or_default().push(call),
                 _ => {}
             }
         }
+
         let mut kinds = BTreeMap::new();
         let mut ambiguous = BTreeSet::new();
         let mut failing = BTreeSet::new();
         for (number, demand) in cluster.demands() {
-            let id = &cluster.asks()[*number].to.1;
-            ambiguous.extend((*kinds.entry(id).or_insert(&demand.spec.kind) != &demand.spec.kind).then_some(id));
-            failing.extend(demand.fails.then_some(id));
+            let (_, id) = &cluster.asks()[*number].to;
+            let first_kind = *kinds.entry(id).or_insert(&demand.spec.kind);
+            if *first_kind != demand.spec.kind {
+                ambiguous.insert(id);
+            }
+            if demand.fails {
+                failing.insert(id);
+            }
         }
         let has_failed =
-            |run: &&Run| run.signalled.is_none() && run.ending.as_ref().is_some_and(|it| *it != Ending::Killed);
+            |run: &&Run| run.signalled.is_none() && run.ending.as_ref().is_some_and(|ending| *ending != Ending::Killed);
         failing.extend(cluster.journal().runs().iter().filter(has_failed).map(|run| &run.id));
+
         Demands { cluster, calm_until: crashes.fold(first_fault(cluster), Time::min), leaves, ends, ambiguous, failing }
     }
 

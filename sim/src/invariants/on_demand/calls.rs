@@ -34,6 +34,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 }
                 _ => false,
             };
+
             if cases.judges(is_excused)
                 && let Err(error) = result
             {
@@ -54,6 +55,7 @@ fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
     const AWAITED_FOR: Duration = Duration::from_secs(10);
     let lives = &all.cluster.history().lives;
     let Some(own) = lives.iter().find(|life| life.instance == ask.instance) else { return false };
+
     let has_departed =
         |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to) && ask.asked <= to + AWAITED_FOR);
     let mut seeds = lives.iter().filter(|life| life.node.0 < all.cluster.options().seed_nodes);
@@ -64,8 +66,8 @@ fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
 
 /// Whether a stream, which keeps its run from making room, may have been open while a call waited.
 fn meets_stream(all: &Demands<'_>, ask: &Ask) -> bool {
-    all.cluster.subscriptions().iter().any(|(number, it)| {
-        let over = it.dropped.or(it.ended.as_ref().map(|(at, _)| *at)).unwrap_or(END);
+    all.cluster.subscriptions().iter().any(|(number, stream)| {
+        let over = stream.dropped.or(stream.ended.as_ref().map(|(at, _)| *at)).unwrap_or(END);
         all.cluster.asks()[*number].taken.first().is_some_and(|(opened, _)| *opened <= ask.until && ask.asked <= over)
     })
 }
@@ -96,10 +98,8 @@ pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Che
         let mut last = BTreeMap::new();
         for (_, ask, _) in all.calls() {
             let Some(&(taken, _)) = ask.taken.first() else { continue };
-            if let Some(before) = last.insert((ask.instance, &ask.to), taken)
-                && cases.judges(before.max(taken) >= until)
-                && taken < before
-            {
+            let Some(before) = last.insert((ask.instance, &ask.to), taken) else { continue };
+            if cases.judges(before.max(taken) >= until) && taken < before {
                 return Err(of_call("order-outlasts-runs", ask, "overtook an earlier one"));
             }
         }
@@ -132,23 +132,23 @@ pub(in crate::invariants) fn deletes_are_final(evidence: &Evidence<'_>) -> Check
                 matches!((&call.command, &call.answer), (Command::Delete { .. }, Some((_, Reply::Terminated(Ok(()))))))
             });
             let delete = deletes.filter(|call| answered(call) < ask.asked).max_by_key(|call| call.called);
-            let Some((delete, &(taken, run))) = delete.zip(ask.taken.first()) else { continue };
-            let mut loads = log.accesses.iter().filter(|it| it.run == run && it.answered.is_some_and(|at| at <= taken));
-            let Some(AccessResult::Loaded(loaded)) =
-                loads.rfind(|it| matches!(it.result, AccessResult::Loaded(_))).map(|it| it.result)
-            else {
-                continue;
-            };
+            let Some(delete) = delete else { continue };
+            let Some(&(taken, run)) = ask.taken.first() else { continue };
+            let mut accesses =
+                log.accesses.iter().filter(|access| access.run == run && access.answered.is_some_and(|at| at <= taken));
+            let last_load = accesses.rfind(|access| matches!(access.result, AccessResult::Loaded(_)));
+            let Some(AccessResult::Loaded(loaded)) = last_load.map(|access| access.result) else { continue };
+
             let since = delete.called - evidence.bounds.healing;
             let has_changed = |from: Time, to: Option<Time>| {
                 [Some(from), to].into_iter().flatten().any(|at| at > since.max(Time::ZERO) && at <= taken)
             };
+            let is_unsteady =
+                |life: &Life| has_changed(life.from, life.to) || all.cluster.lease_of(life.instance).is_none();
             let is_excused = history.faults_between(since, taken).next().is_some()
-                || history
-                    .lives
-                    .iter()
-                    .any(|life| has_changed(life.from, life.to) || all.cluster.lease_of(life.instance).is_none())
+                || history.lives.iter().any(is_unsteady)
                 || log.may_be_lost(Time::ZERO, taken);
+
             if cases.judges(is_excused)
                 && loaded.is_some_and(|save| log.accesses[save].answered.is_some_and(|at| at < delete.called))
             {

@@ -59,6 +59,7 @@ pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -
                 || is_stranded
                 || all.failing.contains(&run.id)
                 || is_in_demand(all, &run.id, unused_from, run.began);
+
             if cases.judges(run.began >= first_fault) && !is_needed {
                 return Err(of_run("idle-actors-stay-dormant", run.began, run, "began although nothing needed it"));
             }
@@ -74,7 +75,11 @@ pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_
     check(evidence, |all, cases| {
         for (entry, run) in runs_of_actors(all) {
             let has_work = all.cluster.jobs.get(&entry).is_some_and(|jobs| jobs.running.or(jobs.waiting).is_some());
-            let Some(stopped) = run.signalled.filter(|_| has_work) else { continue };
+            if !has_work {
+                continue;
+            }
+            let Some(stopped) = run.signalled else { continue };
+
             let due = stopped + WITHIN;
             let is_excused = due >= all.calm_until.min(all.cluster.now())
                 || all.is_being_ended(&run.id, run.began, due)

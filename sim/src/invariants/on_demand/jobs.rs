@@ -15,14 +15,17 @@ use crate::invariants::{Checked, END, Evidence};
 fn local_span(all: &Demands<'_>, run: &Run, from: Time, to: Time) -> Option<Duration> {
     let mut faults = all.cluster.history().faults_between(from, to);
     let has_jumped = faults.any(|fault| matches!(fault.kind, FaultKind::ClockJump(_)) && fault.touches(run.node));
+    if has_jumped {
+        return None;
+    }
     let rate = 1.0 + f64::from(all.cluster.drift_ppm(run.node)) / 1e6;
-    (!has_jumped).then(|| to.since(from).mul_f64(rate) + Duration::from_micros(1))
+    Some(to.since(from).mul_f64(rate) + Duration::from_micros(1))
 }
 
 /// Whether a leave of the run's node had run out of time.
 fn is_leave_late(all: &Demands<'_>, run: &Run, at: Time) -> bool {
     let mut calls =
-        all.cluster.history().calls.iter().filter(|it| it.instance == Some(run.instance) && it.called <= at);
+        all.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance) && call.called <= at);
     calls.any(|call| match call.command {
         Command::Leave { timeout } => local_span(all, run, call.called, at).is_none_or(|lasted| lasted >= timeout),
         _ => false,
@@ -61,6 +64,7 @@ pub(super) fn is_lingering(all: &Demands<'_>, instance: InstanceId, at: Time) ->
         Command::Leave { timeout } => Some(call.called + timeout.mul_f64(0.85)),
         _ => None,
     });
+
     // The grace periods follow the node's clock, which may be 5 % fast.
     let lasted = waited_until(all, instance, leave, leave).since(leave).mul_f64(0.95);
     (leave..leave + lasted).contains(&at) && limits.min().is_some_and(|limit| at < limit)
@@ -74,6 +78,7 @@ pub(in crate::invariants) fn leaves_hold_work(evidence: &Evidence<'_>) -> Checke
             if jobs.asked.last().is_none_or(|asked| *asked <= leave) {
                 continue;
             }
+
             // Such a node handles the command late.
             let late = [FaultKind::Paused(run.node), FaultKind::Slow(run.node)];
             let is_late = all.cluster.history().faults_between(leave, leave).any(|fault| late.contains(&fault.kind));
@@ -126,7 +131,8 @@ pub(in crate::invariants) fn stops_await_work(evidence: &Evidence<'_>) -> Checke
     check(evidence, |all, cases| {
         for (entry, jobs) in &all.cluster.jobs {
             let run = &all.cluster.journal().runs()[*entry];
-            let Some((at, reason)) = run.signalled.zip(all.cluster.stop_reason(*entry)) else { continue };
+            let Some(at) = run.signalled else { continue };
+            let Some(reason) = all.cluster.stop_reason(*entry) else { continue };
             let is_over = |began| local_span(all, run, began, at).is_none_or(|lasted| lasted >= jobs.grace);
             let (is_excused, is_cut) = match reason {
                 StopReason::Idle => (false, jobs.running.or(jobs.waiting).is_some()),
@@ -153,12 +159,14 @@ pub(in crate::invariants) fn graces_end(evidence: &Evidence<'_>) -> Checked {
             if ended.is_none() && evidence.converged.is_some() {
                 return Err(of_run("graces-end", began, run, "may begin no work, although it stays where it is"));
             }
+
             let until = ended.unwrap_or(all.cluster.now());
             // On a node that leaves, a run whose work has ended may still wait for a new owner.
             let may_wait = jobs.running.is_none() && all.leaves.contains_key(&run.instance);
             let job_ended = jobs.ended.last().copied().unwrap_or(Time::ZERO);
             let due = began.max(grace_start(all, run, Some(began)).unwrap_or(began) + jobs.grace);
-            let is_late = if may_wait { job_ended } else { until } > due + slack(evidence);
+            let waited_until = if may_wait { job_ended } else { until };
+            let is_late = waited_until > due + slack(evidence);
             if cases.judges(until >= all.calm_until) && is_late {
                 return Err(of_run(
                     "graces-end",

@@ -25,16 +25,20 @@ pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Chec
             calls.entry(&ask.to.1).or_default().push((ask.asked, &demand.spec));
         }
         for sent in &all.cluster.messages.sent {
-            calls.entry(&sent.to).or_default().extend(sent.spec.iter().map(|spec| (sent.at, spec)));
+            if let Some(spec) = &sent.spec {
+                calls.entry(&sent.to).or_default().push((sent.at, spec));
+            }
         }
         for (_, run) in all.runs() {
             cases.judged += 1;
-            if !calls.get(&run.id).into_iter().flatten().any(|(at, spec)| *at <= run.began && **spec == run.spec) {
+            let mut asked = calls.get(&run.id).into_iter().flatten();
+            if !asked.any(|(at, spec)| *at <= run.began && **spec == run.spec) {
                 return Err(of_run("runs-are-asked-for", run.began, run, "has a spec that no call has asked for"));
             }
         }
         Ok(())
     })?;
+
     let View { cluster, scope, journal, history } = evidence.view;
     let journal = match cases.judged {
         0 => Cow::Borrowed(&**journal),
@@ -57,7 +61,8 @@ fn stops<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Run, Time, &'a Stop
 
 /// Whether a user had sent a terminate or delete of a child that this run may have been stopped for.
 fn is_commanded(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
-    all.is_being_ended(&run.id, if stopped < all.calm_until { run.began } else { Time::ZERO }, stopped)
+    let from = if stopped < all.calm_until { run.began } else { Time::ZERO };
+    all.is_being_ended(&run.id, from, stopped)
 }
 
 pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Checked {
@@ -65,12 +70,8 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
         for (run, at, reason) in stops(all) {
             let is_planned = matches!(reason, StopReason::Idle | StopReason::Moved { .. } | StopReason::Leaving { .. });
             // A run is superseded if it acknowledges a message that an operator has deleted.
-            let is_edited = all
-                .cluster
-                .messages
-                .deletions
-                .iter()
-                .any(|(when, id)| *id == run.id && (run.began..=at).contains(when));
+            let deletions = &all.cluster.messages.deletions;
+            let is_edited = deletions.iter().any(|(when, id)| *id == run.id && (run.began..=at).contains(when));
             if cases.judges(at >= all.calm_until || is_edited || is_commanded(all, run, at)) && !is_planned {
                 return Err(of_run("first-calls-agree", at, run, format_args!("was stopped: {reason}")));
             }
@@ -98,19 +99,25 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
         for (number, ask, _) in all.calls() {
             let Some(&(taken, entry)) = ask.taken.first() else { continue };
             let run = &cluster.journal().runs()[entry];
-            let Some(stopped) = run.signalled.filter(|_| cluster.stop_reason(entry) == Some(&StopReason::Idle)) else {
+            let Some(stopped) = run.signalled else { continue };
+            if cluster.stop_reason(entry) != Some(&StopReason::Idle) {
                 continue;
-            };
+            }
+
             // A run that makes room is stopped before its timeout, which it measures by the clock of its node.
-            let timeout = cluster.idle_timeout_of(&run.spec).filter(|_| all.limit(run).is_none()).unwrap_or_default();
-            let timeout = if cluster.was_stopped_in_place_of_move(entry) { UNUSED_AFTER } else { timeout };
-            let unused = stopped.since(taken).mul_f64(1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6)
-                + Duration::from_micros(1);
+            let timeout = match cluster.idle_timeout_of(&run.spec) {
+                _ if cluster.was_stopped_in_place_of_move(entry) => UNUSED_AFTER,
+                Some(timeout) if all.limit(run).is_none() => timeout,
+                _ => Duration::ZERO,
+            };
+            let rate = 1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6;
+            let unused = stopped.since(taken).mul_f64(rate) + Duration::from_micros(1);
             let has_jumped =
                 jumps.iter().any(|fault| fault.touches(run.node) && (taken..=stopped).contains(&fault.from));
-            let ended = cluster.subscriptions().get(&number).and_then(|it| it.ended.as_ref());
+            let ended = cluster.subscriptions().get(&number).and_then(|stream| stream.ended.as_ref());
             let had_stream = matches!(ended, Some((_, Some(StreamError::Stopped(_)))));
-            if cases.judges(has_jumped) && unused < timeout || had_stream {
+            let is_early = cases.judges(has_jumped) && unused < timeout;
+            if is_early || had_stream {
                 return Err(of_call("idle-runs-are-idle", ask, "did not keep its run from being idle"));
             }
         }
@@ -159,6 +166,7 @@ pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> 
                 true => (others.len(), max + max.div_ceil(8)),
                 false => (others.iter().filter(|other| !awaited.contains(&other.id)).count(), max),
             };
+
             cases.judged += 1;
             if count >= max {
                 return Err(of_run(
@@ -189,17 +197,17 @@ pub(in crate::invariants) fn nothing_is_left(evidence: &Evidence<'_>) -> Checked
                 return Err(violation(format!("{} is still {}", child.id, child.state)).of(&child.id));
             }
         }
+
         for &node in evidence.core {
             cases.judged += 1;
             let inboxes = cluster.journal().alive().filter(|run| run.node == node).count();
             let kept = cluster.call_state_len(node);
-            let records =
-                cluster.node(node).and_then(|it| it.measured_scope(cluster.scope())).map_or(0, |it| it.records);
-            if kept != [0, inboxes, 0, 0] || are_all_on_demand && records > cluster.nodes().count() as u64 {
-                return Err(violation(format!(
-                    "it keeps {records} records, and {kept:?} calls, inboxes, replies and streams"
-                ))
-                .on(node));
+            let metrics = cluster.node(node).and_then(|node| node.measured_scope(cluster.scope()));
+            let records = metrics.map_or(0, |metrics| metrics.records);
+            let has_stale_records = are_all_on_demand && records > cluster.nodes().count() as u64;
+            if kept != [0, inboxes, 0, 0] || has_stale_records {
+                let detail = format!("it keeps {records} records, and {kept:?} calls, inboxes, replies and streams");
+                return Err(violation(detail).on(node));
             }
         }
         Ok(())

@@ -18,21 +18,21 @@ fn opened<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Ask, &'a Subscript
     cluster
         .subscriptions()
         .iter()
-        .map(|(number, it)| (&cluster.asks()[*number], it))
+        .map(|(number, stream)| (&cluster.asks()[*number], stream))
         .filter(|(ask, _)| !ask.taken.is_empty())
 }
 
 pub(in crate::invariants) fn streams_are_whole(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        for (ask, it) in opened(all) {
+        for (ask, stream) in opened(all) {
             cases.judged += 1;
-            let is_whole = it.plan.is_finished && it.received.len() == it.plan.items;
-            let wrong = if !it.received.iter().copied().eq(0..it.received.len()) {
-                format!("got the items {:?}", it.received)
-            } else if matches!(it.ended, Some((_, None))) && !is_whole {
+            let is_whole = stream.plan.is_finished && stream.received.len() == stream.plan.items;
+            let wrong = if !stream.received.iter().copied().eq(0..stream.received.len()) {
+                format!("got the items {:?}", stream.received)
+            } else if matches!(stream.ended, Some((_, None))) && !is_whole {
                 "got a stream that ended silently".into()
-            } else if it.ahead_bytes_max >= WINDOW_BYTES as usize {
-                format!("was sent {} bytes that it had not taken", it.ahead_bytes_max)
+            } else if stream.ahead_bytes_max >= WINDOW_BYTES as usize {
+                format!("was sent {} bytes that it had not taken", stream.ahead_bytes_max)
             } else {
                 continue;
             };
@@ -44,10 +44,12 @@ pub(in crate::invariants) fn streams_are_whole(evidence: &Evidence<'_>) -> Check
 
 pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        for (ask, it) in opened(all) {
-            let run = &all.cluster.journal().runs()[ask.taken[0].1];
-            let over = it.ended.as_ref().map(|(at, _)| *at).or(it.dropped);
-            let Some((ended, over)) = run.ended.zip(over) else { continue };
+        for (ask, stream) in opened(all) {
+            let (_, entry) = ask.taken[0];
+            let run = &all.cluster.journal().runs()[entry];
+            let over = stream.ended.as_ref().map(|(at, _)| *at).or(stream.dropped);
+            let (Some(ended), Some(over)) = (run.ended, over) else { continue };
+
             let is_excused = over >= all.calm_until
                 || all.is_leaving(ask.instance, over)
                 || all.is_being_ended(&run.id, run.began, over)
@@ -55,9 +57,10 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
             if !cases.judges(is_excused) {
                 continue;
             }
+
             let stalled = all.cluster.stalled(ask.node, ended, over);
-            let wrong = match &it.ended {
-                None if over > ended + it.plan.pause * it.plan.items as u32 + stalled + ENDED_WITHIN => {
+            let wrong = match &stream.ended {
+                None if over > ended + stream.plan.pause * stream.plan.items as u32 + stalled + ENDED_WITHIN => {
                     "outlived its run".into()
                 }
                 // A node that leaves does not wait for a connection on which nothing arrives.
