@@ -132,16 +132,23 @@ step_not_linux() {
   timeout 1200 cargo run --example service_monitor
 }
 
-# Checks that everything in the published package builds.
+# Builds each package from its archive, as publishing does, and then checks the library's tests, examples and benchmarks there.
 step_package() {
-  local unpacked
-  unpacked=$(mktemp -d)
-  rm -f target/package/haulout-[0-9]*.crate # one of an earlier version would match below
-  cargo package -p haulout -p haulout-sim --allow-dirty --no-verify
-  # The packaged files have old timestamps. Without -m, cargo would reuse its build of an earlier package.
-  tar -xmf target/package/haulout-[0-9]*.crate -C "$unpacked" --strip-components 1
-  cargo check --all-targets --manifest-path "$unpacked/Cargo.toml"
-  rm -r "$unpacked"
+  local name file work
+  local -a published=(haulout haulout-cli haulout-console haulout-sim)
+  # Cargo takes packages from its temporary registry for immutable, and would reuse those of an earlier run in the same directory.
+  work=$(mktemp -d)
+  cargo package "${published[@]/#/--package=}" --locked --allow-dirty --target-dir "$work"
+  for name in "${published[@]}"; do
+    mkdir "$work/$name"
+    # The packaged files have old timestamps. Without -m, cargo would reuse its build of an earlier package.
+    tar -xmf "$work/package/$name"-[0-9]*.crate -C "$work/$name" --strip-components 1
+    for file in README.md LICENSE; do
+      [[ -s $work/$name/$file ]] || fail "the package $name has no $file"
+    done
+  done
+  cargo check --all-targets --manifest-path "$work/haulout/Cargo.toml"
+  rm -r "$work"
 }
 
 # Checks only that the benchmark runs. It is built unoptimised, so its timings are meaningless.
