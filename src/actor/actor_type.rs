@@ -1,7 +1,6 @@
 //! What the runtime has to know of a type that implements [`Actor`].
 
 use std::any::TypeId;
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::erased::{self, AnyContext, AnyState};
@@ -26,7 +25,7 @@ pub(super) struct ActorType {
     pub(super) default: fn() -> Box<dyn AnyState>,
     /// It ignores the version.
     pub(super) decode: fn(&EncodedState) -> Result<Box<dyn AnyState>, LoadError>,
-    migrate: fn(&EncodedState) -> Result<Box<dyn AnyState>, BoxError>,
+    pub(super) migrate: fn(&EncodedState) -> Result<Box<dyn AnyState>, BoxError>,
     /// Calls [`read`](Self::read), for operators.
     pub(super) check_saved: fn(&EncodedState) -> Result<(), String>,
     pub(super) context: fn(RunContext) -> Box<dyn AnyContext>,
@@ -49,22 +48,6 @@ impl ActorType {
                 check_saved: |saved| ActorType::of::<A>().read(saved).map(drop).map_err(|error| error.to_string()),
                 context: erased::context::<A>,
             }
-        }
-    }
-
-    /// Deserializes a saved state of any version.
-    pub(super) fn read(&self, saved: &EncodedState) -> Result<Box<dyn AnyState>, LoadError> {
-        let migrate = || guarded(|| (self.migrate)(saved)).unwrap_or_else(|panic| Err(panic.into()));
-        match saved.version().cmp(&self.version) {
-            Ordering::Equal => (self.decode)(saved),
-            Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: self.version }),
-            Ordering::Less => migrate().map_err(|error| {
-                let reason = match error.downcast_ref() {
-                    Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
-                    _ => error.to_string(),
-                };
-                LoadError::Migration { found: saved.version(), reason }
-            }),
         }
     }
 

@@ -4,14 +4,15 @@
 //! node like any other, and costs nothing while nobody asks. The asking side combines the answers of several nodes.
 
 mod activity;
+mod actor_keys;
 mod answers;
 mod children;
 mod description;
 mod handle;
 mod handlers;
 mod history;
-mod outside;
 mod requests;
+mod send_attempt;
 mod stored;
 mod tasks;
 
@@ -20,4 +21,5 @@ pub use description::ChildDescription;
 pub(super) use handle::{Admin, write_arguments};
 pub use history::History;
 pub(super) use history::pass_on;
-pub(super) use outside::send as send_outside;
+pub(super) use requests::Attempt;
+pub(super) use send_attempt::{SEND_WITHIN_MAX, attempt_send};

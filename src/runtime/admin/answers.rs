@@ -23,6 +23,7 @@ use crate::status::StoreStatus;
 pub(super) const PART_MAX: usize = 4_096;
 const STUCK_MAX: usize = 10_000;
 const NOT_READY: &str = "the node has not settled in this scope, or has left it: try again";
+pub(super) const NO_STORE: &str = "the node has no store in this scope: pass one to ScopeBuilder::store";
 
 pub(super) type Answer<T> = Result<T, String>;
 

@@ -132,7 +132,7 @@ pub(super) struct StateCheck {
 
 /// What became of one attempt to store a message from outside.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Attempt {
+pub(in crate::runtime) enum Attempt {
     Done,
     /// Its deadline was before this time of the store's clock.
     Late(u64),

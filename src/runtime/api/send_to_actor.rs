@@ -1,20 +1,31 @@
-//! The builder of a message from outside.
+//! `ActorRef::send`: the builder of a message from outside, and the loop that retries until it is stored (O3).
 
 use std::fmt;
 use std::future::IntoFuture;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
 use crate::error::{MessageError, SendError};
+use crate::proto::Time;
 use crate::proto::rpc::Metadata;
+use crate::proto::store::messages::micros;
 use crate::proto::store::outside_messages::OutsideRow;
-use crate::proto::store::request_keys::Digest;
-use crate::runtime::admin::send_outside;
+use crate::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX};
+use crate::runtime::admin::{Attempt, SEND_WITHIN_MAX, attempt_send};
 use crate::runtime::child::durable_messages::Message;
-use crate::runtime::rpc::{CALL_TIMEOUT, ChildRef};
+use crate::runtime::rpc::{Access, CALL_TIMEOUT, ChildRef};
 use crate::runtime::store::messages_and_keys::checked_key;
 use crate::runtime::sync::BoxCall;
+use crate::runtime::system::random::random;
+
+/// A generated key is good for this much longer than its send, because the estimate of the store's clock may be behind.
+const DEADLINE_SLACK: Duration = Duration::from_secs(60);
+/// The first and the longest pause before another attempt.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(10);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// A [`send`](crate::actor::ActorRef::send) that has not started. Await it, which also reports an error of any step.
 #[must_use = "nothing happens until it is awaited"]
@@ -76,8 +87,58 @@ impl IntoFuture for SendToActor {
         Box::pin(async move {
             let (message, digest) = self.message?;
             let row = OutsideRow { key: self.key, ..message.into_outside(digest, &self.metadata)? };
-            send_outside(&self.to.access().map_err(MessageError::from)?, row, self.within).await
+            send(&self.to.access().map_err(MessageError::from)?, row, self.within).await
         })
+    }
+}
+
+/// Tries until the message is stored. One without a key gets a generated one, so that it counts once however many attempts arrive.
+async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<(), SendError> {
+    let dispatcher = &access.dispatcher;
+    let is_generated = row.key.is_none();
+    let until = dispatcher.clock.now() + within.min(SEND_WITHIN_MAX);
+    let mut doubt = None;
+    let mut pause = RETRY_PAUSE_MIN;
+    if is_generated {
+        let random: [u8; GENERATED_BYTES - 1] =
+            random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
+        row.key = Some([&[GENERATED_PREFIX][..], &random].concat().into());
+    }
+    let mut cause: Option<Arc<str>> = None;
+    loop {
+        let origin = dispatcher.store_origin.load(Ordering::Relaxed);
+        if is_generated && doubt.is_none() {
+            // While the store's clock is unknown, the attempt is late, and only reads it.
+            row.deadline =
+                Some(if origin == 0 { 0 } else { origin + micros(until.since(Time::ZERO) + DEADLINE_SLACK) });
+        }
+        let left = until.since(dispatcher.clock.now());
+        let attempt = dispatcher.timers.timeout(left, attempt_send(access, row.clone(), left)).await;
+        // The last attempt may have had only milliseconds, so its silence says less than the error of an earlier one.
+        let silence = || Ok(Attempt::Failed(cause.clone().unwrap_or_else(|| "the node did not answer in time".into())));
+        let why = match attempt.ok().flatten().unwrap_or_else(silence) {
+            Ok(Attempt::Done) => return Ok(()),
+            Ok(Attempt::Late(now)) if doubt.is_none() => {
+                let origin = now.saturating_sub(micros(dispatcher.clock.now().since(Time::ZERO)));
+                dispatcher.store_origin.store(origin.max(1), Ordering::Relaxed);
+                if row.deadline == Some(0) {
+                    continue;
+                }
+                "the store's clock has jumped".into()
+            }
+            Ok(Attempt::Failed(why)) if row.deadline != Some(0) => Arc::clone(doubt.insert(why)),
+            Ok(Attempt::Failed(why) | Attempt::Unreached(why)) => why,
+            Ok(Attempt::Late(_) | Attempt::NotOptedIn) => {
+                return Err(doubt.map_or(SendError::NotOptedIn, SendError::InDoubt));
+            }
+            Err(why) => return Err(doubt.map_or(SendError::NotSent(why.into()), SendError::InDoubt)),
+        };
+        if until.since(dispatcher.clock.now()) <= pause {
+            return Err(doubt.map_or(SendError::NotSent(why), SendError::InDoubt));
+        }
+        cause = Some(why);
+        dispatcher.timers.sleep(pause).await;
+        pause = (pause * 2).min(RETRY_PAUSE_MAX);
     }
 }
 
