@@ -11,7 +11,7 @@ services:
     # Also makes Compose stop the database last, so that the actors can save.
     depends_on:
       - db
-    # Must exceed leave_timeout (10 s by default) plus the time that the remaining jobs take to stop.
+    # Must exceed leave_timeout (10 s by default) plus the time that the remaining jobs take to stop. Allow 120 s if actors have tasks.
     stop_grace_period: 30s
     environment:
       HAULOUT_BIND: 0.0.0.0:7946

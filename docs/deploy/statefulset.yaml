@@ -15,8 +15,8 @@ spec:
       labels:
         app: jobs
     spec:
-      # Must exceed HAULOUT_LEAVE_TIMEOUT plus the time that the remaining jobs take to stop.
-      terminationGracePeriodSeconds: 40
+      # Must exceed HAULOUT_LEAVE_TIMEOUT plus the time that the remaining jobs take to stop. Allow 120 s if actors have tasks.
+      terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 65534
@@ -49,8 +49,8 @@ spec:
                   key: url
             - name: HAULOUT_SEEDS # lets a pod join the others while the database is down
               value: jobs:7946
-            - name: HAULOUT_LEAVE_TIMEOUT
-              value: 15s
+            - name: HAULOUT_LEAVE_TIMEOUT # 100s if actors have tasks
+              value: 10s
             - name: HAULOUT_SECURITY_FILE
               value: /etc/haulout/keys
           ports:
