@@ -156,7 +156,9 @@ async fn main() -> Result<(), BoxError> {
         database.create_schema().await?;
         let rows = measure(*part, &database, &options).await;
         database.drop_schema().await?;
-        rows?.iter().for_each(Row::print);
+        for row in rows? {
+            row.print();
+        }
     }
     Ok(())
 }

@@ -47,10 +47,12 @@ impl Actor for Log {
 impl Handle<Do> for Log {
     async fn handle(&mut self, request: Do, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
         match request {
-            Do::Append(rows) => (0..rows).for_each(|_| {
-                self.count += 1;
-                ctx.table(LINES).put(&self.count, &format!("{:098}", self.count));
-            }),
+            Do::Append(rows) => {
+                for _ in 0..rows {
+                    self.count += 1;
+                    ctx.table(LINES).put(&self.count, &format!("{:098}", self.count));
+                }
+            }
             Do::Save => {
                 (self.count, self.ballast) = (self.count + 1, (self.count % 10).to_string().repeat(STATE_BYTES))
             }

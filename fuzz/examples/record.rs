@@ -86,11 +86,11 @@ fn recorded(seed: u64) -> Vec<Packet> {
     });
     let now = |cluster: &Cluster| {
         let now = cluster.now();
-        received
-            .borrow_mut()
-            .iter_mut()
-            .filter(|received| received.at == Time::ZERO)
-            .for_each(|received| received.at = now);
+        for received in received.borrow_mut().iter_mut() {
+            if received.at == Time::ZERO {
+                received.at = now;
+            }
+        }
     };
     for number in 0..3 {
         let mut options = cluster.node_options();
@@ -158,7 +158,9 @@ fn script(mut harness: SingleNode, received: &[Packet]) -> Vec<u8> {
 }
 
 fn take(harness: &mut SingleNode, steps: &mut Vec<Step>, next: Vec<Step>) {
-    next.iter().cloned().for_each(|step| harness.take(step));
+    for step in &next {
+        harness.take(step.clone());
+    }
     steps.extend(next);
 }
 

@@ -47,11 +47,15 @@ pub fn cluster(bytes: &[u8]) {
         cluster.add_node_with(&format!("n{number}"), options);
     }
     // Give each restarted process a new instance id.
-    cluster.nodes().for_each(|node| cluster.node_options_mut(node).instance = None);
+    for node in cluster.nodes() {
+        cluster.node_options_mut(node).instance = None;
+    }
     cluster.run_for(Duration::from_secs(3));
     let steps: Vec<ClusterStep> = read(bytes);
     let is_honest = !steps.iter().any(|step| matches!(step, ClusterStep::Forged { .. }));
-    steps.into_iter().for_each(|step| apply(&mut cluster, step));
+    for step in steps {
+        apply(&mut cluster, step);
+    }
     if is_honest {
         for node in cluster.nodes() {
             match cluster.state(node) {

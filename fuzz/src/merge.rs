@@ -187,8 +187,12 @@ impl World {
             }
         };
         let mut other = self.all[at].clone();
-        updates.iter().for_each(|update| self.all[at].receive(update));
-        updates.iter().rev().for_each(|update| other.receive(update));
+        for update in updates {
+            self.all[at].receive(update);
+        }
+        for update in updates.iter().rev() {
+            other.receive(update);
+        }
         if commutes {
             assert_eq!(self.all[at].summary(), other.summary(), "{updates:?} in both orders");
         }

@@ -99,7 +99,9 @@ impl Peers {
             session.turn.number += 1;
         }
         session.has_begun = true;
-        contents.messages.iter().for_each(|message| session.note(message));
+        for message in contents.messages {
+            session.note(message);
+        }
         self.packet(from, contents, place)
     }
 

@@ -45,14 +45,18 @@ pub fn stream(bytes: &[u8]) {
         use Step::{Accepted, Closed, Connected, Frame, NoiseFrame, Refused, Wait};
         matches!(step, Accepted | Connected(_) | Refused(_) | Closed(_) | NoiseFrame { .. } | Frame { .. } | Wait(_))
     };
-    read(bytes).into_iter().filter(is_of_streams).for_each(|step| harness.take(step));
+    for step in read(bytes).into_iter().filter(is_of_streams) {
+        harness.take(step);
+    }
     harness.finish();
 }
 
 /// Runs arbitrary steps on a node, in any order.
 pub fn node(bytes: &[u8]) {
     let mut harness = SingleNode::new();
-    read(bytes).into_iter().for_each(|step| harness.take(step));
+    for step in read(bytes) {
+        harness.take(step);
+    }
     harness.finish();
 }
 
@@ -60,7 +64,9 @@ pub fn node(bytes: &[u8]) {
 /// change nothing.
 pub fn keyed(bytes: &[u8]) {
     let mut harness = SingleNode::keyed();
-    read(bytes).into_iter().for_each(|step| harness.take(step));
+    for step in read(bytes) {
+        harness.take(step);
+    }
     harness.finish();
 }
 

@@ -63,7 +63,11 @@ fn check(text: &str) -> (Places, Vec<String>) {
                 places.push(pod.to_owned());
             }
             [pod, "on", "ends", job] => running.entry(job.to_owned()).or_default().retain(|place| place != pod),
-            ["killed", "is", pod, ..] => running.values_mut().for_each(|places| places.retain(|place| place != pod)),
+            ["killed", "is", pod, ..] => {
+                for places in running.values_mut() {
+                    places.retain(|place| place != pod);
+                }
+            }
             _ => {}
         }
     }

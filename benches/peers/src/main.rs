@@ -72,7 +72,9 @@ impl Row {
         let owners = |placement: &P| keys.iter().map(|&key| placement.owner(key)).collect::<Vec<_>>();
         let first = owners(&placement);
         let mut shares = vec![0usize; members];
-        first.iter().for_each(|&owner| shares[owner] += 1);
+        for &owner in &first {
+            shares[owner] += 1;
+        }
         let largest = shares.iter().copied().max().unwrap_or_default();
         let timed = &keys[..keys.len().min(TIMED)];
         let pass = || timed.iter().map(|&key| placement.owner(black_box(key))).fold(0, usize::wrapping_add);

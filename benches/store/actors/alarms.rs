@@ -81,7 +81,9 @@ pub(crate) async fn pending(database: &Database) -> Result<Vec<Row>, BoxError> {
         "INSERT INTO @wakes SELECT scope, {target}, at + n, 0, spec FROM @wakes, generate_series(1, {PENDING}) n"
     );
     database.execute(&(copies("Tick", PENDING, &target, "due + n") + &wakes)).await?;
-    relays.iter().for_each(|relay| _ = relay.take_count());
+    for relay in &relays {
+        relay.take_count();
+    }
     sleep(WINDOW).await;
     let [with, without] = relays.each_ref().map(|relay| relay.take_count() as f64 / WINDOW.as_secs_f64());
     let growth =

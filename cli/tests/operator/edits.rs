@@ -87,7 +87,11 @@ fn edit(cluster: &Cluster, change: impl Fn(&mut serde_json::Map<String, Value>))
     let mut text = String::from("\u{feff}");
     for line in std::fs::read_to_string(cluster.folder.join("backup.jsonl")).unwrap().lines() {
         let mut line: Value = serde_json::from_str(line).unwrap();
-        line.as_object_mut().filter(|it| it.contains_key("value")).into_iter().for_each(&change);
+        if let Some(fields) = line.as_object_mut()
+            && fields.contains_key("value")
+        {
+            change(fields);
+        }
         text += &format!("\n{line:#}").replace('\n', "\r\n");
     }
     std::fs::write(cluster.folder.join("edited.jsonl"), text).unwrap();

@@ -29,7 +29,7 @@ impl Process {
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         let addr = lines.find_map(|line| Some(line.split_once(" serves ")?.1.to_owned())).expect("it starts");
-        std::thread::spawn(move || lines.for_each(drop));
+        std::thread::spawn(move || for _line in lines {});
         Process(child, addr)
     }
 

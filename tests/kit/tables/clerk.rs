@@ -122,8 +122,16 @@ impl Handle<Do> for Clerk {
                     let found = keys.zip(values).filter(|(_, value)| value.is_some());
                     reads.push(found.map(|(number, _)| (key(0), u64::from(number))).collect());
                 }
-                Step::Texts(keys, Some(len)) => keys.for_each(|key| texts().put(&key, &"x".repeat(len))),
-                Step::Texts(keys, None) => keys.for_each(|key| texts().delete(&key)),
+                Step::Texts(keys, Some(len)) => {
+                    for key in keys {
+                        texts().put(&key, &"x".repeat(len));
+                    }
+                }
+                Step::Texts(keys, None) => {
+                    for key in keys {
+                        texts().delete(&key);
+                    }
+                }
                 Step::ReadTexts(limit) => reads.push(
                     texts()
                         .range(..)

@@ -35,7 +35,9 @@ async fn a_busy_child_yields_between_requests() {
     member.start_running(ChildSpec::raw("w", "worker", "").unwrap()).await;
     let child = member.supervisor.child("w");
     let (first, _) = tokio::join!(child.call(Picky).into_future(), async {
-        (0..50).for_each(|_| child.send(Picky).detach().unwrap());
+        for _ in 0..50 {
+            child.send(Picky).detach().unwrap();
+        }
     });
     assert_eq!(first, Ok(0));
     assert!(done.load(Ordering::Relaxed) < 10, "{done:?} requests were done before the first reply came");

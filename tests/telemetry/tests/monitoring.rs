@@ -25,7 +25,9 @@ async fn child(ctx: ChildContext) -> Result<(), BoxError> {
     let mut inbox = ctx.inbox();
     while let Some(mut received) = inbox.next().await {
         let span = request_span(&received);
-        received.read().into_iter().for_each(|(WhichTrace {}, reply)| reply.send(trace_of(&span)));
+        if let Some((WhichTrace {}, reply)) = received.read() {
+            reply.send(trace_of(&span));
+        }
     }
     Ok(())
 }

@@ -60,7 +60,9 @@ fn find_failure(replies_early: bool) -> String {
         cluster.start(3, service).await?;
         each_note_is_saved_once(&cluster).await
     });
-    report.inspect(|report| println!("{report}")).expect("a failure").failure().unwrap_or_default().into()
+    let report = report.expect("a failure");
+    println!("{report}");
+    report.failure().unwrap_or_default().into()
 }
 
 #[test]
