@@ -146,7 +146,7 @@ pub(crate) struct Children {
     pub(crate) node: Option<String>,
     /// Only those in one of these conditions
     #[arg(long, alias = "state", value_delimiter = ',')]
-    #[arg(value_parser = PossibleValuesParser::new(Condition::ALL.iter().map(|it| it.as_str())))]
+    #[arg(value_parser = PossibleValuesParser::new(Condition::ALL.iter().map(|condition| condition.as_str())))]
     pub(crate) condition: Vec<String>,
     /// The order
     #[arg(long, default_value = "id")]
@@ -568,15 +568,19 @@ fn since(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
 
 /// Reads a duration after now, or a date with an optional time.
 fn due(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
-    let time = humantime::parse_duration(text).map_or_else(|_| utc(text), |delay| now.checked_add(delay));
+    let time = match humantime::parse_duration(text) {
+        Ok(delay) => now.checked_add(delay),
+        Err(_) => utc(text),
+    };
     time.ok_or("use 15m or 2030-01-31 09:00")
 }
 
 fn utc(text: &str) -> Option<SystemTime> {
-    let time =
-        ["", ":00", " 00:00:00"].iter().find_map(|rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok());
     // The parser ignores an offset after a fraction of a second.
-    time.filter(|_| !text.trim_end_matches("+00:00").contains('+'))
+    if text.trim_end_matches("+00:00").contains('+') {
+        return None;
+    }
+    ["", ":00", " 00:00:00"].iter().find_map(|rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok())
 }
 
 fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {
@@ -588,9 +592,11 @@ fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {
 }
 
 fn max_restarts(text: &str) -> Result<(u32, Duration), &'static str> {
-    let parts =
-        text.split_once('/').and_then(|(count, time)| count.parse().ok().zip(humantime::parse_duration(time).ok()));
-    parts.ok_or("write it like 3/5s")
+    const ADVICE: &str = "write it like 3/5s";
+    let (count, window) = text.split_once('/').ok_or(ADVICE)?;
+    let count = count.parse().map_err(|_| ADVICE)?;
+    let window = humantime::parse_duration(window).map_err(|_| ADVICE)?;
+    Ok((count, window))
 }
 
 fn key(text: &str) -> Result<String, &'static str> {

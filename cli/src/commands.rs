@@ -47,7 +47,8 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
             // The generator would panic on a closed pipe.
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "haulout", &mut script);
-            Ok(context.out.verbatim(&script).map(|()| Exit::Fine)?)
+            context.out.verbatim(&script)?;
+            Ok(Exit::Fine)
         }
         // It needs a runtime of its own, so `main` runs it.
         Command::Doctor { .. } => Ok(Exit::Usage),
@@ -60,12 +61,12 @@ pub(crate) fn doctor(mode: &str, common: &Common) -> ExitCode {
         // A closed pipe is no reason to stop checking.
         let _ = out.either(&serde_json::json!(finding), finding);
     };
-    let config = haulout::doctor::program::load(common.config.as_deref(), crate::output::warn).map(|mut config| {
-        if !common.seed.is_empty() {
-            config.seeds.clone_from(&common.seed);
-        }
-        config
-    });
+    let mut config = haulout::doctor::program::load(common.config.as_deref(), crate::output::warn);
+    if let Ok(config) = &mut config
+        && !common.seed.is_empty()
+    {
+        config.seeds.clone_from(&common.seed);
+    }
     match config.and_then(|config| haulout::doctor::program::run(mode, config, print)) {
         Ok(failed) => ExitCode::from(Exit::attention_if(failed > 0) as u8),
         Err(why) => {

@@ -47,9 +47,8 @@ impl Context {
             return Ok(json::parse_id(text)?);
         }
         let bytes = json::from_hex(text.strip_prefix("0x").unwrap_or(text));
-        Ok(ChildId::new(
-            bytes.ok_or_else(|| Failure::usage("with --hex, the id must be pairs of hexadecimal digits"))?,
-        )?)
+        let bytes = bytes.ok_or_else(|| Failure::usage("with --hex, the id must be pairs of hexadecimal digits"))?;
+        Ok(ChildId::new(bytes)?)
     }
 
     pub(crate) fn config(&self) -> Result<Config> {

@@ -39,6 +39,7 @@ fn run() -> ExitCode {
     if let Command::Doctor { mode } = &command {
         return commands::doctor(mode, &common);
     }
+
     let context = Context::new(common);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::usage(format!("cannot start its threads: {error}")));

@@ -48,14 +48,15 @@ impl Write for Stdout {
 }
 
 fn escaped(text: &str) -> String {
-    text.chars().fold(String::new(), |mut all, it| {
-        if is_unsafe(it) {
-            all.extend(it.escape_default())
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if is_unsafe(character) {
+            escaped.extend(character.escape_default());
         } else {
-            all.push(it)
+            escaped.push(character);
         }
-        all
-    })
+    }
+    escaped
 }
 
 /// Breaks text into lines of a width: between words, and within a word that is longer.
@@ -67,13 +68,13 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
             lines.push(std::mem::take(&mut line));
         }
         let mut used = line.width();
-        for it in word.chars() {
-            if it != ' ' && used + it.width().unwrap_or(0) > width {
+        for character in word.chars() {
+            if character != ' ' && used + character.width().unwrap_or(0) > width {
                 lines.push(std::mem::take(&mut line));
                 used = 0;
             }
-            line.push(it);
-            used += it.width().unwrap_or(0);
+            line.push(character);
+            used += character.width().unwrap_or(0);
         }
     }
     lines.push(line);
@@ -92,14 +93,19 @@ fn table(indent: usize, rows: &[Vec<String>], mut line: impl FnMut(&str) -> io::
             *width -= 1;
         }
     }
+
     for row in &rows {
         let mut text = String::new();
         let mut start = indent;
         for (cell, width) in row.iter().zip(widths.iter().chain([&0])) {
-            for (number, part) in wrapped(cell, COLUMNS - start).iter().enumerate().filter(|(_, part)| !part.is_empty())
-            {
-                if number > 0 || !text.is_empty() && text.width() >= start {
-                    line(std::mem::take(&mut text).trim_end())?;
+            for (number, part) in wrapped(cell, COLUMNS - start).iter().enumerate() {
+                if part.is_empty() {
+                    continue;
+                }
+                let is_column_taken = !text.is_empty() && text.width() >= start;
+                if number > 0 || is_column_taken {
+                    line(text.trim_end())?;
+                    text.clear();
                 }
                 text += &" ".repeat(start - text.width());
                 text += part;
@@ -134,7 +140,10 @@ impl Output {
     }
 
     pub(crate) fn pretty_json(&self, value: &Value) -> io::Result<()> {
-        format!("{value:#}").split('\n').try_for_each(|line| writeln!(Stdout, "{}", safe_json(line)))
+        for line in format!("{value:#}").split('\n') {
+            writeln!(Stdout, "{}", safe_json(line))?;
+        }
+        Ok(())
     }
 
     /// Prints the value with `--json`, and otherwise the text.
@@ -152,7 +161,8 @@ impl Output {
 
     /// Prints the program's own text, such as a script.
     pub(crate) fn verbatim(&self, bytes: &[u8]) -> io::Result<()> {
-        Stdout.write_all(bytes).and_then(|()| Stdout.flush())
+        Stdout.write_all(bytes)?;
+        Stdout.flush()
     }
 
     /// Whether the reader has gone.
@@ -171,11 +181,8 @@ impl Output {
 
     pub(crate) fn error(&self, exit: Exit, message: &str) {
         if self.is_json {
-            let _ = writeln!(
-                io::stderr(),
-                "{}",
-                safe_json(&json!({"error": message, "exit_code": exit as u8}).to_string())
-            );
+            let error = json!({"error": message, "exit_code": exit as u8});
+            let _ = writeln!(io::stderr(), "{}", safe_json(&error.to_string()));
         } else {
             self.note(format_args!("error: {message}"));
         }
@@ -184,14 +191,15 @@ impl Output {
 
 /// JSON requires only some control characters to be escaped.
 fn safe_json(text: &str) -> String {
-    text.chars().fold(String::new(), |mut all, it| {
-        if is_unsafe(it) {
-            all += &format!("\\u{:04x}", u32::from(it))
+    let mut escaped = String::new();
+    for character in text.chars() {
+        if is_unsafe(character) {
+            escaped += &format!("\\u{:04x}", u32::from(character));
         } else {
-            all.push(it)
+            escaped.push(character);
         }
-        all
-    })
+    }
+    escaped
 }
 
 /// Returns the cells of a row.

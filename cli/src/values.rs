@@ -25,6 +25,7 @@ impl Body {
                 None => return Ok(text.into()),
             },
         };
+
         let mut bytes = Vec::new();
         match source.and_then(|source| source.take(INPUT_BYTES_MAX + 1).read_to_end(&mut bytes)) {
             Ok(len) if len as u64 <= INPUT_BYTES_MAX => Ok(bytes),

@@ -44,7 +44,8 @@ type Answer = Result<Json<Value>, Failure>;
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        (self.0, Json(json!({"error": self.1}))).into_response()
+        let Failure(status, why) = self;
+        (status, Json(json!({"error": why}))).into_response()
     }
 }
 
@@ -91,11 +92,11 @@ async fn admit(State((app, needed)): State<(Arc<App>, Right)>, request: Request,
         }
         Err(why) => Failure(StatusCode::FORBIDDEN, why.into()).into_response(),
     };
-    for (name, value) in
-        [(CACHE_CONTROL, "no-store"), (X_CONTENT_TYPE_OPTIONS, "nosniff"), (REFERRER_POLICY, "same-origin")]
-    {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
-    }
+
+    let headers = response.headers_mut();
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(REFERRER_POLICY, HeaderValue::from_static("same-origin"));
     response
 }
 
@@ -149,7 +150,7 @@ async fn resolve(scope: &Scope, text: &str) -> Result<ChildId, AdminError> {
     let id = json::parse_id(text);
     let binary = text.strip_prefix("0x").and_then(json::from_hex).and_then(|bytes| ChildId::new(bytes).ok());
     let binary = match binary.filter(|binary| binary.to_string() == text) {
-        Some(binary) if with_handle!(scope.source, |it| it.explain(&binary).await).is_ok() => binary,
+        Some(binary) if with_handle!(scope.source, |handle| handle.explain(&binary).await).is_ok() => binary,
         _ => return Ok(id?),
     };
     match id {
@@ -207,8 +208,8 @@ async fn stored(State(app): State<Arc<App>>, Query(query): Query<Parameters>) ->
 /// Counts what draining a node would move.
 async fn plan(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let plan = Plan::default().without(query.node.unwrap_or_default());
-    let moves = with_handle!(app.scope(&query.scope)?.source, |it| it.plan(plan).await)?;
-    let stuck = moves.iter().filter(|it| it.to.is_none()).count();
+    let moves = with_handle!(app.scope(&query.scope)?.source, |handle| handle.plan(plan).await)?;
+    let stuck = moves.iter().filter(|planned| planned.to.is_none()).count();
     Ok(Json(json!({"moving": moves.len() - stuck, "stuck": stuck})))
 }
 
@@ -231,14 +232,16 @@ enum Action {
 
 async fn change(State(app): State<Arc<App>>, Json(Change { scope, action, target }): Json<Change>) -> Answer {
     let scope = app.scope(&scope)?;
-    with_handle!(scope.source, |it| match action {
-        Action::Restart => it.restart_child(&resolve(scope, &target).await?).await?,
+    with_handle!(scope.source, |handle| match action {
+        Action::Restart => handle.restart_child(&resolve(scope, &target).await?).await?,
         Action::Terminate => {
             let id = resolve(scope, &target).await?;
-            it.terminate_child(&id).await.map_err(|error| Failure(StatusCode::CONFLICT, error.to_string()))?;
+            handle.terminate_child(&id).await.map_err(|error| Failure(StatusCode::CONFLICT, error.to_string()))?;
         }
-        Action::Drain => drop(it.drain(&target).await?),
-        Action::Undrain => it.undrain(&target).await?,
+        Action::Drain => {
+            handle.drain(&target).await?;
+        }
+        Action::Undrain => handle.undrain(&target).await?,
     });
     scope.invalidate().await;
     Ok(Json(json!({})))

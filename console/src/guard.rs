@@ -46,7 +46,10 @@ impl Token {
     pub fn new(secret: &str) -> Result<Token, TokenError> {
         let secret = secret.trim();
         let is_valid = secret.len() >= TOKEN_CHARS_MIN && secret.bytes().all(|byte| byte.is_ascii_graphic());
-        is_valid.then(|| Token(secret.into())).ok_or(TokenError::Invalid)
+        if !is_valid {
+            return Err(TokenError::Invalid);
+        }
+        Ok(Token(secret.into()))
     }
 
     /// Returns a new token of 128 random bits.
@@ -97,21 +100,26 @@ impl Guard {
     /// Returns what a request may do, or why it is refused.
     pub(crate) fn check(&self, request: &Parts) -> Result<Right, &'static str> {
         let host = header(request, "host").or(request.uri.authority().map(Authority::as_str)).unwrap_or_default();
-        if !host.parse::<Authority>().is_ok_and(|it| self.is_own(it.host()) && !host.contains('@')) {
+        let is_own_host = host.parse::<Authority>().is_ok_and(|authority| self.is_own(authority.host()));
+        if !is_own_host || host.contains('@') {
             return Err(
                 "this console does not serve that host name: allow it with --allow-host or Console::allow_host",
             );
         }
+
         let bearer = header(request, "authorization").and_then(|value| value.strip_prefix("Bearer "));
         let given = [header(request, TOKEN_HEADER), bearer];
-        let is_given = |token: &Token| given.iter().flatten().any(|it| token.matches(it.as_bytes()));
+        let is_given = |token: &Token| given.iter().flatten().any(|secret| token.matches(secret.as_bytes()));
         let right = match &self.read {
             _ if self.change.as_ref().is_some_and(is_given) => Right::Change,
             None if is_proxied(request, host) => return Err(PROXY_ADVICE),
             Some(token) if !is_given(token) => Right::Page,
             _ => Right::Read,
         };
-        if !header(request, "origin").is_none_or(|origin| self.is_own_origin(request, authority(origin), host)) {
+
+        if let Some(origin) = header(request, "origin")
+            && !self.is_own_origin(request, authority(origin), host)
+        {
             return Err("this console does not answer pages of other sites");
         }
         Ok(right)
@@ -119,13 +127,21 @@ impl Guard {
 
     /// A proxy may drop the port from `Host`, or replace all of it. That is tolerated only where every request needs a token.
     fn is_own_origin(&self, request: &Parts, origin: &str, host: &str) -> bool {
+        if origin.eq_ignore_ascii_case(host) {
+            return true;
+        }
+        if self.read.is_none() {
+            return false;
+        }
+
         let is_named = |origin: Authority| {
             self.hosts.iter().map(String::as_str).chain([host]).any(|name| name.eq_ignore_ascii_case(origin.host()))
         };
         // Browsers send this header only over TLS and to loopback.
-        let is_same = header(request, "sec-fetch-site").map(|site| site == "same-origin");
-        origin.eq_ignore_ascii_case(host)
-            || self.read.is_some() && is_same.unwrap_or_else(|| origin.parse().is_ok_and(is_named))
+        match header(request, "sec-fetch-site") {
+            Some(site) => site == "same-origin",
+            None => origin.parse().is_ok_and(is_named),
+        }
     }
 
     fn is_own(&self, host: &str) -> bool {

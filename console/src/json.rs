@@ -45,7 +45,7 @@ pub fn from_hex(text: &str) -> Option<Vec<u8>> {
 fn counts(counts: &Counts) -> Value {
     Condition::ALL
         .iter()
-        .map(|it| (it.as_str().to_owned(), json!(counts.get(it).unwrap_or(&0))))
+        .map(|condition| (condition.as_str().to_owned(), json!(counts.get(condition).unwrap_or(&0))))
         .collect::<Map<_, _>>()
         .into()
 }
@@ -64,10 +64,10 @@ fn member(member: &MemberStatus) -> Value {
         "labels": info.labels.iter().map(|(name, value)| (name.clone(), json!(value))).collect::<Map<_, _>>(),
         "children": counts(&member.children),
         "too_old": member.report == Report::TooOld,
-        "haulout": report.map(|it| &it.haulout),
-        "uptime_seconds": report.map(|it| it.uptime.as_secs_f64()),
-        "requests_taken": report.map(|it| it.requests_taken),
-        "store": report.and_then(|it| it.store.as_ref()),
+        "haulout": report.map(|report| &report.haulout),
+        "uptime_seconds": report.map(|report| report.uptime.as_secs_f64()),
+        "requests_taken": report.map(|report| report.requests_taken),
+        "store": report.and_then(|report| report.store.as_ref()),
     })
 }
 
@@ -96,9 +96,9 @@ pub fn status(status: &ScopeStatus) -> Value {
         "members": status.members.iter().map(member).collect::<Value>(),
         "lost_members": status.lost_members().iter().map(lost_member).collect::<Value>(),
         "children": counts(&status.children),
-        "kinds": status.kinds.iter().map(|(kind, it)| json!({"kind": kind, "children": counts(it)})).collect::<Value>(),
-        "messages_overdue": overdue.map_or(0, |it| it.count),
-        "overdue_seconds_max": overdue.map(|it| it.oldest.as_secs_f64()),
+        "kinds": status.kinds.iter().map(|(kind, of_kind)| json!({"kind": kind, "children": counts(of_kind)})).collect::<Value>(),
+        "messages_overdue": overdue.map_or(0, |overdue| overdue.count),
+        "overdue_seconds_max": overdue.map(|overdue| overdue.oldest.as_secs_f64()),
         "messages_unmoved": unmoved.map_or(0, |unmoved| unmoved.count),
         "unmoved_seconds_max": unmoved.map(|unmoved| unmoved.oldest.as_secs_f64()),
     })
@@ -154,11 +154,14 @@ pub fn found(found: &FoundChildren) -> Value {
 }
 
 pub fn explanation(explanation: &Explanation) -> Value {
-    let candidate = |it: &haulout::admin::Candidate| {
+    let candidate = |candidate: &haulout::admin::Candidate| {
         // A verdict with details is an object with one key.
-        let verdict = json!(it.verdict);
-        let name = verdict.as_object().and_then(|it| it.keys().next()).map_or(verdict.clone(), |name| json!(name));
-        json!({"node": it.node, "verdict": name, "text": it.verdict.to_string()})
+        let verdict = json!(candidate.verdict);
+        let name = match verdict.as_object().and_then(|fields| fields.keys().next()) {
+            Some(name) => json!(name),
+            None => verdict,
+        };
+        json!({"node": candidate.node, "verdict": name, "text": candidate.verdict.to_string()})
     };
     json!({
         "child": child(&explanation.child),
@@ -192,13 +195,26 @@ pub fn options(spec: &Spec) -> Vec<String> {
         (spec.keeps_state(), "keeps its state"),
         (spec.inits_first(), "init first"),
     ];
-    let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name.to_owned());
-    flags
-        .chain(spec.group().map(|name| format!("in the group {name}")))
-        .chain(spec.waits_for_node().map(|wait| format!("waits {} for its node", humantime::format_duration(wait))))
-        .chain(Some(spec.leave_stage()).filter(|stage| *stage != 0).map(|stage| format!("leave stage {stage}")))
-        .chain(spec.required_labels().map(|(name, value)| format!("needs {name}={value}")))
-        .collect()
+    let mut options = Vec::new();
+    for (is_set, name) in flags {
+        if is_set {
+            options.push(name.to_owned());
+        }
+    }
+
+    if let Some(name) = spec.group() {
+        options.push(format!("in the group {name}"));
+    }
+    if let Some(wait) = spec.waits_for_node() {
+        options.push(format!("waits {} for its node", humantime::format_duration(wait)));
+    }
+    if spec.leave_stage() != 0 {
+        options.push(format!("leave stage {}", spec.leave_stage()));
+    }
+    for (name, value) in spec.required_labels() {
+        options.push(format!("needs {name}={value}"));
+    }
+    options
 }
 
 pub fn spec(spec: &Spec) -> Value {
@@ -211,13 +227,19 @@ pub fn spec(spec: &Spec) -> Value {
 }
 
 pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
-    let arguments = description.spec.as_ref().map(|_| description.arguments::<Lenient>());
-    let (arguments, error) =
-        arguments.map_or((None, None), |it| (it.clone().ok().map(|it| it.0), it.err().map(|it| it.to_string())));
+    let mut arguments = None;
+    let mut error = None;
+    if description.spec.is_some() {
+        match description.arguments::<Lenient>() {
+            Ok(Lenient(value)) => arguments = Some(value),
+            Err(why) => error = Some(why.to_string()),
+        }
+    }
+
     json!({
         "id": id_json(id),
         "explanation": description.explanation.as_ref().map(explanation),
-        "spec": description.spec.as_ref().map(|it| spec(it.spec())),
+        "spec": description.spec.as_ref().map(|child| spec(child.spec())),
         "arguments": arguments,
         "arguments_error": error,
         "inbox": description.inbox_len,

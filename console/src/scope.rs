@@ -49,7 +49,8 @@ pub(crate) struct Scope {
 
 impl Scope {
     pub(crate) fn new(source: Source) -> Self {
-        let (name, history) = with_handle!(source, |it| (it.scope().to_owned(), it.history()));
+        let name = with_handle!(source, |handle| handle.scope().to_owned());
+        let history = with_handle!(source, |handle| handle.history());
         let timeline = Mutex::new((history, VecDeque::new()));
         Scope { name, source, timeline, size: AtomicU32::new(0), shared: Shared::default() }
     }
@@ -73,7 +74,7 @@ impl Scope {
 
     async fn ask_overview(&self) -> Answer {
         let (history, timeline) = &mut *self.timeline.lock().await;
-        let status = async { with_handle!(self.source, |it| it.status().await) };
+        let status = async { with_handle!(self.source, |handle| handle.status().await) };
         // Entries are kept as soon as they are read, because a browser that leaves cancels this future.
         let read = async {
             timeline.extend(history.read().await?);
@@ -82,7 +83,9 @@ impl Scope {
             Ok::<_, AdminError>(())
         };
         let (status, ()) = tokio::try_join!(status, read)?;
-        self.size.store(status.children.values().sum::<usize>().try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
+        let size: usize = status.children.values().sum();
+        self.size.store(size.try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
+
         let mut overview = json::status(&status);
         overview["timeline"] = timeline.iter().map(json::entry).collect();
         overview["missing"] = json!(history.missing());
@@ -93,15 +96,17 @@ impl Scope {
     async fn ask_map(&self) -> Answer {
         let mut filter = ChildFilter::default();
         filter.limit = Some(2 * MAPPED_MAX as usize);
-        let found = with_handle!(self.source, |it| it.find_children(filter).await)?;
-        let cell = |it: &ChildSummary| json!([json::id_json(&it.info.id), it.condition, it.info.node, it.other_node]);
+        let found = with_handle!(self.source, |handle| handle.find_children(filter).await)?;
+        let cell = |child: &ChildSummary| {
+            json!([json::id_json(&child.info.id), child.condition, child.info.node, child.other_node])
+        };
         Ok(found.children.iter().map(cell).collect())
     }
 
     pub(crate) async fn activity(&self) -> Answer {
         let ask = async {
-            let (activity, busiest, handlers) = with_handle!(self.source, |it| {
-                tokio::try_join!(it.activity(), it.busiest_children(BUSIEST_MAX), it.handlers())
+            let (activity, busiest, handlers) = with_handle!(self.source, |handle| {
+                tokio::try_join!(handle.activity(), handle.busiest_children(BUSIEST_MAX), handle.handlers())
             })?;
             let activity = json::activity(&activity);
             let busiest = json::busiest(&busiest);
@@ -112,13 +117,16 @@ impl Scope {
 
     pub(crate) async fn children(&self, filter: ChildFilter) -> Answer {
         let question = Question::Children(filter.clone());
-        let ask = async { Ok(json::found(&with_handle!(self.source, |it| it.find_children(filter).await)?)) };
+        let ask = async {
+            let found = with_handle!(self.source, |handle| handle.find_children(filter).await)?;
+            Ok(json::found(&found))
+        };
         self.shared.answer(question, self.fresh_for(), ask).await
     }
 
     pub(crate) async fn child(&self, id: &ChildId) -> Answer {
         let ask = async {
-            let mut child = json::description(id, &with_handle!(self.source, |it| it.describe(id).await)?);
+            let mut child = json::description(id, &with_handle!(self.source, |handle| handle.describe(id).await)?);
             // JavaScript would round integers beyond 2^53.
             child["arguments_text"] = format!("{:#}", child["arguments"]).into();
             Ok(child)

@@ -27,7 +27,9 @@ impl<K: PartialEq, T: Clone> Shared<K, T> {
     pub(crate) async fn answer(&self, question: K, fresh_for: Duration, ask: impl Future<Output = T>) -> T {
         let slot = self.slot(question).await;
         let mut slot = slot.lock().await;
-        if let Some((_, answer)) = slot.as_ref().filter(|(until, _)| Instant::now() < *until) {
+        if let Some((until, answer)) = &*slot
+            && Instant::now() < *until
+        {
             return answer.clone();
         }
         let answer = ask.await;
@@ -41,7 +43,10 @@ impl<K: PartialEq, T: Clone> Shared<K, T> {
 
     async fn slot(&self, question: K) -> Slot<T> {
         let mut slots = self.0.lock().await;
-        let known = slots.iter().position(|(it, _)| *it == question).and_then(|at| slots.remove(at));
+        let known = match slots.iter().position(|(asked, _)| *asked == question) {
+            Some(at) => slots.remove(at),
+            None => None,
+        };
         let slot = known.map(|(_, slot)| slot).unwrap_or_default();
         slots.push_front((question, slot.clone()));
         slots.truncate(QUESTIONS_MAX);

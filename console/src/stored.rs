@@ -32,7 +32,7 @@ impl Database {
         let saved = part(async {
             Ok(match store.saved_states(cluster, scope).get(id.as_bytes()).await? {
                 Some(saved) => state(&saved),
-                None if store.scopes(cluster).await?.iter().any(|it| it == scope) => Value::Null,
+                None if store.scopes(cluster).await?.iter().any(|stored| stored == scope) => Value::Null,
                 None => json!({"error": format!("the console's store has no scope {scope} of the cluster {cluster}")}),
             })
         });
@@ -60,14 +60,16 @@ async fn part(read: impl Future<Output = Result<Value, StoreError>>) -> Value {
 /// Values are sent as text, because JavaScript rounds integers beyond 2^53.
 fn state(saved: &SavedState) -> Value {
     let bytes = saved.bytes().len();
-    let value = (bytes <= DECODED_BYTES_MAX).then(|| saved.decode().ok()).flatten();
-    json!({"bytes": bytes, "version": saved.version(), "text": value.map(|Lenient(value)| truncated(format!("{value:#}"), STATE_TEXT_BYTES_MAX))})
+    let value = if bytes <= DECODED_BYTES_MAX { saved.decode().ok() } else { None };
+    let text = value.map(|Lenient(value)| truncated(format!("{value:#}"), STATE_TEXT_BYTES_MAX));
+    json!({"bytes": bytes, "version": saved.version(), "text": text})
 }
 
 fn table(rows: &[StoredRow]) -> Value {
     let row =
         |row: &StoredRow| json!({"key": row.key(), "text": truncated(row.value().into(), MESSAGE_TEXT_BYTES_MAX)});
-    json!({"name": rows[0].table(), "first": Value::from_iter(rows.iter().take(ROWS_MAX).map(row)), "more": rows.len() > ROWS_MAX})
+    let first: Value = rows.iter().take(ROWS_MAX).map(row).collect();
+    json!({"name": rows[0].table(), "first": first, "more": rows.len() > ROWS_MAX})
 }
 
 fn message(message: &PendingMessage) -> Value {
@@ -79,7 +81,7 @@ fn message(message: &PendingMessage) -> Value {
         "is_overdue": message.overdue().is_some(),
         "attempts": message.attempts(),
         "retry_at": message.retry_at().map(json::time),
-        "last_error": message.error().map(|it| truncated(it.into(), MESSAGE_TEXT_BYTES_MAX)),
+        "last_error": message.error().map(|error| truncated(error.into(), MESSAGE_TEXT_BYTES_MAX)),
         "text": message.decode().map(|Lenient(value)| truncated(value.to_string(), MESSAGE_TEXT_BYTES_MAX)),
     })
 }

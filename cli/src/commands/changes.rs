@@ -18,38 +18,53 @@ fn report(context: &Context, id: &ChildId, result: &str, text: &str) -> Result {
 }
 
 fn with_options(mut spec: ChildSpec, start: &Start) -> std::result::Result<ChildSpec, SpecError> {
-    spec = spec.node_selector(start.label.iter().cloned())?.restart(match &*start.restart {
+    let restart = match &*start.restart {
         "transient" => Restart::Transient,
         "temporary" => Restart::Temporary,
         _ => Restart::Permanent,
-    });
-    spec = start.shutdown.into_iter().fold(spec, ChildSpec::shutdown);
-    spec = start.max_restarts.into_iter().fold(spec, |spec, (count, window)| spec.max_restarts(count, window));
-    spec = start.group.iter().try_fold(spec, ChildSpec::in_group)?;
-    spec = start.wait_for_node.into_iter().try_fold(spec, ChildSpec::wait_for_node)?;
-    spec = start.leave_stage.into_iter().try_fold(spec, ChildSpec::leave_stage)?;
-    let flags = [
-        (start.exclusive, ChildSpec::exclusive as fn(_) -> _),
-        (start.staying, ChildSpec::staying),
-        (start.keep_state, ChildSpec::keep_state),
-        (start.init_first, ChildSpec::init_first),
-    ];
-    flags.into_iter().filter(|(is_set, _)| *is_set).try_fold(spec, |spec, (_, set)| set(spec))
+    };
+    spec = spec.node_selector(start.label.iter().cloned())?.restart(restart);
+
+    if let Some(shutdown) = start.shutdown {
+        spec = spec.shutdown(shutdown);
+    }
+    if let Some((count, window)) = start.max_restarts {
+        spec = spec.max_restarts(count, window);
+    }
+    if let Some(group) = &start.group {
+        spec = spec.in_group(group)?;
+    }
+    if let Some(wait) = start.wait_for_node {
+        spec = spec.wait_for_node(wait)?;
+    }
+    if let Some(stage) = start.leave_stage {
+        spec = spec.leave_stage(stage)?;
+    }
+
+    if start.exclusive {
+        spec = spec.exclusive()?;
+    }
+    if start.staying {
+        spec = spec.staying()?;
+    }
+    if start.keep_state {
+        spec = spec.keep_state()?;
+    }
+    if start.init_first {
+        spec = spec.init_first()?;
+    }
+    Ok(spec)
 }
 
 async fn spec_of(client: &Client, id: &ChildId, start: &Start) -> Result<ChildSpec> {
-    let spec = match start.arguments.raw {
-        true => ChildSpec::raw(id, &start.kind, start.arguments.bytes()?)?,
-        false => {
-            client.spec_from(id, &start.kind, &start.arguments.json()?).await.map_err(|error| {
-                match Failure::from(error) {
-                    Failure(exit, why) if why.contains("raw bytes") => {
-                        Failure::new(exit, format_args!("{why}: add --raw"))
-                    }
-                    other => other,
-                }
-            })?
-        }
+    let spec = if start.arguments.raw {
+        ChildSpec::raw(id, &start.kind, start.arguments.bytes()?)?
+    } else {
+        let arguments = start.arguments.json()?;
+        client.spec_from(id, &start.kind, &arguments).await.map_err(|error| match Failure::from(error) {
+            Failure(exit, why) if why.contains("raw bytes") => Failure::new(exit, format_args!("{why}: add --raw")),
+            other => other,
+        })?
     };
     Ok(with_options(spec, start)?)
 }
@@ -61,7 +76,9 @@ fn changes(old: &Spec, new: &Spec) -> String {
     let differing = ["kind", "restart", "shutdown", "options"].into_iter().filter(|name| before[name] != after[name]);
     let mut changes: Vec<_> =
         differing.map(|name| format!("{name}: {} becomes {}", before[name], after[name])).collect();
-    changes.extend((old.args != new.args).then(|| "other arguments".into()));
+    if old.args != new.args {
+        changes.push("other arguments".into());
+    }
     if changes.is_empty() { "other restart limits".into() } else { changes.join("; ") }
 }
 
@@ -83,6 +100,7 @@ pub(super) async fn start(context: &Context, start: Start) -> Result {
         }
         Err(error) => return Err(error.into()),
     };
+
     match client.why_not_running(&id).await {
         Ok(Some(haulout::NotRunning::Unplaced(why))) => {
             context.out.note(format_args!("It is unplaced: {why}. See `haulout explain`."));
@@ -132,6 +150,7 @@ pub(super) async fn call(context: &Context, Call { id, request, body, actor, key
         Some(spec) => context.client().await?.on_demand(spec),
         None => return Err(Failure::usage("the id of an actor is KIND/KEY, such as account/alice")),
     };
+
     let result = match &key {
         Some(key) => child.call_raw_with_key(&request, bytes, key, timeout).await,
         None => child.call_raw(&request, bytes, timeout).await,
@@ -145,6 +164,7 @@ pub(super) async fn call(context: &Context, Call { id, request, body, actor, key
         }
         other => other,
     })?;
+
     match from_message_pack(&reply) {
         _ if body.raw && out.is_json => out.json(&json!({"base64": Base64::encode_string(&reply)}))?,
         _ if body.raw => out.bytes(&reply)?,

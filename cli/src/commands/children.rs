@@ -43,10 +43,12 @@ pub(super) async fn list(
         Sort::Since => ChildOrder::Since,
     };
     filter.conditions =
-        Condition::ALL.iter().copied().filter(|it| condition.iter().any(|name| name == it.as_str())).collect();
+        Condition::ALL.iter().copied().filter(|known| condition.iter().any(|name| name == known.as_str())).collect();
+
     let client = context.client().await?;
     let found = client.find_children(filter).await?;
-    if let Some(node) = node.filter(|_| found.matched == 0)
+    if let Some(node) = node
+        && found.matched == 0
         && !client.members().await?.iter().any(|member| *member.name == *node)
     {
         return Err(Failure::new(
@@ -54,34 +56,37 @@ pub(super) async fn list(
             format_args!("no member is named {node}: `haulout status` lists them"),
         ));
     }
+
     if out.is_json {
-        return Ok(out.json(&json::found(&found)).map(|()| Exit::Fine)?);
-    } else if quiet {
-        found.children.iter().try_for_each(|child| out.unwrapped(id_text(&child.info.id)))?;
+        out.json(&json::found(&found))?;
+        return Ok(Exit::Fine);
+    }
+    if quiet {
+        for child in &found.children {
+            out.unwrapped(id_text(&child.info.id))?;
+        }
     } else if found.matched == 0 {
         out.note("No child matches.");
     } else {
-        let child = |ChildSummary { info, condition, failures, .. }: &ChildSummary| {
-            row![
-                id_text(&info.id),
-                info.kind,
-                condition,
-                info.node.as_deref().unwrap_or("-"),
-                failures.map(|it| it.first).or(info.since).map_or("-".into(), age),
-                failures.and_then(|it| it.next_retry).map_or(info.restarts.to_string(), |at| format!(
-                    "{}, next {}",
-                    info.restarts,
-                    countdown(at)
-                ))
-            ]
-        };
-        let heading = row!["ID", "KIND", "CONDITION", "NODE", "FOR", "RESTARTS"];
-        out.table(0, &[heading].into_iter().chain(found.children.iter().map(child)).collect::<Vec<_>>())?;
+        let mut rows = vec![row!["ID", "KIND", "CONDITION", "NODE", "FOR", "RESTARTS"]];
+        rows.extend(found.children.iter().map(child_row));
+        out.table(0, &rows)?;
     }
     if found.matched > found.children.len() {
         out.note(format_args!("--limit leaves out {}.", children(found.matched - found.children.len())));
     }
     Ok(Exit::Fine)
+}
+
+fn child_row(ChildSummary { info, condition, failures, .. }: &ChildSummary) -> Vec<String> {
+    let node = info.node.as_deref().unwrap_or("-");
+    let since = failures.map(|failures| failures.first).or(info.since);
+    let duration = since.map_or("-".into(), age);
+    let restarts = match failures.and_then(|failures| failures.next_retry) {
+        Some(at) => format!("{}, next {}", info.restarts, countdown(at)),
+        None => info.restarts.to_string(),
+    };
+    row![id_text(&info.id), info.kind, condition, node, duration, restarts]
 }
 
 fn countdown(until: SystemTime) -> String {
@@ -91,7 +96,9 @@ fn countdown(until: SystemTime) -> String {
 fn failure_times(failures: Option<Failures>) -> Vec<Vec<String>> {
     let Some(Failures { first, last, next_retry, .. }) = failures else { return Vec::new() };
     let mut rows = vec![row!["first failure", moment(first)], row!["last failure", moment(last)]];
-    rows.extend(next_retry.map(|at| row!["next retry", format!("{} UTC, {}", clock(at), countdown(at))]));
+    if let Some(at) = next_retry {
+        rows.push(row!["next retry", format!("{} UTC, {}", clock(at), countdown(at))]);
+    }
     rows
 }
 
@@ -110,7 +117,9 @@ pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
         out.table(2, &failure_times(explanation.child.failures))?;
         out.text("")?;
         out.text("Candidates, in order:")?;
-        let candidates = (1..).zip(&explanation.candidates).map(|(number, it)| row![number, it.node, it.verdict]);
+        let candidates = (1..)
+            .zip(&explanation.candidates)
+            .map(|(number, candidate)| row![number, candidate.node, candidate.verdict]);
         out.table(2, &candidates.collect::<Vec<_>>())?;
     }
     Ok(Exit::attention_if(!matches!(explanation.child.condition, Condition::Running | Condition::Dormant)))
@@ -123,14 +132,16 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
         // Not in the shared JSON, because the console shows the contents of messages only if it is told to.
         let mut all = json::description(&id, &description);
         all["messages"] = description.messages.iter().map(json::message).collect();
-        return Ok(out.json(&all).map(|()| Exit::Fine)?);
+        out.json(&all)?;
+        return Ok(Exit::Fine);
     }
+
     match &description.explanation {
         Some(explanation) => print_summary(out, explanation)?,
         None if description.load_error.is_some() => {
             out.text(format_args!("{} is not running, and can't load its saved state.", id_text(&id)))?
         }
-        None if description.history.last().is_some_and(|it| it.event == HistoryEvent::Removed) => {
+        None if description.history.last().is_some_and(|entry| entry.event == HistoryEvent::Removed) => {
             out.text(format_args!("{} does not exist any more.", id_text(&id)))?
         }
         None => {
@@ -139,16 +150,14 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     }
     out.table(2, &details(&description))?;
     print_messages(out, &description)?;
+
     out.text("")?;
     out.text(if description.history.is_empty() { "No member remembers an event." } else { "Events (UTC):" })?;
-    out.table(
-        2,
-        &description
-            .history
-            .iter()
-            .map(|it| row![clock(it.at), it.node, sentence(it, it.predicate())])
-            .collect::<Vec<_>>(),
-    )?;
+    let mut events = Vec::new();
+    for entry in &description.history {
+        events.push(row![clock(entry.at), entry.node, sentence(entry, entry.predicate())]);
+    }
+    out.table(2, &events)?;
     note_missing(out, &description.missing);
     Ok(Exit::Fine)
 }
@@ -161,17 +170,19 @@ fn print_messages(
         return Ok(());
     }
     out.text("")?;
-    match *messages_pending > Some(messages.len()) {
-        true => {
-            out.text(format_args!("The first {} pending messages (haulout messages list has all):", messages.len()))?
-        }
-        false => out.text("Pending messages:")?,
+    if *messages_pending > Some(messages.len()) {
+        out.text(format_args!("The first {} pending messages (haulout messages list has all):", messages.len()))?;
+    } else {
+        out.text("Pending messages:")?;
     }
-    (0..).zip(messages).try_for_each(|(at, message)| messages::print(out, message, at == 0))
+    for (at, message) in messages.iter().enumerate() {
+        messages::print(out, message, at == 0)?;
+    }
+    Ok(())
 }
 
 fn details(description: &ChildDescription) -> Vec<Vec<String>> {
-    let info = description.explanation.as_ref().map(|it| &it.child.info);
+    let info = description.explanation.as_ref().map(|explanation| &explanation.child.info);
     let run = info.filter(|info| info.node.is_some());
     let spec = description.spec.as_ref().map(haulout::ChildSpec::spec);
     let arguments = |spec: &haulout::Spec| match description.arguments::<json::Lenient>() {
@@ -186,10 +197,11 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
             ["restart", "shutdown"].map(|name| value[name].as_str().unwrap_or_default().to_owned());
         [restart, format!("shutdown {shutdown}")].into_iter().chain(options).collect::<Vec<_>>().join(", ")
     };
-    let failures = description.explanation.as_ref().and_then(|it| it.child.failures);
-    let is_backing_off = failures.is_some_and(|it| it.next_retry.is_some());
+    let failures = description.explanation.as_ref().and_then(|explanation| explanation.child.failures);
+    let is_backing_off = failures.is_some_and(|failures| failures.next_retry.is_some());
     let pending = if is_backing_off { ", and 1 pending for the last failure" } else { "" };
     let messages = |count| format!("{count}{} pending", if count >= 1_000 { " or more" } else { "" });
+
     let details = [
         ("kind", info.map(|info| info.kind.to_string())),
         ("node", run.and_then(|run| run.node.as_deref()).map(str::to_owned)),
@@ -205,15 +217,26 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
             "saved state",
             description.saved_bytes.map(|bytes| if bytes == 0 { "none".into() } else { format!("{bytes} bytes") }),
         ),
-        ("state version", description.saved_version.filter(|version| *version > 0).map(|it| it.to_string())),
+        ("state version", description.saved_version.filter(|version| *version > 0).map(|version| version.to_string())),
         ("load error", description.load_error.as_deref().map(str::to_owned)),
         ("messages", description.messages_pending.filter(|count| *count > 0).map(messages)),
     ];
-    let details = details.into_iter().filter_map(|(name, value)| Some(row![name, value?]));
-    let handlers = description.handlers.iter().map(|it| row![if it.is_hung() { "hangs in" } else { "handling" }, it]);
-    let tasks = description.tasks.iter().map(|task| row!["task", format!("{}: {task}", task.id)]);
-    let is_cut = description.tasks.len() >= DESCRIBED_TASKS_MAX;
-    let more =
-        is_cut.then(|| row!["tasks", "these are the failing and the oldest ones; haulout tasks --child counts all"]);
-    failure_times(failures).into_iter().chain(handlers).chain(details).chain(tasks).chain(more).collect()
+
+    let mut rows = failure_times(failures);
+    for handler in &description.handlers {
+        let name = if handler.is_hung() { "hangs in" } else { "handling" };
+        rows.push(row![name, handler]);
+    }
+    for (name, value) in details {
+        if let Some(value) = value {
+            rows.push(row![name, value]);
+        }
+    }
+    for task in &description.tasks {
+        rows.push(row!["task", format!("{}: {task}", task.id)]);
+    }
+    if description.tasks.len() >= DESCRIBED_TASKS_MAX {
+        rows.push(row!["tasks", "these are the failing and the oldest ones; haulout tasks --child counts all"]);
+    }
+    rows
 }

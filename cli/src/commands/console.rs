@@ -25,16 +25,26 @@ pub(super) async fn serve(
     };
     let listener = TcpListener::bind(listen).await.map_err(cannot_listen)?;
     let mut addr = listener.local_addr().map_err(cannot_listen)?;
-    let token_if = |is_needed: bool| is_needed.then(Token::random).transpose().map_err(Failure::usage);
+
+    let new_token = || Token::random().map_err(Failure::usage);
     // A host name means that a proxy brings others here.
     let is_private = addr.ip().to_canonical().is_loopback() && allow_host.is_empty();
-    let read = token_if(!is_private)?;
-    let change = token_if(allow_changes)?;
+    let read = if is_private { None } else { Some(new_token()?) };
+    let change = if allow_changes { Some(new_token()?) } else { None };
 
-    let mut console = read.clone().map_or_else(Console::on_loopback, Console::new);
-    console = change.iter().cloned().fold(console, Console::allow_changes);
-    console = allow_host.into_iter().fold(console, Console::allow_host);
-    console = context.clients("console").await?.into_iter().fold(console, Console::scope);
+    let mut console = match &read {
+        Some(token) => Console::new(token.clone()),
+        None => Console::on_loopback(),
+    };
+    if let Some(token) = &change {
+        console = console.allow_changes(token.clone());
+    }
+    for host in allow_host {
+        console = console.allow_host(host);
+    }
+    for client in context.clients("console").await? {
+        console = console.scope(client);
+    }
     // The variables alone are not enough: a console that shares the service's environment must not expose its data unasked.
     if show_state || database.store.is_some() {
         match open(context, database) {
@@ -46,8 +56,9 @@ pub(super) async fn serve(
     if addr.ip().is_unspecified() {
         addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
-    let url = |token: Option<&Token>| {
-        format!("http://{addr}/{}", token.map_or(String::new(), |it| format!("#token={}", it.expose())))
+    let url = |token: Option<&Token>| match token {
+        Some(token) => format!("http://{addr}/#token={}", token.expose()),
+        None => format!("http://{addr}/"),
     };
     let read = url(read.as_ref());
     let change = change.as_ref().map(|token| url(Some(token)));
@@ -55,7 +66,9 @@ pub(super) async fn serve(
         context.out.json(&json!({"url": read, "url_for_changes": change}))?;
     } else {
         context.out.unwrapped(format_args!("Read-only: {read}"))?;
-        change.iter().try_for_each(|url| context.out.unwrapped(format_args!("With changes: {url}")))?;
+        if let Some(url) = &change {
+            context.out.unwrapped(format_args!("With changes: {url}"))?;
+        }
     }
     axum::serve(listener, console.router()).await.map_err(cannot_listen)?;
     Ok(Exit::Fine)

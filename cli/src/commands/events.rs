@@ -33,8 +33,13 @@ pub(super) async fn events(context: &Context, options: Events) -> Result {
     let (sender, receiver) = mpsc::channel();
     let known = clients.iter().map(|client| client.scope().to_owned()).collect();
     // The receiver lives as long as this closure.
-    let add = |client| drop(sender.send(client));
-    clients.into_iter().for_each(add);
+    let add = |client| {
+        let _ = sender.send(client);
+    };
+    for client in clients {
+        add(client);
+    }
+
     let follows = options.follow;
     let printer = Printer { out: &context.out, options, child, node_width: 0, has_noted_summaries: false };
     tokio::select! {
@@ -62,20 +67,27 @@ async fn read(clients: &mpsc::Receiver<Client>, mut printer: Printer<'_>) -> Res
             }
         }
         printer.print(entries, names_scopes)?;
+
         let mut now_missing: Vec<_> = histories.iter().flat_map(|(_, history)| history.missing()).cloned().collect();
         now_missing.sort();
         now_missing.dedup();
-        if std::mem::replace(&mut missing, now_missing) != missing {
+        if now_missing != missing {
+            missing = now_missing;
             note_missing(out, &missing);
         }
-        match (std::mem::replace(&mut is_lost, error.is_some()), error) {
-            (_, error) if !follows || out.is_closed() => {
-                return error.map_or(Ok(Exit::Fine), |error| Err(error.into()));
-            }
-            (false, Some(error)) => out.note(format_args!("The cluster is lost, and is tried again: {error}")),
-            (true, None) => out.note("The cluster answers again."),
+
+        if !follows || out.is_closed() {
+            return match error {
+                Some(error) => Err(error.into()),
+                None => Ok(Exit::Fine),
+            };
+        }
+        match &error {
+            Some(error) if !is_lost => out.note(format_args!("The cluster is lost, and is tried again: {error}")),
+            None if is_lost => out.note("The cluster answers again."),
             _ => {}
         }
+        is_lost = error.is_some();
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -91,20 +103,21 @@ struct Printer<'a> {
 impl Printer<'_> {
     fn filter(&mut self, entries: &mut Vec<(&str, HistoryEntry)>) {
         let Events { since, node, kind, event, .. } = &self.options;
-        entries.retain(|(_, it)| {
-            since.is_none_or(|since| it.last_at.unwrap_or(it.at) >= since)
-                && node.as_deref().is_none_or(|node| *it.node == *node || it.member.as_deref() == Some(node))
-                && kind.as_deref().is_none_or(|kind| it.kind.as_ref().is_some_and(|own| own.as_str() == kind))
-                && (event.is_empty() || event.iter().any(|name| serde_json::json!(it.event) == *name))
+        entries.retain(|(_, entry)| {
+            since.is_none_or(|since| entry.last_at.unwrap_or(entry.at) >= since)
+                && node.as_deref().is_none_or(|node| *entry.node == *node || entry.member.as_deref() == Some(node))
+                && kind.as_deref().is_none_or(|kind| entry.kind.as_ref().is_some_and(|own| own.as_str() == kind))
+                && (event.is_empty() || event.iter().any(|name| serde_json::json!(entry.event) == *name))
         });
         if self.child.is_some() {
-            let has_summaries = entries.iter().any(|(_, it)| it.child.is_none() && it.is_about_children());
-            if has_summaries && !std::mem::replace(&mut self.has_noted_summaries, true) {
+            let has_summaries = entries.iter().any(|(_, entry)| entry.child.is_none() && entry.is_about_children());
+            if has_summaries && !self.has_noted_summaries {
+                self.has_noted_summaries = true;
                 self.out.note(
                     "Events of many children at once name only a few. `haulout describe` has all of this child's.",
                 );
             }
-            entries.retain(|(_, it)| it.child == self.child);
+            entries.retain(|(_, entry)| entry.child == self.child);
         }
     }
 
@@ -114,12 +127,14 @@ impl Printer<'_> {
         entries.sort_by_key(|(_, entry)| entry.at);
         let limit = self.options.limit.take().unwrap_or(usize::MAX);
         if self.out.is_json {
-            return entries[entries.len().saturating_sub(limit)..].iter().try_for_each(|(scope, entry)| {
+            for (scope, entry) in &entries[entries.len().saturating_sub(limit)..] {
                 let mut value = json::entry(entry);
                 value["scope"] = (*scope).into();
-                self.out.json(&value)
-            });
+                self.out.json(&value)?;
+            }
+            return Ok(());
         }
+
         if entries.is_empty() && !self.options.follow {
             self.out.note("No event matches.");
         }

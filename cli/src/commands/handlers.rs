@@ -40,21 +40,26 @@ fn print(out: &Output, scope: &str, Handlers { stats, hung, hung_count, missing,
         out.text(format_args!("No handler has run in {scope}."))?;
     } else {
         out.text(format_args!("Handlers in {scope}, since each member has started:"))?;
-        let heading = row!["KIND", "REQUEST", "CALLS", "ERRORS", "PANICS", "ABORTS", "MEAN", "MAX"];
-        out.table(2, &[heading].into_iter().chain(stats.iter().map(totals)).collect::<Vec<_>>())?;
+        let mut rows = vec![row!["KIND", "REQUEST", "CALLS", "ERRORS", "PANICS", "ABORTS", "MEAN", "MAX"]];
+        rows.extend(stats.iter().map(totals));
+        out.table(2, &rows)?;
     }
+
     let error = |error: &HandlerError| row!["-", format!("{}: {}", id_text(&error.child), error_text(error))];
-    let errors = Vec::from_iter(stats.iter().filter_map(|it| it.last_error.as_ref()).map(error));
+    let errors = Vec::from_iter(stats.iter().filter_map(|stats| stats.last_error.as_ref()).map(error));
     if !errors.is_empty() {
         out.text("Last errors:")?;
         out.table(2, &errors)?;
     }
+
     if !hung.is_empty() {
         let shown = if *hung_count > hung.len() { format!(", {} of {hung_count}", hung.len()) } else { String::new() };
         out.text(format_args!("Hung{shown}:"))?;
-        let rows = hung.iter().map(|it| row!["-", format!("{} has been handling {it}", id_text(&it.child))]);
+        let rows =
+            hung.iter().map(|handler| row!["-", format!("{} has been handling {handler}", id_text(&handler.child))]);
         out.table(2, &rows.collect::<Vec<_>>())?;
     }
+
     if !missing.is_empty() {
         let names = missing.join(", ");
         out.note(format_args!("These members are missing, because they are too old or do not answer: {names}"));
@@ -66,8 +71,10 @@ fn totals(
     HandlerStats { kind, request, calls, errors, panics, aborts, time, time_max, .. }: &HandlerStats,
 ) -> Vec<String> {
     let share = if *errors > 0 { format!(" ({:.1}%)", 100.0 * *errors as f64 / *calls as f64) } else { String::new() };
-    let mean = Duration::try_from_secs_f64(time.as_secs_f64() / *calls as f64).ok();
-    let [mean, max] = [mean, mean.and(Some(*time_max))].map(|it| it.map_or("-".into(), latency));
+    let (mean, max) = match Duration::try_from_secs_f64(time.as_secs_f64() / *calls as f64) {
+        Ok(mean) => (latency(mean), latency(*time_max)),
+        Err(_) => ("-".into(), "-".into()),
+    };
     row![kind, request, calls, format!("{errors}{share}"), panics, aborts, mean, max]
 }
 

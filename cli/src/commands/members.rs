@@ -41,25 +41,42 @@ pub(super) async fn plan(context: &Context, arguments::Plan { without, with, lik
     let mut standbys = BTreeSet::new();
     for client in &clients {
         let members = client.members().await?;
-        standbys.extend(members.iter().filter(|it| it.waits_for_place).map(|it| it.name.to_string()));
+        standbys.extend(members.iter().filter(|member| member.waits_for_place).map(|member| member.name.to_string()));
         rosters.push(members.iter().map(|member| member.name.to_string()).collect::<Vec<_>>());
     }
+
     // A node need not be in every scope. One that is in none is left for the first scope to report.
     let is_known = |name: &String| rosters.iter().any(|names| names.contains(name));
     for (client, names) in clients.iter().zip(&rosters) {
-        let applies = |name: &&String| names.contains(name) || !is_known(name);
-        let mut plan = without.iter().filter(applies).fold(Plan::default(), Plan::without);
-        if like.iter().all(|like| applies(&like)) {
-            plan = like.iter().fold(with.iter().fold(plan, Plan::with), Plan::like);
+        let applies = |name: &String| names.contains(name) || !is_known(name);
+        let mut plan = Plan::default();
+        for name in &without {
+            if applies(name) {
+                plan = plan.without(name);
+            }
+        }
+        if like.as_ref().is_none_or(applies) {
+            for name in &with {
+                plan = plan.with(name);
+            }
+            if let Some(name) = &like {
+                plan = plan.like(name);
+            }
         }
         plans.push((client.scope(), client.plan(plan).await?));
     }
+
     if context.out.is_json {
-        let child = |it: &PlannedMove| json!({"id": id_json(&it.id), "kind": it.kind, "from": it.from, "to": it.to});
-        let scope = |(scope, moves): &(&str, Vec<_>)| json!({"scope": scope, "moves": moves.iter().map(child).collect::<Value>()});
-        context.out.json(&json!({"scopes": plans.iter().map(scope).collect::<Value>()}))?;
+        let mut scopes = Vec::new();
+        for (scope, moves) in &plans {
+            let moves: Value = moves.iter().map(move_json).collect();
+            scopes.push(json!({"scope": scope, "moves": moves}));
+        }
+        context.out.json(&json!({"scopes": scopes}))?;
     } else {
-        plans.iter().try_for_each(|(scope, moves)| print_summary(&context.out, scope, moves))?;
+        for (scope, moves) in &plans {
+            print_summary(&context.out, scope, moves)?;
+        }
         for (scope, moves) in plans.iter().filter(|(_, moves)| !moves.is_empty()) {
             context.out.text("")?;
             if plans.len() > 1 {
@@ -68,36 +85,41 @@ pub(super) async fn plan(context: &Context, arguments::Plan { without, with, lik
             print_moves(&context.out, moves)?;
         }
     }
+
     if !without.is_empty() && !standbys.is_empty() {
         context.out.note(format_args!(
             "This is the plan for a drain or a crash. A node that leaves passes all its children to a member on standby: {}.",
             Vec::from_iter(standbys).join(", ")
         ));
     }
-    Ok(Exit::attention_if(plans.iter().flat_map(|(_, moves)| moves).any(|it| it.to.is_none())))
+    Ok(Exit::attention_if(plans.iter().flat_map(|(_, moves)| moves).any(|planned| planned.to.is_none())))
+}
+
+fn move_json(planned: &PlannedMove) -> Value {
+    json!({"id": id_json(&planned.id), "kind": planned.kind, "from": planned.from, "to": planned.to})
 }
 
 /// Lists those that can't move first.
 fn print_moves(out: &Output, moves: &[PlannedMove]) -> io::Result<()> {
-    let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|it| it.to.is_some());
-    let rows = stuck.iter().chain(&moving).map(|it| {
-        row![id_text(&it.id), it.kind, it.from.as_deref().unwrap_or("-"), it.to.as_deref().unwrap_or("nowhere")]
-    });
-    out.table(0, &[row!["ID", "KIND", "FROM", "TO"]].into_iter().chain(rows).collect::<Vec<_>>())
+    let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|planned| planned.to.is_some());
+    let mut rows = vec![row!["ID", "KIND", "FROM", "TO"]];
+    for planned in stuck.iter().chain(&moving) {
+        let from = planned.from.as_deref().unwrap_or("-");
+        let to = planned.to.as_deref().unwrap_or("nowhere");
+        rows.push(row![id_text(&planned.id), planned.kind, from, to]);
+    }
+    out.table(0, &rows)
 }
 
 fn print_summary(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result<()> {
-    let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|it| it.to.is_some());
+    let (moving, stuck): (Vec<_>, Vec<_>) = moves.iter().partition(|planned| planned.to.is_some());
     let mut shares = BTreeMap::<_, usize>::new();
-    for to in moving.iter().filter_map(|it| it.to.as_ref()) {
+    for to in moving.iter().filter_map(|planned| planned.to.as_ref()) {
         *shares.entry(to).or_default() += 1;
     }
     let shares = shares.iter().map(|(node, count)| format!("{count} to {node}")).collect::<Vec<_>>().join(", ");
-    out.text(format_args!(
-        "In {scope}, {} would move{}{shares}.",
-        children(moving.len()),
-        if moving.is_empty() { "" } else { ": " }
-    ))?;
+    let colon = if moving.is_empty() { "" } else { ": " };
+    out.text(format_args!("In {scope}, {} would move{colon}{shares}.", children(moving.len())))?;
     if !stuck.is_empty() {
         out.text(format_args!(
             "{} can't move, and would keep running after a drain, or stop with the node.",
@@ -109,9 +131,14 @@ fn print_summary(out: &Output, scope: &str, moves: &[PlannedMove]) -> io::Result
 
 /// Warns if no other member of a scope can run the kinds of a node, or some of them.
 fn warn_if_last(out: &Output, scope: &str, members: &[MemberInfo], node: &str) {
-    let usable = members.iter().filter(|it| it.settled && !it.draining && it.weight > 0 && !it.kinds.is_empty());
-    let (own, others): (Vec<_>, Vec<_>) = usable.partition(|it| *it.name == *node);
-    let kinds = own.iter().flat_map(|it| &it.kinds).filter(|kind| !others.iter().any(|it| it.kinds.contains(kind)));
+    let usable = members
+        .iter()
+        .filter(|member| member.settled && !member.draining && member.weight > 0 && !member.kinds.is_empty());
+    let (own, others): (Vec<_>, Vec<_>) = usable.partition(|member| *member.name == *node);
+    let kinds = own
+        .iter()
+        .flat_map(|member| &member.kinds)
+        .filter(|kind| !others.iter().any(|member| member.kinds.contains(kind)));
     let kinds: Vec<_> = kinds.map(Kind::as_str).collect();
     if !kinds.is_empty() {
         let which = if others.is_empty() { String::new() } else { format!(" of kind {}", kinds.join(", ")) };
@@ -128,12 +155,13 @@ pub(super) async fn drain(context: &Context, node: &str, timeout: Duration) -> R
     for client in &clients {
         warn_if_last(out, client.scope(), &client.members().await?, node);
     }
+
     let client = choose_client(clients, node).await?;
     let mut progress = client.drain(node).await?;
     let began = Instant::now();
-    let mut reported = None;
+    let mut reported: Option<(Instant, usize)> = None;
     while progress.is_drained && progress.moving > 0 && began.elapsed() < timeout {
-        if reported.is_none_or(|(at, left): (Instant, _)| at.elapsed() >= REPORT_INTERVAL && left != progress.moving) {
+        if reported.is_none_or(|(at, left)| at.elapsed() >= REPORT_INTERVAL && left != progress.moving) {
             out.note(format_args!("Draining {node}: {} still to move.", children(progress.moving)));
             reported = Some((Instant::now(), progress.moving));
         }
@@ -144,6 +172,7 @@ pub(super) async fn drain(context: &Context, node: &str, timeout: Duration) -> R
             answer => progress = answer?,
         }
     }
+
     if !progress.is_drained {
         return Err(Failure::new(Exit::Refused, format_args!("{node} was undrained or restarted meanwhile")));
     }
@@ -157,8 +186,10 @@ fn print_drain(
     DrainProgress { moving, stuck, stuck_count, .. }: &DrainProgress,
 ) -> io::Result<()> {
     if out.is_json {
-        let stuck: Value =
-            stuck.iter().map(|it| json!({"scope": it.scope, "id": id_json(&it.id), "reason": it.reason})).collect();
+        let stuck: Value = stuck
+            .iter()
+            .map(|child| json!({"scope": child.scope, "id": id_json(&child.id), "reason": child.reason}))
+            .collect();
         return out.json(&json!({"node": node, "moving": moving, "stuck_count": stuck_count, "stuck": stuck}));
     }
     match moving {
@@ -167,7 +198,10 @@ fn print_drain(
     }
     if *stuck_count > 0 {
         out.text(format_args!("It still runs {} that can't move:", children(*stuck_count)))?;
-        out.table(2, &stuck.iter().map(|it| row![it.scope, id_text(&it.id), it.reason]).collect::<Vec<_>>())?;
+        out.table(
+            2,
+            &stuck.iter().map(|child| row![child.scope, id_text(&child.id), child.reason]).collect::<Vec<_>>(),
+        )?;
     }
     if *stuck_count > stuck.len() {
         out.text(format_args!("and {} more, which `haulout children --node` lists.", stuck_count - stuck.len()))?;
@@ -191,7 +225,9 @@ pub(super) async fn metrics(context: &Context, node: &str) -> Result {
         let samples = samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap_or(Value::Null)));
         context.out.json(&Value::Object(samples.collect()))?;
     } else {
-        text.lines().try_for_each(|line| context.out.unwrapped(line))?;
+        for line in text.lines() {
+            context.out.unwrapped(line)?;
+        }
     }
     Ok(Exit::Fine)
 }

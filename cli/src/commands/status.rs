@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use haulout::admin::{Counts, HistoryEntry, HistoryEvent, LostMember, MemberStatus, Report, ScopeStatus};
 use haulout_console::json;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::context::Context;
 use crate::failure::{Exit, Result};
@@ -23,15 +23,17 @@ pub(super) async fn status(context: &Context) -> Result {
         scopes.push(status?);
         losses.push(recent_losses(entries?));
     }
-    let problems = attention::merged(scopes.iter().map(|it| (&*it.scope, it.problems())));
+    let problems = attention::merged(scopes.iter().map(|status| (&*status.scope, status.problems())));
+
     let out = &context.out;
     if out.is_json {
-        let scope = |(status, losses): (_, &Vec<_>)| {
+        let mut values = Vec::new();
+        for (status, losses) in scopes.iter().zip(&losses) {
             let mut value = json::status(status);
             value["recent_losses"] = losses.iter().map(json::entry).collect();
-            value
-        };
-        out.json(&json!({"scopes": scopes.iter().zip(&losses).map(scope).collect::<Value>()}))?;
+            values.push(value);
+        }
+        out.json(&json!({"scopes": values}))?;
     } else {
         out.text(if problems.is_empty() { "Nothing needs attention." } else { "Needs attention:" })?;
         attention::print(out, 2, &problems, scopes.len() > 1)?;
@@ -39,8 +41,8 @@ pub(super) async fn status(context: &Context) -> Result {
             print_scope(out, status)?;
             let lost = status.lost_members();
             let others =
-                losses.iter().filter(|it| !lost.iter().any(|lost| it.member.as_ref() == Some(&lost.info.name)));
-            out.table(2, &others.map(|it| row![format!("{it}, {} ago", age(it.at))]).collect::<Vec<_>>())?;
+                losses.iter().filter(|entry| !lost.iter().any(|lost| entry.member.as_ref() == Some(&lost.info.name)));
+            out.table(2, &others.map(|entry| row![format!("{entry}, {} ago", age(entry.at))]).collect::<Vec<_>>())?;
         }
     }
     Ok(Exit::attention_if(!problems.is_empty()))
@@ -49,7 +51,9 @@ pub(super) async fn status(context: &Context) -> Result {
 /// Returns the members that have crashed or were declared down lately, also those that have returned or were replaced.
 fn recent_losses(mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
     let is_recent = |entry: &HistoryEntry| entry.at + RECENT > json::now();
-    entries.retain(|it| matches!(it.event, HistoryEvent::MemberCrashed | HistoryEvent::MemberDown) && is_recent(it));
+    entries.retain(|entry| {
+        matches!(entry.event, HistoryEvent::MemberCrashed | HistoryEvent::MemberDown) && is_recent(entry)
+    });
     entries
 }
 
@@ -60,13 +64,9 @@ fn counted(counts: &Counts) -> String {
 fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
     out.text("")?;
     let total = status.children.values().sum();
-    out.text(format_args!(
-        "Scope {}: {}{}{}",
-        status.scope,
-        children(total),
-        if total > 0 { ": " } else { "" },
-        counted(&status.children)
-    ))?;
+    let colon = if total > 0 { ": " } else { "" };
+    out.text(format_args!("Scope {}: {}{colon}{}", status.scope, children(total), counted(&status.children)))?;
+
     let member = |member: &MemberStatus| {
         let (haulout, uptime) = match &member.report {
             Report::Answered(report) => (&*report.haulout, span(report.uptime)),
@@ -82,19 +82,23 @@ fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
         row![info.name, if has_crashed { "crashed" } else { "down" }, version, "-", "-", "-"]
     };
     let mut rows = vec![row!["MEMBER", "STATE", "VERSION", "HAULOUT", "UP", "CHILDREN"]];
-    rows.extend(status.members.iter().map(member).chain(status.lost_members().into_iter().map(lost)));
+    rows.extend(status.members.iter().map(member));
+    rows.extend(status.lost_members().into_iter().map(lost));
     out.table(2, &rows)?;
+
     if !status.kinds.is_empty() {
-        let kinds = status.kinds.iter().map(|(kind, counts)| row![kind, counted(counts)]);
+        let mut rows = vec![row!["KIND", "CHILDREN"]];
+        rows.extend(status.kinds.iter().map(|(kind, counts)| row![kind, counted(counts)]));
         out.text("")?;
-        out.table(2, &[row!["KIND", "CHILDREN"]].into_iter().chain(kinds).collect::<Vec<_>>())?;
+        out.table(2, &rows)?;
         out.text("")?;
     }
-    let reports = status
-        .members
-        .iter()
-        .filter_map(|it| if let Report::Answered(report) = &it.report { Some(report) } else { None });
-    let store = match reports.filter(|it| it.store.is_some()).map(|it| it.has_store_problem).max() {
+
+    let store_problems = status.members.iter().filter_map(|member| match &member.report {
+        Report::Answered(report) if report.store.is_some() => Some(report.has_store_problem),
+        _ => None,
+    });
+    let store = match store_problems.max() {
         Some(true) => "needs attention",
         Some(false) => "works",
         None => "none",

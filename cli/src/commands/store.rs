@@ -74,7 +74,7 @@ async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<S
                 "the store has nothing of the cluster {cluster}: check the URL, and the cluster's name in the configuration"
             ),
         )),
-        Some(scope) if scopes.iter().any(|it| it == scope) => Ok(vec![scope.into()]),
+        Some(scope) if scopes.iter().any(|stored| stored == scope) => Ok(vec![scope.into()]),
         Some(scope) => Err(Failure::new(
             Exit::NotFound,
             format_args!("the store has no scope {scope}, only {}", scopes.join(", ")),
@@ -86,7 +86,8 @@ async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<S
 async fn states(context: &Context, database: Database) -> Result<SavedStates> {
     let cluster = context.config()?.cluster;
     let store = connect(context, database).await?;
-    Ok(store.saved_states(&cluster, &only(scopes(context, &store, &cluster).await?)?))
+    let scope = only(scopes(context, &store, &cluster).await?)?;
+    Ok(store.saved_states(&cluster, &scope))
 }
 
 async fn pending_messages(context: &Context, database: Database) -> Result<PendingMessages> {
@@ -109,9 +110,13 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             if state.version() > 0 && !raw {
                 out.note(format_args!("The state has version {}.", state.version()));
             }
+
             let value = match state.decode() {
                 Ok(Lenient(value)) => Ok(value),
-                Err(why) => show_if_deep(state_header::split(state.bytes()).1).ok_or(why),
+                Err(why) => {
+                    let (_version, bytes) = state_header::split(state.bytes());
+                    show_if_deep(bytes).ok_or(why)
+                }
             };
             match value {
                 _ if raw && out.is_json => {
@@ -164,7 +169,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             let cluster = context.config()?.cluster;
             let store = existing(context, database)?.connect_snapshot().await?;
             let scopes = scopes(context, &store, &cluster).await?;
-            export::export(&context.out, (&store, &cluster), &scopes, !without_messages).await
+            export::export(&context.out, &store, &cluster, &scopes, !without_messages).await
         }
         arguments::Store::Import { file: path, overwrite, messages, allow_count_mismatch, from_cluster, database } => {
             // The whole file is checked before anything is written.
@@ -174,7 +179,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
             file.entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
             // This is the only command that creates tables.
             let store = builder(context, url(database)).connect().await?;
-            import::import(&context.out, (&store, &cluster), file, overwrite, messages).await
+            import::import(&context.out, &store, &cluster, file, overwrite, messages).await
         }
     }
 }

@@ -33,9 +33,9 @@ pub(super) async fn top(context: &Context, limit: usize) -> Result {
 }
 
 fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .. }: &BusyChildren) -> io::Result<()> {
-    let child = |it: &ChildLoad| {
-        let oldest = if it.inbox_len == 0 { "-".into() } else { span(it.inbox_wait) };
-        row![id_text(&it.id), it.kind, it.node, it.requests_per_minute, it.inbox_len, oldest]
+    let child = |load: &ChildLoad| {
+        let oldest = if load.inbox_len == 0 { "-".into() } else { span(load.inbox_wait) };
+        row![id_text(&load.id), load.kind, load.node, load.requests_per_minute, load.inbox_len, oldest]
     };
     for (children, title, none) in [
         (by_rate, "Busiest children", "No child is taking requests"),
@@ -45,8 +45,9 @@ fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .
             out.text(format_args!("{none} in {scope}."))?;
         } else {
             out.text(format_args!("{title} in {scope}:"))?;
-            let heading = row!["ID", "KIND", "NODE", "REQUESTS/MIN", "INBOX", "OLDEST"];
-            out.table(2, &[heading].into_iter().chain(children.iter().map(child)).collect::<Vec<_>>())?;
+            let mut rows = vec![row!["ID", "KIND", "NODE", "REQUESTS/MIN", "INBOX", "OLDEST"]];
+            rows.extend(children.iter().map(child));
+            out.table(2, &rows)?;
         }
     }
     if !missing.is_empty() {

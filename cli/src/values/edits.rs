@@ -70,7 +70,7 @@ impl Encoder {
     }
 
     /// Writes the shortest header of a list or a map: `fixed` with the length in it, or `wide` or its successor before the length.
-    fn header(&mut self, (fixed, wide): (u8, u8), len: usize) {
+    fn header(&mut self, fixed: u8, wide: u8, len: usize) {
         match u16::try_from(len) {
             Ok(len @ 0..16) => self.put(&[fixed | len as u8]),
             Ok(len) => self.put(&[&[wide][..], &len.to_be_bytes()].concat()),
@@ -93,7 +93,8 @@ impl Encoder {
         if let Model::Original(bytes) = model
             && show(bytes).is_some_and(|stored| is_untouched(&stored, edited))
         {
-            return self.put(bytes);
+            self.put(bytes);
+            return;
         }
         match (model.bytes().and_then(Shape::of), edited) {
             (_, Value::Null) => self.put(&to_message_pack(edited)),
@@ -102,9 +103,9 @@ impl Encoder {
             (Some(Shape::List(elements)), Value::Array(edited)) => self.list(edited, model, &elements),
             (Some(Shape::Map(entries)), Value::Object(edited)) => self.map(edited, model, &entries),
             (_, Value::Object(edited)) => self.map(edited, Model::None, &[]),
-            (_, Value::Array(edited)) => match as_bytes(edited).filter(|_| is_binary(model)) {
-                Some(bytes) => self.binary(&bytes),
-                None => self.list(edited, Model::None, &[]),
+            (_, Value::Array(edited)) => match as_bytes(edited) {
+                Some(bytes) if is_binary(model) => self.binary(&bytes),
+                _ => self.list(edited, Model::None, &[]),
             },
             _ => self.put(&scalar(edited, model)),
         }
@@ -114,10 +115,14 @@ impl Encoder {
     fn two_forms(&mut self, edited: &Value, model: Model<'_>, readable: &[u8]) {
         let stored = show(readable).unwrap_or_default();
         if is_untouched(&stored, edited) {
-            return self.put(model.bytes().unwrap_or_default());
-        } else if matches!(model, Model::Neighbour(_)) {
-            return self.value(edited, Model::Neighbour(readable));
+            self.put(model.bytes().unwrap_or_default());
+            return;
         }
+        if matches!(model, Model::Neighbour(_)) {
+            self.value(edited, Model::Neighbour(readable));
+            return;
+        }
+
         self.doubt("is stored in a readable and a compact form, and now has only the readable one");
         self.put(&[0xc1, Mark::TwoForms as u8]);
         let start = self.out.bytes.len();
@@ -131,22 +136,28 @@ impl Encoder {
             0x100..0x1_0000 => (0xc5, 2),
             _ => (0xc6, 4),
         };
-        self.put(&[&[marker][..], &(bytes.len() as u32).to_be_bytes()[4 - width..], bytes].concat());
+        self.put(&[marker]);
+        self.put(&(bytes.len() as u32).to_be_bytes()[4 - width..]);
+        self.put(bytes);
     }
 
     fn list(&mut self, edited: &[Value], model: Model<'_>, elements: &[&[u8]]) {
-        let stored = Vec::from_iter(elements.iter().map(|it| show(it).unwrap_or_default()));
+        let stored = Vec::from_iter(elements.iter().map(|element| show(element).unwrap_or_default()));
         let (origins, mut unused) = find_untouched(&stored, edited);
         // Nothing was added or removed, so a changed element has the type of the one that it replaces.
         let is_same_len = stored.len() == edited.len();
-        self.header((0x90, 0xdc), edited.len());
+        self.header(0x90, 0xdc, edited.len());
         for (at, (edited, origin)) in edited.iter().zip(origins).enumerate() {
             let model = if let Some(origin) = origin {
                 model.part(elements[origin])
             } else if let Some(origin) = most_similar(edited, unused.iter().map(|at| (*at, &stored[*at]))) {
                 let is_edit = is_same_len || similarity(&stored[origin], edited) > 1;
-                is_edit.then(|| unused.remove(&origin));
-                if is_edit { model.part(elements[origin]) } else { Model::Neighbour(elements[origin]) }
+                if is_edit {
+                    unused.remove(&origin);
+                    model.part(elements[origin])
+                } else {
+                    Model::Neighbour(elements[origin])
+                }
             } else {
                 most_similar(edited, stored.iter().enumerate()).map_or(Model::None, |at| Model::Neighbour(elements[at]))
             };
@@ -159,9 +170,11 @@ impl Encoder {
         let keys = Vec::from_iter(entries.iter().map(|(key, _)| show_key(key).unwrap_or_default()));
         // Of two keys with the same text, such as 1 and "1", only the last was shown.
         let shown = BTreeMap::from_iter(keys.iter().zip(0..));
-        let (kept, removed): (Vec<_>, Vec<_>) = (0..keys.len()).partition(|at| edited.contains_key(&keys[*at]));
+        let positions = 0..keys.len();
+        let (kept, removed): (Vec<_>, Vec<_>) = positions.partition(|at| edited.contains_key(&keys[*at]));
         let added = Vec::from_iter(edited.iter().filter(|(key, _)| !shown.contains_key(key)));
-        self.header((0x80, 0xde), kept.len() + added.len());
+
+        self.header(0x80, 0xde, kept.len() + added.len());
         for &at in &kept {
             let (key, value) = entries[at];
             let text = &keys[at];
@@ -175,11 +188,13 @@ impl Encoder {
         if added.is_empty() {
             return;
         }
+
         let values = |all: &[usize]| Vec::from_iter(all.iter().map(|at| show(entries[*at].1).unwrap_or_default()));
         let gone = values(&removed);
         let others = values(&kept[..kept.len().min(CANDIDATES_MAX)]);
         let new = Vec::from_iter(added.iter().map(|(_, value)| (*value).clone()));
-        for ((key, value), renamed) in added.into_iter().zip(find_untouched(&gone, &new).0) {
+        let (origins, _) = find_untouched(&gone, &new);
+        for ((key, value), renamed) in added.into_iter().zip(origins) {
             self.key(key, entries.first().map(|(key, _)| *key));
             let candidates = removed.iter().copied().zip(&gone).chain(kept.iter().copied().zip(&others));
             let model = match renamed {
@@ -192,9 +207,13 @@ impl Encoder {
 
     /// Writes a new key as the same sort of value as its `neighbour`.
     fn key(&mut self, text: &str, neighbour: Option<&[u8]>) {
-        let parsed = serde_json::from_str::<Value>(text).ok().filter(|it| !it.is_string());
-        match (parsed, neighbour.filter(|it| !matches!(show(it), Some(Value::String(_))))) {
-            (Some(key), Some(neighbour)) => return self.value(&key, Model::Neighbour(neighbour)),
+        let parsed = serde_json::from_str::<Value>(text).ok().filter(|key| !key.is_string());
+        let non_text_neighbour = neighbour.filter(|key| !matches!(show(key), Some(Value::String(_))));
+        match (parsed, non_text_neighbour) {
+            (Some(key), Some(neighbour)) => {
+                self.value(&key, Model::Neighbour(neighbour));
+                return;
+            }
             (Some(_), None) if neighbour.is_none() => {
                 self.doubt(&format!("has the key \"{text}\" as text, because no other key shows what its type reads"))
             }
@@ -210,20 +229,20 @@ fn is_binary(model: Model<'_>) -> bool {
 }
 
 fn as_bytes(list: &[Value]) -> Option<Vec<u8>> {
-    list.iter().map(|it| u8::try_from(it.as_u64()?).ok()).collect()
+    list.iter().map(|element| u8::try_from(element.as_u64()?).ok()).collect()
 }
 
 /// Encodes a changed number in the type that it had, if that holds it. A neighbour is no guide: an integer can be read as any number.
 fn scalar(edited: &Value, model: Model<'_>) -> Vec<u8> {
     let Model::Original(original) = model else { return to_message_pack(edited) };
-    let special = || edited.as_str().filter(|it| ["NaN", "inf", "-inf"].contains(it))?.parse::<f64>().ok();
+    let special = || edited.as_str().filter(|text| ["NaN", "inf", "-inf"].contains(text))?.parse::<f64>().ok();
     let is_f32 = |number: f64| !number.is_finite() || (number as f32).to_string() == number.to_string();
     match (original.first(), edited.as_f64().or_else(special)) {
         (Some(0xca), Some(number)) if is_f32(number) => [&[0xca][..], &(number as f32).to_be_bytes()].concat(),
         (Some(0xca | 0xcb), Some(number)) => [&[0xcb][..], &number.to_be_bytes()].concat(),
         // jq 1.6 prints large integers with an exponent.
         (Some(0x00..=0x7f | 0xcc..=0xd3 | 0xe0..), Some(number)) if edited.is_f64() => {
-            let integer = serde_json::from_str::<Value>(&number.to_string()).ok().filter(|it| !it.is_f64());
+            let integer = serde_json::from_str::<Value>(&number.to_string()).ok().filter(|parsed| !parsed.is_f64());
             to_message_pack(integer.as_ref().unwrap_or(edited))
         }
         _ => to_message_pack(edited),
@@ -234,23 +253,36 @@ fn scalar(edited: &Value, model: Model<'_>) -> Vec<u8> {
 fn find_untouched(stored: &[Value], edited: &[Value]) -> (Vec<Option<usize>>, BTreeSet<usize>) {
     let mut unused = BTreeSet::from_iter(0..stored.len());
     let mut origins = vec![None; edited.len()];
+
     // Equal-looking values may differ in their encoding, so the common beginning and end keep their places.
     let is_same = |(a, b): &(&Value, &Value)| is_untouched(a, b);
     let head = stored.iter().zip(edited).take_while(is_same).count();
     let tail = stored[head..].iter().rev().zip(edited[head..].iter().rev()).take_while(is_same).count();
-    let middle = (head..edited.len() - tail).filter(|_| stored.len() == edited.len());
-    let in_place = (0..head).chain(middle.filter(|at| is_untouched(&stored[*at], &edited[*at]))).map(|at| (at, at));
-    for (from, to) in in_place.chain((1..=tail).map(|back| (stored.len() - back, edited.len() - back))) {
-        origins[to] = unused.take(&from);
+    let mut keep = |from: usize, to: usize| origins[to] = unused.take(&from);
+    for at in 0..head {
+        keep(at, at);
     }
+    if stored.len() == edited.len() {
+        for at in head..edited.len() - tail {
+            if is_untouched(&stored[at], &edited[at]) {
+                keep(at, at);
+            }
+        }
+    }
+    for back in 1..=tail {
+        keep(stored.len() - back, edited.len() - back);
+    }
+
     let mut moved = BTreeMap::<_, VecDeque<_>>::new();
-    for at in unused.iter() {
+    for at in &unused {
         moved.entry(rounded(&stored[*at]).to_string()).or_default().push_back(*at);
     }
     for (edited, origin) in edited.iter().zip(&mut origins).filter(|(_, origin)| origin.is_none()) {
         let Some(alike) = moved.get_mut(&rounded(edited).to_string()) else { continue };
-        let found = alike.iter().position(|at| is_untouched(&stored[*at], edited));
-        *origin = found.and_then(|at| unused.take(&alike.remove(at)?));
+        let Some(found) = alike.iter().position(|at| is_untouched(&stored[*at], edited)) else { continue };
+        if let Some(from) = alike.remove(found) {
+            *origin = unused.take(&from);
+        }
     }
     (origins, unused)
 }
@@ -267,13 +299,14 @@ fn rounded(value: &Value) -> Value {
 
 /// Returns the position of the first candidate that resembles `edited` most.
 fn most_similar<'a>(edited: &Value, candidates: impl Iterator<Item = (usize, &'a Value)>) -> Option<usize> {
-    let best = candidates.take(CANDIDATES_MAX).min_by_key(|(_, it)| std::cmp::Reverse(similarity(it, edited)));
+    let best =
+        candidates.take(CANDIDATES_MAX).min_by_key(|(_, candidate)| std::cmp::Reverse(similarity(candidate, edited)));
     best.map(|(at, _)| at)
 }
 
 /// 0 for values of different sorts, 1 for those of the same, and more for each key and each untouched part that they share.
 fn similarity(stored: &Value, edited: &Value) -> usize {
-    let part = |a, b| 1 + 2 * usize::from(is_untouched(a, b));
+    let part = |a, b| if is_untouched(a, b) { 3 } else { 1 };
     match (stored, edited) {
         (Value::Array(a), Value::Array(b)) => 1 + a.iter().zip(b).map(|(a, b)| part(a, b)).sum::<usize>(),
         (Value::Object(a), Value::Object(b)) => {

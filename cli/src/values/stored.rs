@@ -31,7 +31,7 @@ impl Shape<'_> {
         Some(match token {
             Token::Scalar => Shape::Scalar,
             Token::Array(len) => Shape::List((0..len).map(|_| next()).collect::<Option<_>>()?),
-            Token::Map(len) => Shape::Map((0..len).map(|_| next().zip(next())).collect::<Option<_>>()?),
+            Token::Map(len) => Shape::Map((0..len).map(|_| Some((next()?, next()?))).collect::<Option<_>>()?),
             Token::Mark(Mark::TwoForms) => Shape::TwoForms(next()?),
             Token::Mark(_) => Shape::Marked(next()?),
         })
@@ -45,8 +45,7 @@ pub(super) fn split_prefix(bytes: &[u8]) -> (&[u8], &[u8]) {
 
 /// Returns the value that these bytes are as a whole, or `None` if they are malformed or nested too deeply.
 pub(crate) fn show(bytes: &[u8]) -> Option<Value> {
-    let (_, mut rest) = split_prefix(bytes);
-    take(&mut rest, DEPTH_MAX, KEY_DEPTH_MAX).filter(|_| rest.is_empty())
+    show_to_depth(bytes, DEPTH_MAX)
 }
 
 /// Returns a value only if it is too deep for [`show`]. It needs the large stack of the thread that runs the command.
@@ -54,8 +53,13 @@ pub(crate) fn show_if_deep(bytes: &[u8]) -> Option<Value> {
     if show(bytes).is_some() {
         return None;
     }
+    show_to_depth(bytes, STORED_DEPTH_MAX)
+}
+
+fn show_to_depth(bytes: &[u8], depth: usize) -> Option<Value> {
     let (_, mut rest) = split_prefix(bytes);
-    take(&mut rest, STORED_DEPTH_MAX, KEY_DEPTH_MAX).filter(|_| rest.is_empty())
+    let value = take(&mut rest, depth, KEY_DEPTH_MAX)?;
+    rest.is_empty().then_some(value)
 }
 
 /// Returns the text of a key.
@@ -83,7 +87,11 @@ fn take(from: &mut &[u8], depth: usize, key_depth: usize) -> Option<Value> {
             };
             (0..len).map(entry).collect::<Option<_>>().map(Value::Object)
         }
-        Token::Mark(Mark::TwoForms) => take(from, depth, key_depth).filter(|_| take_value(from).is_some()),
+        Token::Mark(Mark::TwoForms) => {
+            let readable = take(from, depth, key_depth)?;
+            let _compact = take_value(from)?;
+            Some(readable)
+        }
         _ => take(from, depth, key_depth),
     }
 }
@@ -102,7 +110,7 @@ fn scalar(bytes: &[u8]) -> Value {
 pub(crate) fn is_untouched(stored: &Value, edited: &Value) -> bool {
     match (stored, edited) {
         (Value::Number(stored), Value::Number(edited)) => {
-            let Some((near, other)) = stored.as_f64().zip(edited.as_f64()) else { return false };
+            let (Some(near), Some(other)) = (stored.as_f64(), edited.as_f64()) else { return false };
             match (stored.as_i128(), edited.as_i128()) {
                 // Tools print the shortest digits that identify the `f64`, 17 digits, or all.
                 (Some(exact), Some(edited)) => {

@@ -10,46 +10,54 @@ use super::from_hex;
 const PREFIX: &str = "bytes:";
 
 /// Whether a character could drive a terminal, or reorder the text around it.
-pub fn is_unsafe(it: char) -> bool {
-    it.is_control()
-        || matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+pub fn is_unsafe(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Whether a text survives being printed, copied and given as an argument.
 fn is_ordinary(text: &str) -> bool {
-    let is_flag = text.strip_prefix('-').is_some_and(|rest| !rest.bytes().all(|it| it.is_ascii_digit()));
+    let is_flag = text.strip_prefix('-').is_some_and(|rest| !rest.bytes().all(|byte| byte.is_ascii_digit()));
     !is_flag && text.trim() == text && !text.contains(is_unsafe) && decoded(text).is_none()
 }
 
 /// Returns the bytes of an encoded id, which has the prefix and at least one escape.
 fn decoded(text: &str) -> Option<Vec<u8>> {
     let (first, rest) = text.strip_prefix(PREFIX)?.split_once('%')?;
-    rest.split('%').try_fold(Vec::from(first), |mut bytes, part| {
+    let mut bytes = Vec::from(first);
+    for part in rest.split('%') {
         let (digits, plain) = part.split_at_checked(2)?;
-        bytes.extend(from_hex(digits)?.into_iter().chain(plain.bytes()));
-        Some(bytes)
-    })
+        bytes.extend(from_hex(digits)?);
+        bytes.extend(plain.bytes());
+    }
+    Some(bytes)
 }
 
 /// Returns the text from which [`parse_id`] gets this id back.
 pub fn id_text(id: &ChildId) -> String {
-    if let Some(text) = str::from_utf8(id.as_bytes()).ok().filter(|text| is_ordinary(text)) {
+    if let Ok(text) = str::from_utf8(id.as_bytes())
+        && is_ordinary(text)
+    {
         return text.into();
     }
-    id.as_bytes().iter().enumerate().fold(PREFIX.into(), |mut text, (at, byte)| {
+
+    let mut text = String::from(PREFIX);
+    for (at, byte) in id.as_bytes().iter().enumerate() {
         if byte.is_ascii_alphanumeric() || at > 0 && b"-_./:@".contains(byte) {
             text.push(char::from(*byte));
         } else {
             text += &format!("%{byte:02X}");
         }
-        text
-    })
+    }
+    text
 }
 
 /// Like [`id_text`] for JSON, in which scripts compare ids with their own. It encodes only those that no argument could carry as they are.
 pub fn id_json(id: &ChildId) -> String {
-    let text = str::from_utf8(id.as_bytes()).ok().filter(|text| !text.contains('\0') && decoded(text).is_none());
-    text.map_or_else(|| id_text(id), str::to_owned)
+    match str::from_utf8(id.as_bytes()) {
+        Ok(text) if !text.contains('\0') && decoded(text).is_none() => text.to_owned(),
+        _ => id_text(id),
+    }
 }
 
 /// Reads what [`id_text`] or [`id_json`] has returned. A text that is not encoded stands for itself.
@@ -62,7 +70,12 @@ pub fn parse_id(text: &str) -> Result<ChildId, SpecError> {
 
 /// Replaces the id with which a sentence of the library begins by another form.
 pub fn with_id(sentence: &str, id: Option<&ChildId>, form: fn(&ChildId) -> String) -> String {
-    id.and_then(|id| Some(form(id) + sentence.strip_prefix(&id.to_string())?)).unwrap_or_else(|| sentence.into())
+    if let Some(id) = id
+        && let Some(rest) = sentence.strip_prefix(&id.to_string())
+    {
+        return form(id) + rest;
+    }
+    sentence.into()
 }
 
 #[cfg(test)]

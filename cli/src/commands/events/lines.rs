@@ -31,8 +31,10 @@ pub(in crate::commands) fn sentence(entry: &HistoryEntry, text: String) -> Strin
 }
 
 fn over(first: SystemTime, last: SystemTime) -> String {
-    let length = last.duration_since(first).ok().filter(|it| it.as_secs() > 0);
-    length.map_or(String::new(), |length| format!(", over {}", span(length)))
+    match last.duration_since(first) {
+        Ok(length) if length.as_secs() > 0 => format!(", over {}", span(length)),
+        _ => String::new(),
+    }
 }
 
 /// Takes entries with their scopes, the oldest first.
@@ -47,15 +49,19 @@ pub(super) fn folded<'a>(entries: &'a [(&'a str, HistoryEntry)]) -> Vec<Line<'a>
         ) {
             open.retain(|_, at| lines[*at].scope != *scope || lines[*at].first.event != HistoryEvent::Moved);
         }
+
         let key = (*scope, entry.event, &entry.member);
         let continues = |line: &Line| {
             let is_repeat = entry.child.is_some() && entry.child == line.first.child;
             !is_repeat && entry.at.duration_since(line.last_at).unwrap_or_default() <= PAUSE_MAX
         };
-        let at = open.get(&key).copied().filter(|at| continues(&lines[*at])).unwrap_or(lines.len());
-        if at == lines.len() {
-            lines.push(Line { scope, first: entry, last_at: entry.at, counts: BTreeMap::new() });
-        }
+        let at = match open.get(&key) {
+            Some(&at) if continues(&lines[at]) => at,
+            _ => {
+                lines.push(Line { scope, first: entry, last_at: entry.at, counts: BTreeMap::new() });
+                lines.len() - 1
+            }
+        };
         if matches!(entry.event, HistoryEvent::Moved | HistoryEvent::TakenOver) {
             open.insert(key, at);
         }

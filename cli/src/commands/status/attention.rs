@@ -33,20 +33,24 @@ pub(super) fn merged<'a>(scopes: impl IntoIterator<Item = (&'a str, Vec<Problem>
         let mut store = None::<usize>;
         for problem in problems {
             let item = Item { problem, scope, other_scopes: Vec::new(), effects: Vec::new() };
-            let shared = items.iter().position(|it| it.scope != scope && is_shared(&it.problem, &item.problem));
+            let shared =
+                items.iter().position(|other| other.scope != scope && is_shared(&other.problem, &item.problem));
             if item.problem.kind == ProblemKind::Store {
                 store = shared.or(Some(items.len()));
             }
             if let Some(at) = shared {
                 items[at].other_scopes.push(scope);
                 items[at].problem.since = items[at].problem.since.into_iter().chain(item.problem.since).min();
-            } else if let Some(at) = store.filter(|_| item.problem.is_effect) {
+            } else if let Some(at) = store
+                && item.problem.is_effect
+            {
                 items[at].effects.push(item);
             } else {
                 items.push(item);
             }
         }
     }
+
     let causes = [ProblemKind::Store, ProblemKind::MemberLost, ProblemKind::Member, ProblemKind::Refused];
     items.sort_by_key(|item| causes.iter().position(|kind| *kind == item.problem.kind).unwrap_or(causes.len()));
     items
@@ -59,7 +63,9 @@ pub(super) fn print(out: &Output, indent: usize, items: &[Item], names_scopes: b
         if !other_scopes.is_empty() {
             text += &format!(" (also in {})", other_scopes.join(", "));
         }
-        text.extend(problem.since.map(|since| format!(". Since {}.", moment(since))));
+        if let Some(since) = problem.since {
+            text += &format!(". Since {}.", moment(since));
+        }
         out.table(indent, &[row!["-", text]])?;
         print(out, indent + 3, effects, names_scopes)?;
     }

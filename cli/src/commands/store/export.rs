@@ -39,16 +39,18 @@ fn line(kind: &str, scope: &str, id: &ChildId, bytes: &[u8]) -> Value {
 /// The store must be a snapshot.
 pub(super) async fn export(
     out: &Output,
-    (store, cluster): (&Store, &str),
+    store: &Store,
+    cluster: &str,
     scopes: &[String],
     with_messages: bool,
 ) -> Result {
     let mut format = FORMAT;
     let mut count = 0;
     for scope in scopes {
-        format = format.max(format_of((store, cluster), scope, with_messages).await?);
+        format = format.max(format_of(store, cluster, scope, with_messages).await?);
     }
     out.json(&json!({"type": "begin", "format": format, "cluster": cluster, "at": json::time(json::now())}))?;
+
     for scope in scopes {
         count += print_states(out, scope, &store.saved_states(cluster, scope)).await?;
         count += print_rows(out, scope, &store.rows(cluster, scope)).await?;
@@ -63,13 +65,14 @@ pub(super) async fn export(
             count += 1;
         }
     }
+
     // Without this line, a file that has lost lines would look complete. 0.1.2 ignores its fields.
     out.json(&json!({"type": "end", "count": count}))?;
     Ok(Exit::Fine)
 }
 
 /// Returns the earliest format that can hold a scope.
-async fn format_of((store, cluster): (&Store, &str), scope: &str, with_messages: bool) -> Result<u64> {
+async fn format_of(store: &Store, cluster: &str, scope: &str, with_messages: bool) -> Result<u64> {
     let messages = store.messages(cluster, scope);
     let has_messages = with_messages && !messages.page(None, None).await.map_err(unreadable)?.is_empty();
     let has_keys =
@@ -98,10 +101,13 @@ fn unreadable(error: StoreError) -> Failure {
 
 async fn has_versions(states: &SavedStates) -> Result<bool> {
     let mut page = states.page(None).await?;
-    while let Some(last) = page.last().filter(|_| page.iter().all(|state| state.version() == 0)) {
+    while let Some(last) = page.last() {
+        if page.iter().any(|state| state.version() > 0) {
+            return Ok(true);
+        }
         page = states.page(Some(last.id())).await?;
     }
-    Ok(!page.is_empty())
+    Ok(false)
 }
 
 async fn print_states(out: &Output, scope: &str, states: &SavedStates) -> Result<usize> {
@@ -152,9 +158,13 @@ async fn print_pages<T>(
 ) -> Result<usize> {
     let mut items = page(None).await?;
     let mut count = 0;
-    while let Some(last) = items.last().filter(|_| !out.is_closed()) {
+    while let Some(last) = items.last()
+        && !out.is_closed()
+    {
         count += items.len();
-        items.iter().try_for_each(|item| out.json(&line(item)))?;
+        for item in &items {
+            out.json(&line(item))?;
+        }
         items = page(Some(last)).await?;
     }
     Ok(count)
@@ -172,6 +182,8 @@ async fn print_rows(out: &Output, scope: &str, rows: &StoredRows) -> Result<usiz
 async fn print_keys_and_outside(out: &Output, scope: &str, messages: &PendingMessages) -> Result<usize> {
     let keys = async |after: Option<&StoredKey>| messages.keys(after).await;
     let outside = async |after: Option<&OutsideMessage>| messages.outside(after).await;
-    Ok(print_pages(out, keys, |key| line("key", scope, key.to(), &key.to_bytes())).await?
-        + print_pages(out, outside, |it| line("outside_message", scope, it.to(), &it.to_bytes())).await?)
+    let mut count = print_pages(out, keys, |key| line("key", scope, key.to(), &key.to_bytes())).await?;
+    count +=
+        print_pages(out, outside, |message| line("outside_message", scope, message.to(), &message.to_bytes())).await?;
+    Ok(count)
 }

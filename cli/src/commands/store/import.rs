@@ -66,10 +66,13 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     let failed = |why: &dyn std::fmt::Display| {
         Failure::usage(format_args!("nothing was imported, because {} {why}", path.display()))
     };
-    let source: Box<dyn Read> = match path == Path::new("-") {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(path).map_err(|error| failed(&format_args!("can't be read: {error}")))?),
+    let unreadable = |error: std::io::Error| failed(&format_args!("can't be read: {error}"));
+    let source: Box<dyn Read> = if path == Path::new("-") {
+        Box::new(std::io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path).map_err(unreadable)?)
     };
+
     let mut records = Records::new(BufReader::new(source));
     let mut progress = Progress::new(out);
     let mut entries = Vec::new();
@@ -77,14 +80,17 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     let mut has_ended = false;
     let mut first_entry = 0;
     let mut hasher = XxHash3_64::new();
-    while let Some((number, line)) = records.next().map_err(|error| failed(&format_args!("can't be read: {error}")))? {
-        if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| number == 1 && line.starts_with(magic)) {
+    while let Some((number, line)) = records.next().map_err(unreadable)? {
+        if number == 1
+            && let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| line.starts_with(magic))
+        {
             return Err(failed(&format_args!(
                 "is compressed with {tool}: use `{tool} -dc FILE | haulout store import -`"
             )));
         }
         hasher.write(&line);
         progress.report(format_args!("Checking line {number}."));
+
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse_line(&line).map_err(in_line)?;
         match line["type"].as_str() {
@@ -99,7 +105,10 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
                 )));
             }
             Some("begin") if is_open => break,
-            Some("begin") => (is_open, first_entry) = (true, entries.len()),
+            Some("begin") => {
+                is_open = true;
+                first_entry = entries.len();
+            }
             Some("end") => {
                 let found = entries.len() - first_entry;
                 if let Some(count) = line.get("count").filter(|count| **count != found) {
@@ -120,11 +129,14 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
             _ => entries.push(entry(&line).map_err(in_line)?),
         }
     }
-    match is_open {
-        true => Err(failed(&"is cut off: its last line is missing")),
-        false if entries.is_empty() && !has_ended => Err(failed(&"is empty")),
-        false => Ok(File { entries, hash: hasher.finish() }),
+
+    if is_open {
+        return Err(failed(&"is cut off: its last line is missing"));
     }
+    if entries.is_empty() && !has_ended {
+        return Err(failed(&"is empty"));
+    }
+    Ok(File { entries, hash: hasher.finish() })
 }
 
 /// Earlier releases have written lines that are too deep for the parser. Their deep part only shows what `base64` holds.
@@ -144,15 +156,17 @@ fn parse_line(text: &[u8]) -> std::result::Result<Value, String> {
 fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
     let scope = line["scope"]
         .as_str()
-        .filter(|it| (1..=haulout::NAME_BYTES_MAX).contains(&it.len()))
+        .filter(|scope| (1..=haulout::NAME_BYTES_MAX).contains(&scope.len()))
         .ok_or("names no scope")?;
     let id = line["id"].as_str().map(Vec::from).or_else(|| from_hex(line["id_hex"].as_str()?));
     let id = id.and_then(|id| ChildId::new(id).ok()).ok_or("has no valid id")?;
     let bytes = line["base64"].as_str().map(Base64::decode_vec).transpose().map_err(|_| "has invalid base64")?;
+
     let entry = match (line["type"].as_str(), bytes) {
         (Some("child"), Some(bytes)) => Entry::Child(StoredChild::from_bytes(id, &bytes).ok_or("has a damaged child")?),
         (Some("message"), bytes) => {
-            let message = bytes.and_then(|it| PendingMessage::from_bytes(id, &it)).ok_or("has a damaged message")?;
+            let message =
+                bytes.and_then(|bytes| PendingMessage::from_bytes(id, &bytes)).ok_or("has a damaged message")?;
             let stored = shown_message(&message);
             let mut shown = line["message"].as_object().into_iter().flatten();
             if shown.any(|(name, shown)| stored.get(name).is_some_and(|stored| !is_untouched(stored, shown))) {
@@ -163,25 +177,42 @@ fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
         (Some("state" | VERSIONED), bytes) => Entry::State(id, ImportedState::read(line, bytes)?),
         (Some("row"), _) => Entry::Row(row_lines::read(line, id)?),
         (Some("key"), bytes) => {
-            Entry::Key(bytes.and_then(|it| StoredKey::from_bytes(id, &it)).ok_or("has a damaged key")?)
+            Entry::Key(bytes.and_then(|bytes| StoredKey::from_bytes(id, &bytes)).ok_or("has a damaged key")?)
         }
-        (Some("outside_message"), bytes) => {
-            Entry::Outside(bytes.and_then(|it| OutsideMessage::from_bytes(id, &it)).ok_or("has a damaged message")?)
-        }
+        (Some("outside_message"), bytes) => Entry::Outside(
+            bytes.and_then(|bytes| OutsideMessage::from_bytes(id, &bytes)).ok_or("has a damaged message")?,
+        ),
         _ => return Err("is not a state, a child or a message, nor a row or a key".into()),
     };
     Ok((scope.into(), entry))
 }
 
+/// How many entries of each type were written, and what became of the others.
 #[derive(Default)]
 struct Tally {
-    /// Of states, of children and of messages.
-    written: [usize; 3],
+    states: usize,
+    children: usize,
+    messages: usize,
     rows: usize,
     keys: usize,
     unchanged: usize,
-    /// The scope, the id, and why it was left out.
-    left_out: Vec<(String, ChildId, &'static str)>,
+    left_out: Vec<LeftOut>,
+}
+
+/// An entry that was not imported. The report sorts them by the fields in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LeftOut {
+    scope: String,
+    id: ChildId,
+    why: &'static str,
+}
+
+/// The outcome of importing one state.
+struct StateWrite {
+    scope: String,
+    id: ChildId,
+    row_count: usize,
+    result: Result<Put>,
 }
 
 /// The entries of a file, by their scope.
@@ -214,6 +245,7 @@ impl Sorted {
                 Entry::Changed => of_scope.has_changed = true,
             }
         }
+
         match all.rows.keys().find(|of| !all.states.contains_key(of)) {
             Some((_, id)) => Err(Failure::usage(format_args!(
                 "nothing was imported, because the file has rows of {} and not its state: add that, and all its rows",
@@ -226,7 +258,8 @@ impl Sorted {
 
 async fn import_states(
     out: &Output,
-    (store, cluster): (&Store, &str),
+    store: &Store,
+    cluster: &str,
     all: &mut Sorted,
     overwrites: bool,
 ) -> Result<Tally> {
@@ -236,6 +269,7 @@ async fn import_states(
     let total = all.states.len();
     let mut tally = Tally::default();
     progress.begin(total, "states");
+
     loop {
         while writes.len() < CONCURRENT_MAX
             && let Some((of, state)) = all.states.pop_first()
@@ -243,11 +277,12 @@ async fn import_states(
             let before = earlier.get(&of).copied();
             let rows = all.rows.remove(&of).unwrap_or_default();
             let (scope, id) = of;
-            let to = (store.saved_states(cluster, &scope), store.rows(cluster, &scope));
-            let count = rows.len();
+            let states = store.saved_states(cluster, &scope);
+            let tables = store.rows(cluster, &scope);
+            let row_count = rows.len();
             let stage = all.messages.get(&scope).and_then(ScopeMessages::interrupted);
             if let Some(Stage::Messages { has_all_states: true, .. }) = stage {
-                tally.unchanged += 1 + count;
+                tally.unchanged += 1 + row_count;
                 continue;
             }
             let overwrite = match before {
@@ -257,22 +292,30 @@ async fn import_states(
                 None if matches!(stage, Some(Stage::Messages { .. })) => Overwrite::Never,
                 None => Overwrite::Always,
             };
-            writes.spawn(async move { (put(to, &id, (state, rows), overwrite).await, scope, id, count) });
+            writes.spawn(async move {
+                let result = put(states, tables, &id, state, rows, overwrite).await;
+                StateWrite { scope, id, row_count, result }
+            });
         }
+
         let Some(ended) = writes.join_next().await else { return Ok(tally) };
-        let (result, scope, id, rows) = ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
+        let StateWrite { scope, id, row_count, result } =
+            ended.map_err(|error| Failure::new(Exit::Unanswered, error))?;
         match result? {
             Put::Written { has_replaced, doubt } => {
                 if let Some(doubt) = doubt {
                     out.note(format_args!("In {}, {doubt}. Check with haulout describe that it loads.", id_text(&id)));
                 }
-                (tally.written[0], tally.rows) = (tally.written[0] + 1, tally.rows + rows);
+                tally.states += 1;
+                tally.rows += row_count;
                 let of_scope = all.messages.entry(scope).or_default();
                 of_scope.has_new_states = true;
-                of_scope.replaced.extend(has_replaced.then_some(id));
+                if has_replaced {
+                    of_scope.replaced.insert(id);
+                }
             }
-            Put::Unchanged => tally.unchanged += 1 + rows,
-            Put::LeftOut(why) => tally.left_out.push((scope, id, why)),
+            Put::Unchanged => tally.unchanged += 1 + row_count,
+            Put::LeftOut(why) => tally.left_out.push(LeftOut { scope, id, why }),
         }
         progress.report(format_args!("States: {} of {total}.", total - all.states.len() - writes.len()));
     }
@@ -280,14 +323,15 @@ async fn import_states(
 
 pub(super) async fn import(
     out: &Output,
-    (store, cluster): (&Store, &str),
+    store: &Store,
+    cluster: &str,
     file: File,
     overwrites: bool,
     choice: Option<ImportMessages>,
 ) -> Result {
     let mut all = Sorted::new(file.entries)?;
     for (scope, messages) in &mut all.messages {
-        messages.check((store, cluster), scope, choice, file.hash).await?;
+        messages.check(store, cluster, scope, choice, file.hash).await?;
     }
     for (scope, messages) in &mut all.messages {
         if messages.interrupted().is_some() {
@@ -295,8 +339,9 @@ pub(super) async fn import(
         }
         messages.begin().await?;
     }
+
     // States first, because live nodes start a child as soon as it is there.
-    let mut tally = import_states(out, (store, cluster), &mut all, overwrites).await?;
+    let mut tally = import_states(out, store, cluster, &mut all, overwrites).await?;
     let progress = Progress::new(out);
     for (scope, messages) in &mut all.messages {
         messages.import(out, store.messages(cluster, scope), scope, &mut tally).await?;
@@ -304,32 +349,32 @@ pub(super) async fn import(
     for (scope, children) in all.children {
         progress.begin(children.len(), format_args!("children of {scope}"));
         let imported = store.import_children(cluster, &scope, children).await?;
-        (tally.written[1], tally.unchanged) = (tally.written[1] + imported.added, tally.unchanged + imported.unchanged);
-        tally.left_out.extend(
-            imported
-                .conflicts
-                .into_iter()
-                .map(|id| (scope.clone(), id, "the store has another spec for this child, or its termination")),
-        );
+        tally.children += imported.added;
+        tally.unchanged += imported.unchanged;
+        for id in imported.conflicts {
+            let why = "the store has another spec for this child, or its termination";
+            tally.left_out.push(LeftOut { scope: scope.clone(), id, why });
+        }
     }
+
     for messages in all.messages.into_values() {
         messages.finish().await?;
     }
-    if overwrites && tally.written[0] > 0 {
+    if overwrites && tally.states > 0 {
         out.note("A running child keeps its old state until its next save, which fails. Use haulout restart on those that run.");
     }
     report(out, tally)
 }
 
-fn report(
-    out: &Output,
-    Tally { written: [states, children, messages], rows, keys, unchanged, mut left_out }: Tally,
-) -> Result {
+fn report(out: &Output, tally: Tally) -> Result {
+    let Tally { states, children, messages, rows, keys, unchanged, mut left_out } = tally;
     left_out.sort();
     let others = [("messages", messages), ("rows", rows), ("keys", keys)].into_iter().filter(|(_, count)| *count > 0);
     let others: String = others.map(|(name, count)| format!(", {name}: {count}")).collect();
-    let listed: Value =
-        left_out.iter().map(|(scope, id, why)| json!({"scope": scope, "id": id_json(id), "reason": why})).collect();
+    let listed: Value = left_out
+        .iter()
+        .map(|LeftOut { scope, id, why }| json!({"scope": scope, "id": id_json(id), "reason": why}))
+        .collect();
     out.either(
         &json!({"states": states, "children": children, "messages": messages, "rows": rows, "keys": keys, "unchanged": unchanged, "left_out": listed}),
         format_args!(
@@ -338,7 +383,8 @@ fn report(
         ),
     )?;
     if !out.is_json {
-        out.table(2, &left_out.iter().map(|(scope, id, why)| row![scope, id_text(id), why]).collect::<Vec<_>>())?;
+        let rows: Vec<_> = left_out.iter().map(|LeftOut { scope, id, why }| row![scope, id_text(id), why]).collect();
+        out.table(2, &rows)?;
     }
     Ok(Exit::attention_if(!left_out.is_empty()))
 }

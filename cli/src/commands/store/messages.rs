@@ -77,7 +77,7 @@ impl Cursor {
             self.page = page.into_iter();
         }
         // The overdue ones come first.
-        Ok(self.page.next().filter(|it| !self.only_overdue || it.overdue().is_some()))
+        Ok(self.page.next().filter(|message| !self.only_overdue || message.overdue().is_some()))
     }
 
     fn none_found(&self) -> &'static str {
@@ -103,10 +103,11 @@ impl Cursor {
 
     /// Returns the named ids, or else those of all its messages.
     async fn select(&mut self, named: &[MessageId]) -> Result<BTreeSet<MessageId>> {
-        let mut ids = BTreeSet::from_iter(named.iter().copied());
-        while named.is_empty()
-            && let Some(message) = self.next().await?
-        {
+        if !named.is_empty() {
+            return Ok(named.iter().copied().collect());
+        }
+        let mut ids = BTreeSet::new();
+        while let Some(message) = self.next().await? {
             ids.insert(message.id());
         }
         Ok(ids)
@@ -138,10 +139,8 @@ fn lacks_tables(why: &str) -> bool {
 async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bool) -> Result {
     let ids = cursor.select(named).await?;
     let selected = ids.len();
-    let (edited, result, state) = match deletes {
-        true => (cursor.messages.delete(ids).await, "deleted", "pending"),
-        false => (cursor.messages.retry(ids).await, "retried", "pending and due"),
-    };
+    let edited = if deletes { cursor.messages.delete(ids).await } else { cursor.messages.retry(ids).await };
+    let state = if deletes { "pending" } else { "pending and due" };
     let count = match edited {
         Err(StoreError::Permission(why)) if lacks_tables(&why) => 0,
         edited => edited?,
@@ -149,6 +148,7 @@ async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bo
     if count == 0 {
         return Err(Failure::new(Exit::NotFound, format_args!("no such message is {state}")));
     }
+
     let noun = if count == 1 { "message" } else { "messages" };
     let left_out = selected.saturating_sub(count);
     let mut text = match deletes {
@@ -158,6 +158,7 @@ async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bo
     if left_out > 0 {
         text += &format!(" Left out, because not {state}: {left_out}.");
     }
+    let result = if deletes { "deleted" } else { "retried" };
     out.either(&json!({"result": result, "messages": count, "left_out": left_out}), text)?;
     Ok(Exit::attention_if(left_out > 0 && !named.is_empty()))
 }
@@ -195,16 +196,19 @@ async fn list(out: &Output, mut cursor: Cursor, limit: usize, is_quiet: bool) ->
         }
         count += 1;
     }
+
     let has_more = count == limit && cursor.summarize(&mut summary, 1).await? > 0;
     if has_more && !out.is_json && !is_quiet {
         count += 1 + cursor.summarize(&mut summary, SUMMARIZED_MAX.saturating_sub(count + 1)).await?;
         out.text("")?;
-        match count >= SUMMARIZED_MAX && cursor.next().await?.is_some() {
-            true => out.text(format_args!("The first {count} by request and error. --summary counts all."))?,
-            false => out.text(format_args!("All {count} by request and error:"))?,
+        if count >= SUMMARIZED_MAX && cursor.next().await?.is_some() {
+            out.text(format_args!("The first {count} by request and error. --summary counts all."))?;
+        } else {
+            out.text(format_args!("All {count} by request and error:"))?;
         }
         summary.print(out)?;
     }
+
     let outside = Outside::read(&cursor.messages).await;
     if out.is_json {
         out.json(&json!({"messages": values, "more": has_more, "outside": outside.json()}))?;
@@ -222,10 +226,11 @@ pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_firs
         out.text("")?;
     }
     out.text(format_args!("{} to {}", message.id(), json::id_text(message.to())))?;
-    let value =
-        message.decode().map_or("(JSON can't express it, or it is nested too deeply)".into(), |Lenient(value)| {
-            abridged(&value.to_string())
-        });
+
+    let value = match message.decode() {
+        Some(Lenient(value)) => abridged(&value.to_string()),
+        None => "(JSON can't express it, or it is nested too deeply)".into(),
+    };
     let late = message.overdue().map(|late| format!(", overdue by {}", span(late)));
     let attempts = match (message.attempts(), message.starts_kind()) {
         (0, Some(kind)) if late.is_some() => format!(
@@ -234,13 +239,19 @@ pub(in crate::commands) fn print(out: &Output, message: &PendingMessage, is_firs
         (0, None) if late.is_some() => "0: its child is not running and is not on demand, or is behind".into(),
         (count, _) => count.to_string(),
     };
-    let rows = [
-        message.alarm().map(|name| row!["alarm", name]),
-        Some(row!["request", format!("{} {value}", message.name())]),
-        Some(row!["due", format!("{} UTC{}", clock(message.due()), late.unwrap_or_default())]),
-        Some(row!["attempts", attempts]),
-        message.error().map(|error| row!["last error", error]),
-        message.retry_at().map(|at| row!["next retry", format!("{} UTC", clock(at))]),
-    ];
-    out.table(2, &rows.into_iter().flatten().collect::<Vec<_>>())
+
+    let mut rows = Vec::new();
+    if let Some(name) = message.alarm() {
+        rows.push(row!["alarm", name]);
+    }
+    rows.push(row!["request", format!("{} {value}", message.name())]);
+    rows.push(row!["due", format!("{} UTC{}", clock(message.due()), late.unwrap_or_default())]);
+    rows.push(row!["attempts", attempts]);
+    if let Some(error) = message.error() {
+        rows.push(row!["last error", error]);
+    }
+    if let Some(at) = message.retry_at() {
+        rows.push(row!["next retry", format!("{} UTC", clock(at))]);
+    }
+    out.table(2, &rows)
 }

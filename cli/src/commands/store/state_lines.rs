@@ -51,9 +51,10 @@ impl ImportedState {
     /// Reads a line with its decoded `base64`. The error continues a sentence.
     pub(super) fn read(line: &Value, bytes: Option<Vec<u8>>) -> Result<Self, &'static str> {
         let number = |version: &Value| u32::try_from(version.as_u64()?).ok();
-        let version = line.get("version").map(|it| number(it).ok_or("has an invalid version")).transpose()?;
+        let version = line.get("version").map(|version| number(version).ok_or("has an invalid version")).transpose()?;
         let original = line["original"].as_str().map(Base64::decode_vec).transpose();
         let original = original.map_err(|_| "has an original that is not base64")?;
+
         let state = match (bytes, line.get("value"), original) {
             (Some(bytes), value, _) => {
                 check_unedited(&bytes, value, version)?;
@@ -100,7 +101,10 @@ fn check_unedited(bytes: &[u8], value: Option<&Value>, version: Option<u32>) -> 
     let (stored_version, bytes) = state_header::split(bytes);
     if version.is_some_and(|version| version != stored_version) {
         Err("has a version that differs from its base64: remove base64 to import the value with that version")
-    } else if value.is_some_and(|value| show(bytes).is_some_and(|stored| !is_untouched(&stored, value))) {
+    } else if let Some(value) = value
+        && let Some(stored) = show(bytes)
+        && !is_untouched(&stored, value)
+    {
         Err("has a value that differs from its base64: remove base64 to import the value. \
              If the line has no field original, rename base64 to original instead, which keeps the encoding")
     } else {

@@ -95,6 +95,7 @@ async fn list(context: &Context, Tasks { child, task_type, failing, limit, datab
     tasks.retain(|task| !failing || task.error.is_some());
     tasks.retain(|task| task_type.as_deref().is_none_or(|wanted| *task.task_type == *wanted));
     tasks.sort_by_key(|task| Reverse(task.age));
+
     let count = tasks.len();
     let shown = tasks.iter().take(limit.get());
     if out.is_json {
@@ -116,8 +117,9 @@ async fn list(context: &Context, Tasks { child, task_type, failing, limit, datab
             let error = task.error.as_deref().unwrap_or("");
             row![id_text(&task.child), task.name, task.task_type, task.attempt, span(task.age), wait_text(task), error]
         };
-        let head = row!["ACTOR", "TASK", "TYPE", "ATTEMPT", "AGE", "WAITS FOR", "LAST ERROR"];
-        out.table(0, &Vec::from_iter([head].into_iter().chain(shown.map(row))))?;
+        let mut rows = vec![row!["ACTOR", "TASK", "TYPE", "ATTEMPT", "AGE", "WAITS FOR", "LAST ERROR"]];
+        rows.extend(shown.map(row));
+        out.table(0, &rows)?;
         if count > limit.get() {
             out.note(format_args!("These are the oldest {limit} of {count}: raise --limit."));
         }

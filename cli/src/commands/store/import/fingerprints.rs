@@ -52,6 +52,7 @@ pub(super) async fn record(store: &Store, cluster: &str, all: &mut Sorted) -> Re
     for key @ (scope, id) in all.states.keys() {
         by_scope.entry(scope).or_default().push(Child { id: id.clone(), has_rows: all.rows.contains_key(key) });
     }
+
     let mut earlier = BTreeMap::new();
     for (scope, children) in by_scope {
         let Some(journal) = all.messages.get_mut(scope).and_then(|messages| messages.journal.as_mut()) else {

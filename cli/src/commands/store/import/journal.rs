@@ -114,7 +114,8 @@ impl Journal {
 
     /// Deletes the marks of other files. This import may add the same messages, so theirs would no longer say which are missing.
     pub(super) async fn delete_others(&mut self) -> Result<(), StoreError> {
-        self.messages.delete(std::mem::take(&mut self.other_marks)).await.map(drop)
+        self.messages.delete(std::mem::take(&mut self.other_marks)).await?;
+        Ok(())
     }
 
     /// Adds up to [`BATCH_MAX`] messages, and records the stage that is reached with them. Returns how many of them were new.
@@ -133,7 +134,8 @@ impl Journal {
 
     /// The marks are deleted in the order of their ids, so the latest one stays if this is interrupted too.
     pub(super) async fn close(self) -> Result<(), StoreError> {
-        self.messages.delete(self.own_marks).await.map(drop)
+        self.messages.delete(self.own_marks).await?;
+        Ok(())
     }
 }
 

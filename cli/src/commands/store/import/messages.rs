@@ -7,7 +7,7 @@ use haulout::{ChildId, Store, StoreError};
 use haulout_console::json::id_text;
 
 use super::journal::{BATCH_MAX, Journal, Stage, is_mark};
-use super::{Progress, Tally};
+use super::{LeftOut, Progress, Tally};
 use crate::arguments::ImportMessages;
 use crate::commands::store::messages::Cursor;
 use crate::failure::{Exit, Failure, Result};
@@ -67,7 +67,8 @@ impl ScopeMessages {
     /// Compares them with the store before anything is written, and refuses a risk that the operator has not chosen.
     pub(super) async fn check(
         &mut self,
-        (store, cluster): (&Store, &str),
+        store: &Store,
+        cluster: &str,
         scope: &str,
         choice: Option<ImportMessages>,
         file_hash: u64,
@@ -79,6 +80,7 @@ impl ScopeMessages {
             StoreError::Permission(_) => refused(format!("the file has durable messages: {error}")),
             error => error.into(),
         };
+
         for (number, numbered) in (self.outside.len() + 1..).zip(self.new.values_mut()) {
             numbered.number = number;
         }
@@ -89,6 +91,7 @@ impl ScopeMessages {
             Err(StoreError::Permission(_)) if skips || !has_messages => {}
             Err(error) => return Err(unusable(error)),
         }
+
         if skips {
             self.new.clear();
             self.outside.clear();
@@ -101,6 +104,7 @@ impl ScopeMessages {
             // The store lacks this message, so nothing changes. Unlike a listing, it fails without the tables or the right to write.
             messages.retry([*id]).await.map_err(unusable)?;
         }
+
         if choice.is_some() {
             return Ok(());
         }
@@ -113,10 +117,12 @@ impl ScopeMessages {
             )));
         }
         match self.interrupted() {
-            None if count > 0 && store.scopes(cluster).await?.iter().any(|it| it == scope) => Err(refused(format!(
-                "this store already has the scope {scope}, and may have delivered {count} of the file's durable messages before. \
+            None if count > 0 && store.scopes(cluster).await?.iter().any(|stored| stored == scope) => {
+                Err(refused(format!(
+                    "this store already has the scope {scope}, and may have delivered {count} of the file's durable messages before. \
                  Import into a new store, or stop all nodes and choose {remedy}"
-            ))),
+                )))
+            }
             // Their marks are transactions of their own, so the last batch may have been written without its mark.
             Some(Stage::Messages { .. }) if !self.outside.is_empty() && has_opted_in(&messages).await? => {
                 Err(refused(format!(
@@ -158,7 +164,11 @@ impl ScopeMessages {
                 self.unchanged += 1;
             } else {
                 self.others += 1;
-                self.other_alarms.extend(alarm(&message).filter(|_| !self.new.is_empty()));
+                if !self.new.is_empty()
+                    && let Some(alarm) = alarm(&message)
+                {
+                    self.other_alarms.insert(alarm);
+                }
             }
         }
         Ok(())
@@ -177,6 +187,7 @@ impl ScopeMessages {
             }
             page = messages.outside(page.last()).await?;
         }
+
         for numbered in std::mem::take(&mut self.outside) {
             match stored.get_mut(&(numbered.message.to().clone(), numbered.message.to_bytes())) {
                 Some(count) if *count > 0 => {
@@ -191,10 +202,9 @@ impl ScopeMessages {
 
     /// Warns of the stored keys of replaced states that the file lacks. They are kept, because their requests may have had other effects.
     async fn note_other_keys(&self, out: &Output, messages: &PendingMessages) -> std::result::Result<(), StoreError> {
-        let ids = || self.replaced.iter();
-        let Some((first, last)) = ids().min_by_key(|id| id.as_bytes()).zip(ids().map(ChildId::as_bytes).max()) else {
-            return Ok(());
-        };
+        let Some(first) = self.replaced.iter().min_by_key(|id| id.as_bytes()) else { return Ok(()) };
+        let Some(last) = self.replaced.iter().map(ChildId::as_bytes).max() else { return Ok(()) };
+
         let known = BTreeSet::from_iter(self.keys.iter().map(|key| (key.to(), key.to_bytes())));
         let is_other =
             |key: &&StoredKey| self.replaced.contains(key.to()) && !known.contains(&(key.to(), key.to_bytes()));
@@ -204,6 +214,7 @@ impl ScopeMessages {
             actors.extend(page.iter().filter(is_other).map(|key| key.to().clone()));
             page = messages.keys(page.last()).await?;
         }
+
         if let Some(example) = actors.first() {
             out.note(format_args!(
                 "Overwritten actors that keep idempotency keys which are not in the file: {}, such as {}. A request with such a key \
@@ -228,7 +239,9 @@ impl ScopeMessages {
             Err(StoreError::Permission(_)) => {}
             result => result?,
         }
-        let conflicts: BTreeSet<_> = tally.left_out.iter().filter(|it| it.0 == scope).map(|it| it.1.clone()).collect();
+
+        let conflicts: BTreeSet<_> =
+            tally.left_out.iter().filter(|entry| entry.scope == scope).map(|entry| entry.id.clone()).collect();
         // They go with the state, which may lack the effect of their requests, or may have it already.
         self.keys.retain(|key| !conflicts.contains(key.to()));
         self.outside.retain(|numbered| !conflicts.contains(numbered.message.to()));
@@ -242,8 +255,9 @@ impl ScopeMessages {
                 self.new.insert(message.id(), numbered);
                 continue;
             };
-            tally.left_out.push((scope.into(), message.to().clone(), why));
+            tally.left_out.push(LeftOut { scope: scope.into(), id: message.to().clone(), why });
         }
+
         let has_all_states = conflicts.is_empty();
         let count = self.count();
         if count > 0
@@ -259,7 +273,7 @@ impl ScopeMessages {
 
         Progress::new(out).begin(count, format_args!("messages of {scope}"));
         let written = self.write(&messages, has_all_states).await?;
-        tally.written[2] += written;
+        tally.messages += written;
         tally.unchanged += self.unchanged + count.saturating_sub(written);
         if self.has_new_states && self.others > 0 {
             out.note(format_args!(

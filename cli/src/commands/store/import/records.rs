@@ -26,6 +26,7 @@ impl<R: BufRead> Records<R> {
                 return Ok(None);
             }
         }
+
         let number = self.lines;
         let mut nesting = Nesting::default();
         if content(&text) == b"{" {
@@ -36,7 +37,7 @@ impl<R: BufRead> Records<R> {
             if !self.append_line(&mut text)? {
                 break;
             }
-            for byte in text[start..].iter() {
+            for byte in &text[start..] {
                 nesting.take(*byte);
             }
         }
@@ -45,7 +46,9 @@ impl<R: BufRead> Records<R> {
 
     fn append_line(&mut self, text: &mut Vec<u8>) -> io::Result<bool> {
         self.lines += 1;
-        Ok(self.source.by_ref().take(RECORD_BYTES_MAX - text.len() as u64).read_until(b'\n', text)? > 0)
+        let room = RECORD_BYTES_MAX - text.len() as u64;
+        let appended = self.source.by_ref().take(room).read_until(b'\n', text)?;
+        Ok(appended > 0)
     }
 }
 

@@ -17,6 +17,7 @@ pub(super) async fn run(
         id.split_once('/').ok_or(Failure::usage("the id of an actor is KIND/KEY, such as account/alice"))?;
     let body = Body { text: body, raw: false }.bytes()?;
     parse(&body).map_err(|why| Failure::usage(format_args!("the input {why}")))?;
+
     // The text is passed on, because parsing rounds the largest numbers.
     let body = String::from_utf8_lossy(&body);
     let mut message = OutsideMessage::json(kind, actor, &request, body.trim_start_matches('\u{feff}').trim())
@@ -24,7 +25,10 @@ pub(super) async fn run(
     if let Some(key) = &key {
         message = message.with_key(key).map_err(Failure::usage)?;
     }
-    let message = at.into_iter().fold(message, OutsideMessage::at);
+    if let Some(at) = at {
+        message = message.at(at);
+    }
+
     pending_messages(context, database).await?.send(message).await.map_err(|error| match error {
         SendError::InDoubt(_) if key.is_some() => {
             Failure::new(Exit::Unanswered, format_args!("{error}. Repeat the command"))
@@ -33,6 +37,7 @@ pub(super) async fn run(
         SendError::NotSent(why) if lacks_tables(&why) => Failure::new(Exit::Refused, SendError::NotOptedIn),
         _ => Failure::new(Exit::Refused, error),
     })?;
+
     let unless = if key.is_some() { ", unless that has had this key" } else { "" };
     context.out.either(
         &json!({"id": id, "result": "sent"}),

@@ -45,7 +45,10 @@ pub(super) struct Summary(BTreeMap<String, BTreeMap<Option<String>, Vec<Row>>>);
 
 /// Returns an error without the words that have a digit.
 fn pattern(error: &str) -> String {
-    error.split_inclusive([' ', '\n']).filter(|word| !word.contains(|it: char| it.is_ascii_digit())).collect()
+    error
+        .split_inclusive([' ', '\n'])
+        .filter(|word| !word.contains(|character: char| character.is_ascii_digit()))
+        .collect()
 }
 
 impl Summary {
@@ -55,8 +58,12 @@ impl Summary {
 
     fn count(&mut self, request: &str, error: Option<&str>, is_overdue: bool, first_due: SystemTime) {
         let patterns = self.0.entry(request.into()).or_default();
-        let has_room = |it: &String| patterns.len() < PATTERNS_MAX || patterns.contains_key(&Some(it.clone()));
-        let key = error.map(|error| Some(pattern(error)).filter(has_room).unwrap_or_default());
+        let mut key = error.map(pattern);
+        if key.is_some() && patterns.len() >= PATTERNS_MAX && !patterns.contains_key(&key) {
+            // All further patterns share one entry.
+            key = Some(String::new());
+        }
+
         let rows = patterns.entry(key).or_default();
         let new =
             Row { error: error.map(Into::into), is_example: false, count: 1, overdue: is_overdue.into(), first_due };
@@ -82,7 +89,7 @@ impl Summary {
     }
 
     pub(super) fn json(&self) -> Value {
-        let row = |(request, row): (&str, Row)| {
+        let values = self.rows().into_iter().map(|(request, row)| {
             json!({
                 "request": request,
                 "last_error": row.error,
@@ -91,26 +98,29 @@ impl Summary {
                 "overdue": row.overdue,
                 "first_due": json::time(row.first_due),
             })
-        };
-        self.rows().into_iter().map(row).collect()
+        });
+        values.collect()
     }
 
     pub(super) fn print(&self, out: &Output) -> io::Result<()> {
-        let row = |(request, row): (&str, Row)| {
+        let mut lines = vec![row!["REQUEST", "COUNT", "OVERDUE", "FIRST DUE", "LAST ERROR"]];
+        for (request, row) in self.rows() {
             let example = if row.is_example { "several, such as: " } else { "" };
             let error = format!("{example}{}", row.error.as_deref().unwrap_or("-"));
-            row![request, row.count, row.overdue, clock(row.first_due), error]
-        };
-        let heading = row!["REQUEST", "COUNT", "OVERDUE", "FIRST DUE", "LAST ERROR"];
-        out.table(0, &Vec::from_iter([heading].into_iter().chain(self.rows().into_iter().map(row))))
+            lines.push(row![request, row.count, row.overdue, clock(row.first_due), error]);
+        }
+        out.table(0, &lines)
     }
 }
 
 /// If there are more than `max` rows, merges all but the first `kept` into one.
 fn fold(rows: &mut Vec<Row>, max: usize, kept: usize) {
-    if rows.len() > max {
-        let rest = rows.drain(kept..).reduce(Row::merged);
-        rows.extend(rest);
+    if rows.len() <= max {
+        return;
+    }
+    let rest = rows.drain(kept..).reduce(Row::merged);
+    if let Some(rest) = rest {
+        rows.push(rest);
     }
 }
 
