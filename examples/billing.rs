@@ -79,6 +79,7 @@ impl Child for Billing {
         // This replaces the alarm of the previous run, whose schedule may have been another.
         ctx.commit(&books).alarm("period", next_end(&books)?.into(), PeriodEnded {}).await?;
         println!("billing runs on {} after {} periods: {}", ctx.node(), books.periods, ctx.start_reason());
+
         let mut inbox = ctx.inbox();
         while let Some(mut received) = inbox.next().await {
             let Some((PeriodEnded {}, alarm)) = received.read_durable() else { continue };

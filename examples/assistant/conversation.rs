@@ -75,7 +75,8 @@ impl Task<Conversation> for Answer {
     type Output = String;
 
     async fn run(self, task: &TaskContext<Conversation>) -> Result<String, BoxError> {
-        let (mut text, mut tokens) = (String::new(), task.resource::<Model>()?.ask(&self.prompt, task.id()));
+        let mut text = String::new();
+        let mut tokens = task.resource::<Model>()?.ask(&self.prompt, task.id());
         while let Some(token) = tokens.next().await {
             text += &token;
             task.publish::<Follow>(token);

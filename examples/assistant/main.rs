@@ -57,8 +57,12 @@ async fn obey(conversation: &ActorRef<Conversation>, line: &str) {
     let shows_all = matches!(command, Command::Status);
     match conversation.call(command).await {
         Ok(Conversation { transcript, open }) if shows_all => {
-            transcript.iter().for_each(|(prompt, answer)| println!("> {prompt}\n{answer}"));
-            open.iter().for_each(|prompt| println!("> {prompt}\n[being answered]"));
+            for (prompt, answer) in &transcript {
+                println!("> {prompt}\n{answer}");
+            }
+            if let Some(prompt) = open {
+                println!("> {prompt}\n[being answered]");
+            }
         }
         Ok(_) => {}
         Err(error) => println!("[{error}]"),
@@ -69,7 +73,14 @@ async fn obey(conversation: &ActorRef<Conversation>, line: &str) {
 #[allow(clippy::disallowed_methods, reason = "this is an application")]
 async fn converse(conversation: ActorRef<Conversation>) {
     let (sender, mut lines) = mpsc::unbounded_channel();
-    std::thread::spawn(move || std::io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    std::thread::spawn(move || {
+        for line in std::io::stdin().lines().map_while(Result::ok) {
+            if sender.send(line).is_err() {
+                break;
+            }
+        }
+    });
+
     obey(&conversation, "/status").await;
     println!("Ready. Type a question, /cancel or /status. Stop with Ctrl-C.");
     while let Some(line) = lines.recv().await {
@@ -84,11 +95,13 @@ async fn main() -> Result<(), BoxError> {
     let store = Store::connect(&flags.store).await.map_err(|error| error.to_string())?;
     let bill = Arc::new(|key: &str| eprintln!("[the model is called for {key}]"));
     let model = Model { answer_time: Duration::from_secs(flags.answer_seconds.into()), bill };
+
     let node = Node::builder(Config::from_env()?).start().await?;
     let scope =
         node.scope("assistant").store(store).actor_with::<Conversation>(ActorOptions::default().resource(model));
     let assistant = scope.join().await?;
     assistant.ready().await?;
+
     tokio::spawn(follow(assistant.actor(&flags.conversation)));
     tokio::spawn(converse(assistant.actor(&flags.conversation)));
     tokio::signal::ctrl_c().await?;

@@ -32,7 +32,8 @@ haulout::impl_request!(Open as "open" => Account, idempotent);
 
 impl Handle<Open> for Account {
     async fn handle(&mut self, open: Open, ctx: &mut ActorContext<Self>) -> Result<Account, BoxError> {
-        if !std::mem::replace(&mut self.is_open, true) {
+        if !self.is_open {
+            self.is_open = true;
             self.cents += open.cents;
             ctx.alarm("interest", ctx.now() + ctx.resource::<Month>()?.0, Interest {});
         }

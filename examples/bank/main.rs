@@ -35,7 +35,10 @@ async fn pay(bank: &Supervisor, from: &str, to: &str) -> Result<Account, BoxErro
 async fn keep_paying(bank: &Supervisor) {
     for (from, to) in [("alice", "bob"), ("bob", "carol"), ("carol", "alice")].into_iter().cycle() {
         match pay(bank, from, to).await {
-            Ok(it) => println!("{from} paid {to}, and has {} cents after {} months of interest", it.cents, it.months),
+            Ok(account) => println!(
+                "{from} paid {to}, and has {} cents after {} months of interest",
+                account.cents, account.months
+            ),
             Err(error) => println!("{from} tried to pay {to}: {error}"),
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

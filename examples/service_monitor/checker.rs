@@ -182,7 +182,9 @@ impl History {
         for run in &self.runs {
             monitors.entry(&run.id).or_default().push(run);
         }
-        monitors.values_mut().for_each(|runs| runs.sort_by_key(|run| run.started));
+        for runs in monitors.values_mut() {
+            runs.sort_by_key(|run| run.started);
+        }
         monitors
     }
 

@@ -113,7 +113,8 @@ impl Drop for Run {
 
 /// Records that `node` learnt of the loss of `member`.
 pub(crate) fn lost(dir: &Path, node: &str, member: &str) -> io::Result<()> {
-    let (subject, node) = (member.to_owned(), node.to_owned());
+    let subject = member.to_owned();
+    let node = node.to_owned();
     let mut file = append(dir, &node)?;
     let pid = std::process::id();
     let entry = Entry { at: clock::now(), what: What::Lost, subject, node, pid, epoch: Epoch::default() };
@@ -147,6 +148,7 @@ impl Follower {
         file.read_to_end(&mut bytes)?;
         let whole = bytes.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);
         self.position += whole as u64;
+
         let text = String::from_utf8_lossy(&bytes[..whole]);
         text.lines()
             .map(|line| {

@@ -96,6 +96,7 @@ fn main() -> ExitCode {
         // The exit code for invalid options. 1 would mean that the checker found a violation.
         return ExitCode::from(2);
     }
+
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.into()),
@@ -103,7 +104,10 @@ fn main() -> ExitCode {
     let code = match cli.part {
         Some(Part::Node(options)) => {
             log_to_stderr(options.verbose);
-            runtime.block_on(node::run(options)).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+            match runtime.block_on(node::run(options)) {
+                Ok(()) => ExitCode::SUCCESS,
+                Err(error) => fail(&error),
+            }
         }
         None => runtime.block_on(run(cli.options)),
     };
@@ -145,6 +149,7 @@ async fn run_scenario(options: Options) -> Result<bool, BoxError> {
             (services, Some(own))
         }
     };
+
     let mut scratch = Scratch::new(options.dir)?;
     let setup = Setup {
         dir: scratch.dir.clone(),
@@ -158,6 +163,7 @@ async fn run_scenario(options: Options) -> Result<bool, BoxError> {
         keep: options.keep,
         all_up: options.services.is_none(),
     };
+
     let mut orchestrator = Orchestrator::new(setup, script.nodes, services, Screen::new(options.plain))?;
     let held = scenario::run(&mut orchestrator, script).await;
     scratch.keep |= !held;

@@ -38,7 +38,9 @@ impl Child for ServiceMonitor {
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
         let mut journal = journal::Run::open(&self.journals, &ctx)?;
-        let (mut ticks, mut inbox, mut last) = (interval(self.check_interval), ctx.inbox(), None);
+        let mut ticks = interval(self.check_interval);
+        let mut inbox = ctx.inbox();
+        let mut last = None;
         loop {
             let mut next_check = pin!(async {
                 ticks.tick().await;
@@ -108,10 +110,8 @@ pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
     // The full TOML error would print the offending line, which may contain a key.
     let read = toml::from_str(&std::fs::read_to_string(&options.config)?);
     let config: Config = read.map_err(|error| Key::hide_in(error.message()))?;
-    let node = Node::builder(config)
-        .rules(if options.is_broken { Rules::without(Rule::Ask) } else { Rules::default() })
-        .start()
-        .await?;
+    let rules = if options.is_broken { Rules::without(Rule::Ask) } else { Rules::default() };
+    let node = Node::builder(config).rules(rules).start().await?;
     let monitors = node.scope("monitors").kind::<ServiceMonitor>().version(env!("CARGO_PKG_VERSION")).join().await?;
 
     tokio::spawn(note_losses(monitors.events(), node.name().to_owned(), options.journals.clone()));
@@ -130,8 +130,8 @@ pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
 async fn serve(monitors: &Supervisor, options: &NodeOptions, request: Request) -> Result<Answer, BoxError> {
     match request {
         Request::Start { id, target } => {
-            let (check_interval, journals) = (options.check_interval, options.journals.clone());
-            let monitor = ServiceMonitor { target, check_interval, journals };
+            let monitor =
+                ServiceMonitor { target, check_interval: options.check_interval, journals: options.journals.clone() };
             monitors.start_child(ChildSpec::new(id, &monitor)?).await?;
             Ok(Answer::Done)
         }
@@ -151,7 +151,8 @@ async fn serve(monitors: &Supervisor, options: &NodeOptions, request: Request) -
         }
         Request::Members => {
             let members = monitors.members();
-            let settled = members.borrow().iter().filter(|member| member.settled).map(|m| m.name.to_string()).collect();
+            let settled =
+                members.borrow().iter().filter(|member| member.settled).map(|member| member.name.to_string()).collect();
             Ok(Answer::Members(settled))
         }
         Request::Leave => {

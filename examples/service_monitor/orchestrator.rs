@@ -89,6 +89,7 @@ impl Orchestrator {
         };
         let path = self.config_of(&name);
         std::fs::write(&path, toml::to_string(&config)?)?;
+
         let process = Process::spawn(&name, self.node_args(&path), &self.log_of(&name))?;
         self.screen.log(format!("{name} is process {}", process.pid()));
         self.followers.insert(name.clone(), Follower::new(&self.setup.dir, &name));
@@ -101,8 +102,12 @@ impl Orchestrator {
         let mut args: Vec<OsString> = vec!["node".into(), "--config".into(), config.into()];
         args.extend(["--journals".into(), self.setup.dir.clone().into()]);
         args.extend(["--check-interval".into(), interval.into()]);
-        args.extend(self.setup.is_broken.then(|| "--break".into()));
-        args.extend(self.setup.verbose.then(|| "--verbose".into()));
+        if self.setup.is_broken {
+            args.push("--break".into());
+        }
+        if self.setup.verbose {
+            args.push("--verbose".into());
+        }
         args
     }
 
@@ -185,7 +190,9 @@ impl Orchestrator {
         }
         let mut failed = Vec::new();
         for result in stopping.join_all().await {
-            failed.extend(result.err());
+            if let Err(error) = result {
+                failed.push(error);
+            }
         }
         self.poll()?;
         if failed.is_empty() { Ok(()) } else { Err(few(failed).into()) }

@@ -30,6 +30,7 @@ pub(crate) async fn interact(orchestrator: &mut Orchestrator) -> Result<Vec<(Str
             "in another terminal:\n    {program} status\n    {program} console --allow-changes   # then open the URL that it prints"
         ));
     }
+
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut terminated = Vec::new();
     loop {
@@ -49,53 +50,57 @@ pub(crate) async fn interact(orchestrator: &mut Orchestrator) -> Result<Vec<(Str
     }
 }
 
-async fn execute(o: &mut Orchestrator, words: &[&str], terminated: &mut Vec<(String, u64)>) -> Result<(), BoxError> {
-    let names = o.names();
+async fn execute(
+    orchestrator: &mut Orchestrator,
+    words: &[&str],
+    terminated: &mut Vec<(String, u64)>,
+) -> Result<(), BoxError> {
+    let names = orchestrator.names();
     match words {
         [] => {}
         ["list"] => {
-            o.poll()?;
-            let table = o.table();
-            o.screen.keep(&table);
-            for overlap in o.history.overlaps() {
-                o.screen.log(format!("ran twice: {overlap}"));
+            orchestrator.poll()?;
+            let table = orchestrator.table();
+            orchestrator.screen.keep(&table);
+            for overlap in orchestrator.history.overlaps() {
+                orchestrator.screen.log(format!("ran twice: {overlap}"));
             }
         }
         ["start", target] => {
             let target = target.parse::<HostPort>()?.to_string();
             let service = Service { id: target.clone(), target };
             let first = names.first().ok_or("no node is left")?;
-            o.ask(first, &Request::Start { id: service.id.clone(), target: service.target.clone() }).await?;
+            orchestrator.ask(first, &Request::Start { id: service.id.clone(), target: service.target.clone() }).await?;
             terminated.retain(|(id, _)| *id != service.id);
-            o.services.retain(|other| other.id != service.id);
-            o.services.push(service);
+            orchestrator.services.retain(|other| other.id != service.id);
+            orchestrator.services.push(service);
         }
         ["terminate", id] => {
             let last = names.last().ok_or("no node is left")?;
-            o.ask(last, &Request::Terminate { id: (*id).to_owned() }).await?;
-            o.services.retain(|service| service.id != *id);
+            orchestrator.ask(last, &Request::Terminate { id: (*id).to_owned() }).await?;
+            orchestrator.services.retain(|service| service.id != *id);
             terminated.push(((*id).to_owned(), clock::now()));
         }
         ["ask", id] => {
-            let answers = o.ask_all(&Request::Ask { id: (*id).to_owned() }).await?;
+            let answers = orchestrator.ask_all(&Request::Ask { id: (*id).to_owned() }).await?;
             for (asking, answer) in names.iter().zip(answers) {
                 let Answer::Checked(said) = answer else { continue };
                 let result = said.result.unwrap_or_else(|| "not checked yet".into());
-                o.screen.log(format!("{asking} called {id} on {}: {result}", said.node));
+                orchestrator.screen.log(format!("{asking} called {id} on {}: {result}", said.node));
             }
         }
         ["kill", name] => {
-            o.kill(name).await?;
+            orchestrator.kill(name).await?;
         }
-        ["leave", name] => o.leave(name).await?,
+        ["leave", name] => orchestrator.leave(name).await?,
         ["join"] => {
-            let name = o.launch()?;
-            o.ready(&name).await?;
+            let name = orchestrator.launch()?;
+            orchestrator.ready(&name).await?;
         }
-        ["help"] => o.screen.print(HELP),
+        ["help"] => orchestrator.screen.print(HELP),
         [unknown, ..] => {
-            o.screen.log(format!("unknown command {unknown:?} with {} arguments", words.len() - 1));
-            o.screen.print(HELP);
+            orchestrator.screen.log(format!("unknown command {unknown:?} with {} arguments", words.len() - 1));
+            orchestrator.screen.print(HELP);
         }
     }
     Ok(())

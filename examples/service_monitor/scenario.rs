@@ -79,12 +79,18 @@ impl Scenario<'_> {
         let count = self.script.nodes;
         self.orchestrator.screen.log(format!("starting {count} processes"));
         let began = clock::now();
-        let names = (0..count).map(|_| self.orchestrator.launch()).collect::<Result<Vec<_>, _>>()?;
+        let mut names = Vec::new();
+        for _ in 0..count {
+            names.push(self.orchestrator.launch()?);
+        }
         for name in &names {
             self.orchestrator.ready(name).await?;
         }
         let met = self.orchestrator.until_met(FORMED_WITHIN).await?;
-        let seen = met.clone().map_or_else(|text| text, |()| format!("after {}", show(since(began))));
+        let seen = match &met {
+            Ok(()) => format!("after {}", show(since(began))),
+            Err(why) => why.clone(),
+        };
         self.require(met.is_ok(), format!("all {count} processes see each other as settled members"), seen)
     }
 
@@ -133,7 +139,10 @@ impl Scenario<'_> {
         for id in self.wanted() {
             let answers = self.orchestrator.ask_all(&Request::Ask { id: id.clone() }).await?;
             let node = self.orchestrator.history.running().find(|run| run.id == id).map(|run| run.node.as_str());
-            let is_right = |answer: &Answer| matches!(answer, Answer::Checked(said) if Some(said.node.as_str()) == node && said.result.is_some());
+            let is_right = |answer: &Answer| match answer {
+                Answer::Checked(said) => Some(said.node.as_str()) == node && said.result.is_some(),
+                _ => false,
+            };
             wrong.extend(answers.iter().filter(|answer| !is_right(answer)).map(|answer| format!("{id}: {answer:?}")));
         }
         self.expect(wrong.is_empty(), "every process can call every monitor", few_or(wrong, "yes"));
@@ -183,7 +192,10 @@ impl Scenario<'_> {
         let fresh = self.orchestrator.launch()?;
         self.orchestrator.ready(&fresh).await?;
         let met = self.orchestrator.until_met(FORMED_WITHIN).await?;
-        let seen = met.clone().map_or_else(|text| text, |()| format!("after {}", show(since(began))));
+        let seen = match &met {
+            Ok(()) => format!("after {}", show(since(began))),
+            Err(why) => why.clone(),
+        };
         self.expect(met.is_ok(), format!("{fresh} and the others know each other"), seen);
 
         let ids = self.wanted();
@@ -268,11 +280,12 @@ impl Scenario<'_> {
             screen.print(&format!("    {name:18}  {value}"));
         }
         let failed: Vec<_> = self.findings.iter().filter(|finding| !finding.held).collect();
-        match failed.as_slice() {
-            [] => screen.print(&format!("all {} expectations held", self.findings.len())),
-            failed => {
-                screen.print(&format!("{} of {} expectations FAILED:", failed.len(), self.findings.len()));
-                failed.iter().for_each(|finding| screen.print(&format!("    {finding}")));
+        if failed.is_empty() {
+            screen.print(&format!("all {} expectations held", self.findings.len()));
+        } else {
+            screen.print(&format!("{} of {} expectations FAILED:", failed.len(), self.findings.len()));
+            for finding in &failed {
+                screen.print(&format!("    {finding}"));
             }
         }
         failed.is_empty()
@@ -299,7 +312,10 @@ impl Scenario<'_> {
 
     async fn expect_listed(&mut self) -> Result<(), BoxError> {
         let listed = self.orchestrator.until_listed(LISTED_WITHIN).await?;
-        let seen = listed.clone().map_or_else(|text| text, |()| "yes".into());
+        let seen = match &listed {
+            Ok(()) => "yes",
+            Err(difference) => difference,
+        };
         self.expect(listed.is_ok(), "the listings of all nodes match the journals", seen);
         Ok(())
     }

@@ -40,17 +40,21 @@ fn parse(text: &str) -> Result<Vec<Service>, String> {
         let number = index + 1;
         match target.parse::<HostPort>().map(|target| target.to_string()) {
             Err(error) => wrong.push(format!("line {number}: {error}")),
-            Ok(target) if !seen.insert(target.clone()) => {
-                wrong.push(format!("line {number}: {target} is listed twice"));
+            Ok(target) if seen.contains(&target) => wrong.push(format!("line {number}: {target} is listed twice")),
+            Ok(target) => {
+                seen.insert(target.clone());
+                services.push(Service { id: target.clone(), target });
             }
-            Ok(target) => services.push(Service { id: target.clone(), target }),
         }
     }
-    match (wrong.is_empty(), services.is_empty()) {
-        (false, _) => Err(wrong.join("; ")),
-        (true, true) => Err("the file lists no services".into()),
-        (true, false) => Ok(services),
+
+    if !wrong.is_empty() {
+        return Err(wrong.join("; "));
     }
+    if services.is_empty() {
+        return Err("the file lists no services".into());
+    }
+    Ok(services)
 }
 
 /// The built-in listeners. Dropping it closes them.

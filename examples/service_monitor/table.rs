@@ -90,7 +90,7 @@ fn clip(table: &[String], lines: usize, columns: usize) -> Vec<String> {
         let hidden = table.len() - (lines - 2) - 1;
         shown = table[..lines - 2].to_vec();
         shown.push(format!("... and {hidden} more"));
-        shown.extend(table.last().cloned());
+        shown.push(table[table.len() - 1].clone());
     }
     for line in &mut shown {
         *line = line.chars().take(columns).collect();
@@ -104,6 +104,7 @@ pub(crate) fn table(history: &History, services: &[Service], nodes: &[String]) -
     for run in history.running() {
         running.entry(&run.id).or_default().push(run);
     }
+
     let id_width = services.iter().map(|service| service.id.len()).max().unwrap_or(0).max("monitor".len());
     let target_width = services.iter().map(|service| service.target.len()).max().unwrap_or(0).max("service".len());
     let mut lines = vec![format!("{:id_width$}  {:target_width$}  {:14}  last check", "monitor", "service", "runs on")];
@@ -113,13 +114,13 @@ pub(crate) fn table(history: &History, services: &[Service], nodes: &[String]) -
             [] => "-".to_owned(),
             runs => runs.iter().map(|run| run.node.as_str()).collect::<Vec<_>>().join(" AND "),
         };
-        let check = history.last_check(&service.id).map_or_else(
-            || "-".to_owned(),
-            |check| {
+        let check = match history.last_check(&service.id) {
+            None => "-".to_owned(),
+            Some(check) => {
                 let age = clock::now().saturating_sub(check.at) as f64 / 1e9;
                 format!("{}, {age:.1} s ago", check.result)
-            },
-        );
+            }
+        };
         lines.push(format!("{:id_width$}  {:target_width$}  {place:14}  {check}", service.id, service.target));
     }
     let counts = nodes.iter().map(|node| format!("{node}: {}", history.running_on(node).len()));

@@ -41,7 +41,8 @@ fn http(prints_requests: bool) -> Http {
         if prints_requests {
             println!("{request}");
         }
-        !seen.lock().expect("no thread has panicked").insert(request)
+        let is_new = seen.lock().expect("no thread has panicked").insert(request);
+        !is_new
     };
     Http { log: Arc::new(log) }
 }

@@ -41,18 +41,22 @@ pub(crate) async fn main() -> ExitCode {
         Some(listen) => serve(listen, &flags).await,
         None => run_three().await,
     };
-    result
-        .inspect_err(|error| _ = stderr().write_all(format!("error: {error}\n").as_bytes()))
-        .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+    if let Err(error) = result {
+        _ = stderr().write_all(format!("error: {error}\n").as_bytes());
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
     let listener =
         tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
-    let (store, node) = (Store::connect(&flags.store).await?, Node::builder(Config::from_env()?).start().await?);
+    let store = Store::connect(&flags.store).await?;
+    let node = Node::builder(Config::from_env()?).start().await?;
     let options = ActorOptions::default().idle_timeout(Duration::from_secs(flags.idle));
     let scope = node.scope("chat").store(store).actor_with::<Room>(options);
     let supervisor = scope.on_demand_max("room", 10_000).join().await?;
+
     let (drain, is_draining) = watch::channel(false);
     let app = routes(App { supervisor, is_draining });
     let stop = stop_signal()?;
@@ -60,6 +64,7 @@ async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
     let (close, closed) = oneshot::channel::<()>();
     let server =
         tokio::spawn(axum::serve(listener, app).with_graceful_shutdown(async { _ = closed.await }).into_future());
+
     stop.await;
     drain.send_replace(true);
     tokio::time::sleep(DRAIN_DELAY).await;
@@ -72,7 +77,8 @@ async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
 /// Resolves on Ctrl-C, and on the SIGTERM of a service manager.
 fn stop_signal() -> std::io::Result<impl Future<Output = ()>> {
     use tokio::signal::unix::{SignalKind, signal};
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     Ok(async move {
         tokio::select! {
             _ = interrupt.recv() => {}
@@ -83,11 +89,14 @@ fn stop_signal() -> std::io::Result<impl Future<Output = ()>> {
 
 /// Runs three processes until all have ended, and passes a stop signal on to them.
 async fn run_three() -> Result<(), BoxError> {
-    let (stop, mut processes) = (stop_signal()?, Vec::new());
+    let stop = stop_signal()?;
+    let mut processes = Vec::new();
     for port in 8081..=8083 {
         let mut command = tokio::process::Command::new(std::env::current_exe()?);
-        processes.push(command.args(std::env::args_os().skip(1)).arg(format!("--listen=127.0.0.1:{port}")).spawn()?);
+        command.args(std::env::args_os().skip(1)).arg(format!("--listen=127.0.0.1:{port}"));
+        processes.push(command.spawn()?);
     }
+
     tokio::select! {
         _ = join_all(processes.iter_mut().map(|process| process.wait())) => {}
         () = stop => {}

@@ -26,7 +26,8 @@ impl Actor for Books {
 
 impl Handle<Book> for Books {
     async fn handle(&mut self, line: Book, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        (self.lines, self.cents) = (self.lines + 1, self.cents + line.cents);
+        self.lines += 1;
+        self.cents += line.cents;
         ctx.table(LINES).put(&self.lines, &line);
         Ok(())
     }

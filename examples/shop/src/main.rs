@@ -33,32 +33,39 @@ struct Flags {
 #[tokio::main]
 async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_writer(std::io::stderr).init();
-    let result = serve(Flags::parse()).await;
-    result.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+    if let Err(error) = serve(Flags::parse()).await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 async fn serve(Flags { listen, database }: Flags) -> Result<(), BoxError> {
     let listener =
         tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
-    let (addr, store) = (listener.local_addr()?, Store::connect(&database).await?);
+    let addr = listener.local_addr()?;
+    let store = Store::connect(&database).await?;
     let pool = PgPoolOptions::new().max_connections(8).connect(&database).await?;
     // A real service does this in its migrations. The lock is for processes that start together.
     sqlx::raw_sql(&format!("SELECT pg_advisory_xact_lock(1); {}; {}", web::TABLES, provider::TABLE))
         .execute(&pool)
         .await?;
 
-    let (node, provider) = (Node::builder(Config::from_env()?).start().await?, Provider(pool.clone()));
+    let node = Node::builder(Config::from_env()?).start().await?;
+    let provider = Provider(pool.clone());
     let scope = node.scope("shop").store(store).outside_messages();
     let scope = scope.actor_with::<order::Order>(ActorOptions::default().resource(provider.clone()));
     let shop = scope.actor::<stock::Stock>().actor::<books::Books>().join().await?;
     shop.ready().await?;
 
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let (close, closed) = tokio::sync::oneshot::channel::<()>();
     let server =
         axum::serve(listener, web::routes(web::App { shop, pool })).with_graceful_shutdown(async { _ = closed.await });
     let server = tokio::spawn(server.into_future());
     println!("process {} serves http://{addr}", std::process::id());
+
     tokio::select! {
         () = provider.post_webhooks(addr) => {}
         _ = interrupt.recv() => {}

@@ -74,7 +74,8 @@ impl Handle<Place> for Order {
             return Err("an order is placed once, for at least one item".into());
         }
         ctx.actor::<Stock>(&item).send(Reserve { order: ctx.key().into(), count });
-        (self.item, self.count) = (item, count);
+        self.item = item;
+        self.count = count;
         self.set(Status::Reserving, ctx);
         Ok(())
     }

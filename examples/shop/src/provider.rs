@@ -50,9 +50,11 @@ impl Provider {
 }
 
 async fn post(to: SocketAddr, body: &str) -> Result<(), BoxError> {
-    let (mut socket, mut response) = (TcpStream::connect(to).await?, String::new());
+    let mut socket = TcpStream::connect(to).await?;
     let head = "POST /webhooks/payments HTTP/1.0\r\ncontent-type: application/json";
     socket.write_all(format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes()).await?;
+
+    let mut response = String::new();
     socket.read_to_string(&mut response).await?;
     if response.starts_with("HTTP/1.0 200") { Ok(()) } else { Err(response.into()) }
 }

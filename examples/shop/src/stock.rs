@@ -6,8 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::order::{Order, Reserved};
 
-/// The name of each item, its price in cents, and how many the shop has bought.
-pub const ITEMS: [(&str, u64, u32); 3] = [("tea", 499, 100_000), ("kettle", 3_495, 1_000), ("teapot", 1_999, 20)];
+pub struct Item {
+    pub name: &'static str,
+    pub cents: u64,
+    /// How many the shop has bought.
+    pub bought: u32,
+}
+
+pub const ITEMS: [Item; 3] = [
+    Item { name: "tea", cents: 499, bought: 100_000 },
+    Item { name: "kettle", cents: 3_495, bought: 1_000 },
+    Item { name: "teapot", cents: 1_999, bought: 20 },
+];
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Stock {
@@ -39,9 +49,14 @@ impl Handle<Reserve> for Stock {
         Reserve { order, count }: Reserve,
         ctx: &mut ActorContext<Self>,
     ) -> Result<(), BoxError> {
-        let item = ITEMS.iter().find(|(name, _, bought)| *name == ctx.key() && count <= bought - self.taken);
-        self.taken += if item.is_some() { count } else { 0 };
-        ctx.actor::<Order>(order).send(Reserved(item.map(|(_, cents, _)| cents * u64::from(count))));
+        let mut price = None;
+        if let Some(item) = ITEMS.iter().find(|item| item.name == ctx.key())
+            && count <= item.bought - self.taken
+        {
+            self.taken += count;
+            price = Some(item.cents * u64::from(count));
+        }
+        ctx.actor::<Order>(order).send(Reserved(price));
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use sqlx::PgPool;
 
 use crate::order::{Order, Paid, Place};
-use crate::stock::ITEMS;
+use crate::stock::{ITEMS, Item};
 
 /// The service's own table, and an index for the page.
 pub const TABLES: &str = "
@@ -93,17 +93,19 @@ async fn page(State(app): State<App>, Query(Filter { status }): Query<Filter>) -
                ORDER BY actor DESC LIMIT 1000";
     let orders = sqlx::query_as::<_, (String, String, String, i64, i64)>(sql).bind(status).fetch_all(&app.pool).await;
     let orders = orders.map_err(|error| failure(true, error))?;
-    let row = |(id, status, items, paid, _): &(String, String, String, i64, i64)| {
-        format!("<tr><td>{}<td>{status}<td>{}<td>{}\n", escaped(id), escaped(items), money(*paid))
-    };
+
+    let mut rows = String::new();
+    for (id, status, items, paid, _) in &orders {
+        rows += &format!("<tr><td>{}<td>{status}<td>{}<td>{}\n", escaped(id), escaped(items), money(*paid));
+    }
+    let options = ITEMS.map(|Item { name, cents, .. }| format!("<option value={name}>{name}, {}", money(cents as i64)));
+    let total_cents = orders.first().map_or(0, |(.., total_cents)| *total_cents);
     Ok(Html(format!(
         include_str!("page.html"),
         id = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros(),
-        items = String::from_iter(
-            ITEMS.map(|(name, cents, _)| format!("<option value={name}>{name}, {}", money(cents as i64)))
-        ),
-        rows = String::from_iter(orders.iter().map(row)),
-        total = money(orders.first().map_or(0, |order| order.4)),
+        items = options.concat(),
+        rows = rows,
+        total = money(total_cents),
     )))
 }
 
