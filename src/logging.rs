@@ -73,10 +73,14 @@ pub(crate) struct Escaped<T>(pub(crate) T);
 
 impl<T: Display> Display for Escaped<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0
-            .to_string()
-            .chars()
-            .try_for_each(|it| if it.is_control() { it.escape_default().fmt(f) } else { it.fmt(f) })
+        for character in self.0.to_string().chars() {
+            if character.is_control() {
+                character.escape_default().fmt(f)?;
+            } else {
+                character.fmt(f)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -114,7 +118,8 @@ pub(crate) fn write(warning: Option<&'static str>, line: impl FnOnce() + Send + 
 /// If this thread already has a sink.
 #[cfg(feature = "runtime")]
 pub(crate) fn redirect_to(take: impl Fn(Option<&'static str>, Line) + 'static) {
-    SINK.with(|sink| assert!(sink.set(Box::new(take)).is_ok(), "this thread already has a log sink"));
+    let is_first = SINK.with(|sink| sink.set(Box::new(take)).is_ok());
+    assert!(is_first, "this thread already has a log sink");
 }
 
 #[cfg(test)]

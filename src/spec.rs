@@ -149,7 +149,10 @@ impl fmt::Display for ChildId {
             Ok(text) => f.write_str(text),
             Err(_) => {
                 f.write_str("0x")?;
-                self.as_bytes().iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                for byte in self.as_bytes() {
+                    write!(f, "{byte:02x}")?;
+                }
+                Ok(())
             }
         }
     }

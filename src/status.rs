@@ -225,7 +225,10 @@ impl fmt::Display for NotRunning {
                 last_error
             }
         };
-        error.as_ref().map_or(Ok(()), |error| write!(f, "; its last error: {error}"))
+        if let Some(error) = error {
+            write!(f, "; its last error: {error}")?;
+        }
+        Ok(())
     }
 }
 

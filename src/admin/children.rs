@@ -86,8 +86,10 @@ impl ChildSummary {
     /// Says why it is doubled, unplaced, failing or waiting, or returns `None` in other conditions. The wording may change.
     pub fn reason(&self) -> Option<String> {
         let ChildSummary { info, condition, other_node, obstacle, .. } = self;
+        if *condition > Condition::Waiting {
+            return None;
+        }
         Some(match (condition, &info.state, obstacle) {
-            _ if *condition > Condition::Waiting => return None,
             (Condition::Doubled, ..) => {
                 format!(
                     "it runs on {} and {}",
@@ -201,7 +203,7 @@ impl ChildFilter {
 
     /// Compares two children in its order.
     pub fn compare(&self, a: &ChildSummary, b: &ChildSummary) -> Ordering {
-        let since = |child: &ChildSummary| child.failures.map(|it| it.first).or(child.info.since);
+        let since = |child: &ChildSummary| child.failures.map(|failures| failures.first).or(child.info.since);
         let order = match self.order {
             ChildOrder::Id => Ordering::Equal,
             ChildOrder::Condition => a.condition.cmp(&b.condition),

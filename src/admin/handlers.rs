@@ -110,8 +110,13 @@ impl RunningHandler {
 impl fmt::Display for RunningHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "\"{}\"", self.request)?;
-        self.attempt.iter().try_for_each(|attempt| write!(f, " (a message, attempt {attempt})"))?;
+        if let Some(attempt) = self.attempt {
+            write!(f, " (a message, attempt {attempt})")?;
+        }
         write!(f, " for {} on {}", humantime::format_duration(Duration::from_secs(self.age.as_secs())), self.node)?;
-        self.calling.iter().try_for_each(|child| write!(f, ", and is calling {child}"))
+        if let Some(child) = &self.calling {
+            write!(f, ", and is calling {child}")?;
+        }
+        Ok(())
     }
 }

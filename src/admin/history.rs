@@ -146,7 +146,8 @@ impl HistoryEntry {
     #[cfg(feature = "runtime")]
     pub(crate) fn absorb(&mut self, other: &HistoryEntry) {
         self.last_at = Some(self.last_at.unwrap_or(self.at).max(other.last_at.unwrap_or(other.at)));
-        (self.at, self.count) = (self.at.min(other.at), self.count.saturating_add(other.count));
+        self.at = self.at.min(other.at);
+        self.count = self.count.saturating_add(other.count);
     }
 }
 
@@ -156,7 +157,9 @@ impl fmt::Display for HistoryEntry {
             Some(child) => write!(f, "{child} ")?,
             None if self.is_about_children() => {
                 write!(f, "{} more {} ", self.count, if self.count == 1 { "child" } else { "children" })?;
-                self.kind.iter().try_for_each(|kind| write!(f, "of kind {kind} "))?;
+                if let Some(kind) = &self.kind {
+                    write!(f, "of kind {kind} ")?;
+                }
             }
             None => {}
         }

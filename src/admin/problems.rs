@@ -82,32 +82,52 @@ fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&s
         1 => format!("1 more {} is {what}", nouns[0]),
         more => format!("{more} more {} are {what}", nouns[1]),
     };
-    let kind = problems.first().map(|it| it.kind);
-    let is_effect = problems.iter().any(|it| it.is_effect);
+    let kind = problems.first().map(|problem| problem.kind);
+    let is_effect = problems.iter().any(|problem| problem.is_effect);
     problems.push(Problem { is_effect, ..Problem::new(kind.unwrap_or_default(), text) });
     problems
+}
+
+/// Whether a problem that began at `since` may be an effect of an outage of the store that was reported at `outage`.
+fn follows_outage(since: SystemTime, outage: SystemTime) -> bool {
+    outage.duration_since(since).unwrap_or_default() <= STORE_REPORT_DELAY
 }
 
 impl ScopeStatus {
     /// Returns what needs attention, causes first: the store and its effects, lost commits, members, refused hosts, children, handlers,
     /// tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
-        let of_children = [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting];
-        let mut problems = Vec::from_iter(self.store_problem());
-        let is_outage = problems.iter().any(|store| store.since.is_some());
-        problems.extend(self.lost_commits_problem());
-        problems.extend([self.loss_problems(), self.member_problems(), self.refusal_problems()].concat());
-        problems.extend(of_children.into_iter().flat_map(|it| self.child_problems(it)));
+        let mut problems = Vec::new();
+        let mut is_outage = false;
+        if let Some(problem) = self.store_problem() {
+            is_outage = problem.since.is_some();
+            problems.push(problem);
+        }
+        if let Some(problem) = self.lost_commits_problem() {
+            problems.push(problem);
+        }
+
+        problems.extend(self.loss_problems());
+        problems.extend(self.member_problems());
+        problems.extend(self.refusal_problems());
+        for condition in [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting] {
+            problems.extend(self.child_problems(condition));
+        }
         problems.extend(self.state_problems());
         problems.extend(self.handler_problems());
         problems.extend(self.task_problems());
         problems.extend(self.unknown_task_problems());
         problems.extend(self.inbox_problems());
-        let overdue = self.overdue_messages().map(|it| format!("{it}: see haulout messages list --overdue"));
-        problems
-            .extend(overdue.map(|text| Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) }));
-        problems.extend(self.unmoved_problem());
-        let rank = |it: &Problem| (it.kind != ProblemKind::Store, !it.is_effect);
+
+        if let Some(overdue) = self.overdue_messages() {
+            let text = format!("{overdue}: see haulout messages list --overdue");
+            problems.push(Problem { is_effect: is_outage, ..Problem::new(ProblemKind::Messages, text) });
+        }
+        if let Some(problem) = self.unmoved_problem() {
+            problems.push(problem);
+        }
+
+        let rank = |problem: &Problem| (problem.kind != ProblemKind::Store, !problem.is_effect);
         sort_by(&mut problems, |a, b| rank(a).cmp(&rank(b)));
         problems
     }
@@ -122,17 +142,18 @@ impl ScopeStatus {
     fn store_problem(&self) -> Option<Problem> {
         let affected = self.reports().filter(|(_, report)| report.has_store_problem);
         let (names, reasons): (Vec<_>, Vec<_>) =
-            affected.filter_map(|(it, report)| Some((&*it.name, report.store.as_deref()?))).unzip();
+            affected.filter_map(|(member, report)| Some((&*member.name, report.store.as_deref()?))).unzip();
         let nodes = match names.len() {
             count @ 2.. if count == self.members.len() => format!("all {count} members"),
             ..=NAMED_MAX => names.join(", "),
             count => format!("{} and {} more", names[..NAMED_MAX].join(", "), count - NAMED_MAX),
         };
+
         let mut text = format!("the store, on {nodes}: {}", reasons.first()?);
         if let Some(at) = reasons.iter().position(|other| *other != reasons[0]) {
             text += &format!("; on {}: {}", names[at], reasons[at]);
         }
-        let since = self.observations().filter_map(|it| it.store_failing_since).min();
+        let since = self.observations().filter_map(|seen| seen.store_failing_since).min();
         Some(Problem { since, ..Problem::new(ProblemKind::Store, text) })
     }
 
@@ -147,6 +168,7 @@ impl ScopeStatus {
             0 => format!("the latest changes of {names} are gone"),
             more => format!("the latest changes of {names} and {more} more are gone: see the logs of the nodes"),
         };
+
         let text = format!("the database has lost commits in a failover or a restore: {affected}");
         let child = named.first().map(|id| (*id).clone());
         Some(Problem { child, since: Some(since), ..Problem::new(ProblemKind::LostCommits, text) })
@@ -173,7 +195,7 @@ impl ScopeStatus {
             // It stops taking requests just before it is gone.
             (Report::Silent, _) if member.info.draining && member.children.is_empty() => None,
             (Report::Silent, name) => Some(format!("{name} does not answer: it is paused, overloaded or cut off")),
-            (Report::Answered(it), name) if it.kinds_declined > 0 && !it.has_store_problem => {
+            (Report::Answered(report), name) if report.kinds_declined > 0 && !report.has_store_problem => {
                 Some(format!("{name} can't start a kind that others run: see its log"))
             }
             _ => None,
@@ -184,9 +206,9 @@ impl ScopeStatus {
     }
 
     fn refusal_problems(&self) -> Vec<Problem> {
-        let mut hosts: Vec<_> = self.observations().flat_map(|it| &it.refused).collect();
+        let mut hosts: Vec<_> = self.observations().flat_map(|seen| &seen.refused).collect();
         sort_by(&mut hosts, |a, b| (a.ip, &a.reason, a.since).cmp(&(b.ip, &b.reason, b.since)));
-        hosts.dedup_by_key(|it| (it.ip, it.reason.clone()));
+        hosts.dedup_by_key(|host| (host.ip, host.reason.clone()));
         let problem = |RefusedHost { ip, reason, since }: &RefusedHost| {
             let text = format!("a node or client at {ip} is being refused: {reason}");
             Problem { since: Some(*since), ..Problem::new(ProblemKind::Refused, text) }
@@ -196,14 +218,20 @@ impl ScopeStatus {
 
     /// Of many children, it names one for each kind and reason.
     fn child_problems(&self, condition: Condition) -> Vec<Problem> {
-        let mut causes = Vec::new();
         let count = self.children.get(&condition).copied().unwrap_or_default();
-        let named = self.examples.iter().filter(|child| child.condition == condition).filter_map(|child| {
-            let cause = (&child.info.kind, child.reason()?);
-            let problem = (count <= NAMED_MAX || !causes.contains(&cause)).then(|| self.child_problem(child, &cause.1));
-            causes.push(cause);
-            problem
-        });
+        let mut causes = Vec::new();
+        let mut named = Vec::new();
+        for child in self.examples.iter().filter(|child| child.condition == condition) {
+            let Some(reason) = child.reason() else { continue };
+            let is_new_cause = !causes.iter().any(|(kind, known)| *kind == &child.info.kind && *known == reason);
+            if count <= NAMED_MAX || is_new_cause {
+                named.push(self.child_problem(child, &reason));
+            }
+            if named.len() == NAMED_MAX {
+                break;
+            }
+            causes.push((&child.info.kind, reason));
+        }
         summarised(named, count, ["child", "children"], condition.as_str())
     }
 
@@ -213,15 +241,18 @@ impl ScopeStatus {
         reason: &str,
     ) -> Problem {
         let state = if info.state == ChildState::Running { "running again after " } else { "" };
-        let times = failures.filter(|it| it.count > 1).map(|it| format!(" ({state}{} failures in a row)", it.count));
-        let since = if *condition == Condition::Failing { failures.map(|it| it.first) } else { info.since };
-        let outage = info.node.as_deref().and_then(|node| self.outage_on(node));
-        let is_effect = match outage.zip(since) {
-            Some(_) if *condition == Condition::Doubled => false,
-            Some((outage, since)) => outage.duration_since(since).unwrap_or_default() <= STORE_REPORT_DELAY,
-            None => *obstacle == Some(Verdict::NoLease) && self.reports().any(|(_, it)| it.has_store_problem),
+        let times = match failures {
+            Some(failures) if failures.count > 1 => format!(" ({state}{} failures in a row)", failures.count),
+            _ => String::new(),
         };
-        let text = format!("{} is {condition}: {reason}{}", info.id, times.unwrap_or_default());
+
+        let since = if *condition == Condition::Failing { failures.map(|failures| failures.first) } else { info.since };
+        let outage = info.node.as_deref().and_then(|node| self.outage_on(node));
+        let is_effect = match (outage, since) {
+            (Some(outage), Some(since)) => *condition != Condition::Doubled && follows_outage(since, outage),
+            _ => *obstacle == Some(Verdict::NoLease) && self.reports().any(|(_, report)| report.has_store_problem),
+        };
+        let text = format!("{} is {condition}: {reason}{times}", info.id);
         Problem { text, child: Some(info.id.clone()), kind: ProblemKind::Child, since, is_effect }
     }
 
@@ -232,7 +263,7 @@ impl ScopeStatus {
         let failing = self.child_problems(Condition::Failing);
         let mut problems = Vec::new();
         for (at, (id, since, error)) in self.unloadable.iter().enumerate() {
-            if causes[..at].contains(&causes[at]) || failing.iter().any(|it| it.child.as_ref() == Some(id)) {
+            if causes[..at].contains(&causes[at]) || failing.iter().any(|problem| problem.child.as_ref() == Some(id)) {
                 continue;
             }
             let others = if causes[at + 1..].contains(&causes[at]) { ", like other actors of its kind" } else { "" };
@@ -247,32 +278,32 @@ impl ScopeStatus {
     }
 
     fn handler_problems(&self) -> Vec<Problem> {
-        let all = self.observations().flat_map(|it| &it.hung);
+        let all = self.observations().flat_map(|seen| &seen.hung);
         let mut named = Vec::from_iter(all.clone().map(|(handler, _)| handler.clone()));
         RunningHandler::keep_telling(&mut named, NAMED_MAX);
         let problem = |handler: RunningHandler| {
             let since = all.clone().find(|(other, _)| *other == handler).map(|(_, since)| *since);
-            let is_effect = self
-                .outage_on(&handler.node)
-                .zip(since)
-                .is_some_and(|(outage, since)| outage.duration_since(since).unwrap_or_default() <= STORE_REPORT_DELAY);
+            let is_effect = match (self.outage_on(&handler.node), since) {
+                (Some(outage), Some(since)) => follows_outage(since, outage),
+                _ => false,
+            };
             let text = format!("{} hangs: it has been handling {handler}", handler.child);
             Problem { text, child: Some(handler.child), kind: ProblemKind::Handler, since, is_effect }
         };
-        let count = self.observations().map(|it| it.hung_count).fold(0, usize::saturating_add);
+        let count = self.observations().map(|seen| seen.hung_count).fold(0, usize::saturating_add);
         summarised(named.into_iter().map(problem), count, ["handler", "handlers"], "hung: see haulout handlers")
     }
 
     /// It names one task of each type: the one that crashes have cut off most often, or else the oldest.
     fn task_problems(&self) -> Vec<Problem> {
-        let mut named = Vec::from_iter(self.observations().flat_map(|it| &it.failing_tasks));
+        let mut named = Vec::from_iter(self.observations().flat_map(|seen| &seen.failing_tasks));
         sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then((b.crashes, b.age).cmp(&(a.crashes, a.age))));
         named.dedup_by_key(|task| &task.task_type);
         let problem = |task: &TaskInfo| {
             let text = format!("{} has a failing task: {task}", task.child);
             Problem { child: Some(task.child.clone()), ..Problem::new(ProblemKind::Task, text) }
         };
-        let count = self.observations().map(|it| it.failing_task_count).fold(0, usize::saturating_add);
+        let count = self.observations().map(|seen| seen.failing_task_count).fold(0, usize::saturating_add);
         summarised(named.into_iter().map(problem), count, ["task", "tasks"], "failing: see haulout tasks --failing")
     }
 
@@ -290,10 +321,11 @@ impl ScopeStatus {
         let mut named = Vec::from_iter(reported.filter(|task| !is_known(task)));
         sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then(b.age.cmp(&a.age)));
         named.dedup_by_key(|task| &task.task_type);
+
         let problem = |TaskInfo { child, name, task_type, .. }: &TaskInfo| {
             let text = format!(
                 "no node knows the type of task {task_type}, so \"{name}\" of {child} and all others of that type wait: deploy a \
-                 version that has it, or use haulout tasks cancel --type {task_type}"
+                 version that has seen, or use haulout tasks cancel --type {task_type}"
             );
             Problem { child: Some(child.clone()), ..Problem::new(ProblemKind::Task, text) }
         };
@@ -307,7 +339,7 @@ impl ScopeStatus {
     }
 
     fn inbox_problems(&self) -> Vec<Problem> {
-        let mut largest: Vec<_> = self.observations().flat_map(|it| &it.behind).collect();
+        let mut largest: Vec<_> = self.observations().flat_map(|seen| &seen.behind).collect();
         sort_by(&mut largest, |a, b| b.inbox_len.cmp(&a.inbox_len));
         let problem = |ChildLoad { id, node, inbox_len, inbox_wait, .. }: &ChildLoad| {
             let text = format!(
@@ -318,7 +350,7 @@ impl ScopeStatus {
             let is_effect = self.outage_on(node).is_some();
             Problem { child, is_effect, ..Problem::new(ProblemKind::Inbox, text) }
         };
-        let count = self.observations().map(|it| it.behind_count).fold(0, usize::saturating_add);
+        let count = self.observations().map(|seen| seen.behind_count).fold(0, usize::saturating_add);
         summarised(largest.into_iter().map(problem), count, ["child", "children"], "behind: see haulout top")
     }
 }

@@ -241,25 +241,34 @@ impl ScopeStatus {
     /// Each is listed until it returns or a new member takes its place, and for at most an hour. A member that was leaving or drained is
     /// not listed.
     pub fn lost_members(&self) -> Vec<LostMember> {
-        let all = self.observations().flat_map(|it| &it.lost);
+        let all = self.observations().flat_map(|seen| &seen.lost);
         let oldest = all.clone().map(|(_, age)| *age).max().unwrap_or_default();
-        let witnesses =
-            self.reports().filter(|(_, it)| it.uptime >= oldest).filter_map(|(_, it)| it.observations.as_deref());
+        let witnesses = self
+            .reports()
+            .filter(|(_, report)| report.uptime >= oldest)
+            .filter_map(|(_, report)| report.observations.as_deref());
         // The shortest list, because a member that was cut off takes a leave for a loss.
-        let lost = witnesses.map(|it| &it.lost).min_by_key(|lost| lost.len()).into_iter().flatten();
-        let merged = |(lost, _): &(LostMember, _)| LostMember {
-            has_crashed: all.clone().any(|(other, _)| other.has_crashed && other.info.instance == lost.info.instance),
-            ..lost.clone()
-        };
-        lost.map(merged).filter(|lost| self.members.iter().all(|live| live.info.name != lost.info.name)).collect()
+        let Some(shortest) = witnesses.map(|seen| &seen.lost).min_by_key(|lost| lost.len()) else { return Vec::new() };
+
+        let mut members = Vec::new();
+        for (lost, _) in shortest {
+            if self.members.iter().any(|live| live.info.name == lost.info.name) {
+                continue;
+            }
+            let has_crashed =
+                all.clone().any(|(other, _)| other.has_crashed && other.info.instance == lost.info.instance);
+            members.push(LostMember { has_crashed, ..lost.clone() });
+        }
+        members
     }
 
     /// Returns the highest count of overdue messages that a member reports. Each counts those of the whole scope, every 5 s.
     ///
     /// The count of a member with a store problem may be older, so it is used only if there is no other.
     pub fn overdue_messages(&self) -> Option<OverdueMessages> {
-        let counts = self.reports().filter_map(|(_, it)| Some((!it.has_store_problem, it.overdue_messages?)));
-        counts.max_by_key(|(is_fresh, it)| (*is_fresh, it.count, it.oldest)).map(|(_, it)| it)
+        let counts =
+            self.reports().filter_map(|(_, report)| Some((!report.has_store_problem, report.overdue_messages?)));
+        counts.max_by_key(|(is_fresh, overdue)| (*is_fresh, overdue.count, overdue.oldest)).map(|(_, overdue)| overdue)
     }
 
     /// Returns the messages from outside that wait to be moved, from the member that reports the longest wait. Each member with durable

@@ -55,6 +55,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
     let mut secured = Vec::new();
     let mut reasons = Vec::new();
     let mut unknown = Vec::new();
+
     // Sorted, because the order of the environment is arbitrary.
     let ours = all.filter_map(|(name, value)| Some((name.to_str()?.strip_prefix(PREFIX)?.to_owned(), value)));
     let mut ours: Vec<(String, OsString)> = ours.collect();
@@ -80,8 +81,11 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
             unknown.push(name);
             continue;
         };
-        reasons.extend(set.err().map(|reason| format!("{PREFIX}{name} {reason}")));
+        if let Err(reason) = set {
+            reasons.push(format!("{PREFIX}{name} {reason}"));
+        }
     }
+
     // The variable that `security.env` names can have any name, so it is not unknown.
     let holds_keys = secured.iter().find_map(|(field, value)| match value {
         Value::Text(name) if field == "env" => Some(name.clone()),
@@ -94,6 +98,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
             Err(wrong) => reasons.extend(wrong),
         }
     }
+
     let config = if reasons.is_empty() { Ok(config) } else { Err(ConfigError { reasons }) };
     (config, unknown.iter().take(NAMED_MAX).map(|name| with_suggestion(name)).collect())
 }

@@ -124,6 +124,7 @@ impl<'de, T> DeserializeSeed<'de> for FieldSeed<'_, T> {
             }
             _ => Value::deserialize(deserializer)?,
         };
+
         let has_secret = is_secret(self.name) || value.has_secret();
         let set = match self.fields.iter().find(|field| field.name == self.name) {
             Some(field) => (field.set)(self.target, value).map_err(|reason| {
@@ -202,6 +203,7 @@ impl<'de> Deserialize<'de> for Config {
                         name => map.next_value_seed(FieldSeed { table: "", fields: NODE, name, target, hidden })?,
                     }
                 }
+
                 if !hidden.is_empty() {
                     if let Security::Unusable { reasons } = config.security {
                         hidden.extend(reasons);

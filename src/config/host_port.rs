@@ -66,6 +66,7 @@ impl HostPort {
         if text.contains([',', ';']) || text.split_whitespace().count() > 1 {
             return Err("is more than one address: list each separately, as host:port".into());
         }
+
         if let Some(rest) = text.strip_prefix('[') {
             let (host, port) = rest.split_once(']').ok_or("has no closing bracket: write [address]:port")?;
             let addr: Ipv6Addr =
@@ -73,6 +74,7 @@ impl HostPort {
             let port = port.strip_prefix(':').ok_or_else(|| format!("has no port: write [{addr}]:port"))?;
             return Ok(HostPort { host: addr.to_string(), port: read_port(port)?, is_ambiguous: false });
         }
+
         let Some((host, port)) = text.rsplit_once(':') else {
             return Err(format!("has no port: write {text}:port"));
         };
@@ -83,15 +85,18 @@ impl HostPort {
                 _ => Err("has more than one colon: write host:port, or [address]:port for IPv6".into()),
             };
         }
-        let is_known = |c: char| c.is_alphanumeric() || "-._".contains(c);
-        match host.chars().find(|c| !is_known(*c)) {
-            _ if host.is_empty() => Err("has no host: write host:port".into()),
-            Some(odd) => Err(format!("has {odd:?} in the host name: write host:port")),
-            None if host.len() > HOST_BYTES_MAX => {
-                Err(format!("has a host name of {} bytes: at most {HOST_BYTES_MAX} are allowed", host.len()))
-            }
-            None => Ok(HostPort { host: host.into(), port: read_port(port)?, is_ambiguous: false }),
+
+        if host.is_empty() {
+            return Err("has no host: write host:port".into());
         }
+        let is_known = |c: char| c.is_alphanumeric() || "-._".contains(c);
+        if let Some(odd) = host.chars().find(|c| !is_known(*c)) {
+            return Err(format!("has {odd:?} in the host name: write host:port"));
+        }
+        if host.len() > HOST_BYTES_MAX {
+            return Err(format!("has a host name of {} bytes: at most {HOST_BYTES_MAX} are allowed", host.len()));
+        }
+        Ok(HostPort { host: host.into(), port: read_port(port)?, is_ambiguous: false })
     }
 }
 

@@ -127,7 +127,10 @@ pub(crate) fn bare(text: &str) -> &str {
 
 /// Parses a key. The error says what the string is instead and how to correct it.
 pub(crate) fn read(text: &str) -> Result<Key, String> {
-    text.parse().map_err(|error: KeyError| encoding_error(text).map_or_else(|| error.to_string(), str::to_owned))
+    text.parse().map_err(|error: KeyError| match encoding_error(text) {
+        Some(advice) => advice.to_owned(),
+        None => error.to_string(),
+    })
 }
 
 /// Returns a specific error message if `text` is 32 bytes in another encoding than standard base64.

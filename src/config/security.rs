@@ -125,6 +125,7 @@ pub(super) fn read(value: Value, field_name: impl Fn(&str) -> String) -> Result<
         Value::Null => return Ok(Security::default()),
         other => return Err(vec![format!("security {other}: write [security], and mode = \"keyring\" below it")]),
     };
+
     let mut written = RawSecurity::default();
     let mut errors = Vec::new();
     for (name, value) in entries {
@@ -133,12 +134,18 @@ pub(super) fn read(value: Value, field_name: impl Fn(&str) -> String) -> Result<
         } else {
             Err(unknown("security", &name, NAMES))
         };
-        errors.extend(taken.err());
+        if let Err(reason) = taken {
+            errors.push(reason);
+        }
     }
-    let mode = written.mode(&field_name).map_err(|reason| errors.push(reason));
-    match mode {
+
+    match written.mode(&field_name) {
         Ok(security) if errors.is_empty() => Ok(security),
-        _ => Err(errors),
+        Ok(_) => Err(errors),
+        Err(reason) => {
+            errors.push(reason);
+            Err(errors)
+        }
     }
 }
 
@@ -164,9 +171,9 @@ impl RawSecurity {
             "reasons" => self.reasons = value.texts()?,
             _ => {
                 for (entry, text) in (1..).zip(value.texts()?) {
-                    self.keys.push(
-                        key::read(&text).map_err(|error| format!("has an invalid key in entry {entry}: {error}"))?,
-                    );
+                    let key =
+                        key::read(&text).map_err(|error| format!("has an invalid key in entry {entry}: {error}"))?;
+                    self.keys.push(key);
                 }
             }
         }
@@ -179,7 +186,8 @@ impl RawSecurity {
         let given = [("keys", !keys.is_empty()), ("file", file.is_some()), ("env", env.is_some())];
         let given = given.into_iter().find(|(_, is_given)| *is_given).map(|(name, _)| field_name(name));
         let name = field_name("mode");
-        match (mode.as_deref().map(|mode| mode.trim().to_lowercase()).as_deref(), given) {
+        let normalized = mode.as_deref().map(|mode| mode.trim().to_lowercase());
+        match (normalized.as_deref(), given) {
             (Some("keyring"), _) | (None, Some(_)) => {
                 Ok(Security::Keyring { keys, file: file.map(PathBuf::from), env })
             }

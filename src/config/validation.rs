@@ -35,6 +35,7 @@ impl Config {
                 reasons.push(reason);
             }
         };
+
         let cluster_len = self.cluster.len();
         require((1..=255).contains(&cluster_len), format!("cluster has {cluster_len} bytes, it must have 1 to 255"));
         if let Some(name) = &self.name {
@@ -44,9 +45,11 @@ impl Config {
             let is_key = text.is_some_and(|text| is_key(text));
             require(!is_key, format!("{field} contains a key: write a name that is not secret, and {REPLACE_KEY}"));
         }
+
         self.check_addresses(&mut require);
         self.check_security(&mut require);
         self.check_durations(&mut require);
+
         let limits = &self.limits;
         for (field, value, max) in [
             ("scopes_max", limits.scopes_max, 1_024),
@@ -83,6 +86,7 @@ impl Config {
                 ),
             );
         }
+
         for seed in &self.seeds {
             match seed.parse::<HostPort>() {
                 Err(error) => require(false, format!("seed {error}")),
@@ -91,6 +95,7 @@ impl Config {
             }
         }
         require(self.seeds.len() <= 64, format!("seeds has {} entries, list at most 64", self.seeds.len()));
+
         let reachable = self.advertise.unwrap_or(self.bind);
         let is_link_local = matches!(reachable, SocketAddr::V6(addr) if addr.ip().is_unicast_link_local());
         require(
@@ -139,7 +144,11 @@ impl Config {
                     ),
                 );
             }
-            Security::Unusable { reasons } => reasons.iter().for_each(|reason| require(false, reason.clone())),
+            Security::Unusable { reasons } => {
+                for reason in reasons {
+                    require(false, reason.clone());
+                }
+            }
         }
     }
 

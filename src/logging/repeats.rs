@@ -30,27 +30,31 @@ pub(crate) struct Repeats(Vec<Burst>);
 impl Repeats {
     /// Counts a warning, and returns whether it is written.
     pub(crate) fn admit(&mut self, message: &'static str) -> bool {
-        let Some(burst) = self.0.iter_mut().find(|it| it.message == message) else {
+        let Some(burst) = self.0.iter_mut().find(|burst| burst.message == message) else {
             self.0.push(Burst { message, count: 1, first: None, last: None });
             return true;
         };
-        burst.count = burst.count + 1;
+        burst.count += 1;
         burst.last = None;
         burst.count <= WRITTEN_MAX
     }
 
     /// Returns when the next summary is due.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        self.0.iter().filter(|it| it.count > WRITTEN_MAX).filter_map(Burst::end).min()
+        self.0.iter().filter(|burst| burst.count > WRITTEN_MAX).filter_map(Burst::end).min()
     }
 
     /// Forgets the bursts that have ended by `now`, or all. Returns the messages that were left out, and how often.
     pub(crate) fn take_ended(&mut self, now: Option<Duration>) -> Vec<(&'static str, u64)> {
-        let ended = self.0.extract_if(.., |burst| {
-            (burst.first, burst.last) = (burst.first.or(now), burst.last.or(now));
-            now.is_none() || burst.end() <= now
-        });
-        ended.filter(|it| it.count > WRITTEN_MAX).map(|it| (it.message, it.count - WRITTEN_MAX)).collect()
+        for burst in &mut self.0 {
+            burst.first = burst.first.or(now);
+            burst.last = burst.last.or(now);
+        }
+        let ended = self.0.extract_if(.., |burst| now.is_none() || burst.end() <= now);
+        ended
+            .filter(|burst| burst.count > WRITTEN_MAX)
+            .map(|burst| (burst.message, burst.count - WRITTEN_MAX))
+            .collect()
     }
 }
 

@@ -25,7 +25,8 @@
 //!     const KIND: &'static str = "counter";
 //!
 //!     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-//!         let (mut count, mut inbox) = (ctx.load().await?.unwrap_or(0), ctx.inbox());
+//!         let mut count = ctx.load().await?.unwrap_or(0);
+//!         let mut inbox = ctx.inbox();
 //!         while let Some(mut received) = inbox.next().await {
 //!             if let Some((Increment {}, reply)) = received.read() {
 //!                 count += 1;

@@ -66,13 +66,17 @@ impl<'a> Forms<'a> {
     }
 
     fn of_parts(plain: &'a [u8], named: &'a [u8]) -> Self {
-        let split = named.split_last_chunk::<TRAILER_BYTES>().and_then(|(both, found)| {
-            let order_bytes = u16::from_le_bytes([found[0], found[1]]);
-            let (named, order) = both.split_at(both.len().checked_sub(order_bytes.into())?);
-            (trailer(order_bytes, order) == *found).then_some((named, Some(order)))
-        });
-        let (named, order) = split.unwrap_or((named, None));
-        Forms { plain: Some(plain).filter(|plain| !plain.is_empty()), named: Some(named), order }
+        let plain = if plain.is_empty() { None } else { Some(plain) };
+        let unordered = Forms { plain, named: Some(named), order: None };
+        let Some((both, found)) = named.split_last_chunk::<TRAILER_BYTES>() else { return unordered };
+        let order_bytes = u16::from_le_bytes([found[0], found[1]]);
+        let Some(named_bytes) = both.len().checked_sub(order_bytes.into()) else { return unordered };
+
+        let (named, order) = both.split_at(named_bytes);
+        if trailer(order_bytes, order) != *found {
+            return unordered;
+        }
+        Forms { plain, named: Some(named), order: Some(order) }
     }
 
     /// Returns the length of [`joined`](Self::joined).
@@ -145,8 +149,10 @@ fn are_same<'a>(one: &'a Spec, forms: impl FnOnce() -> Forms<'a>, other: &Spec) 
     }
     let Spec { kind, args: _, restart, shutdown, max_restarts, max_restart_window, node_selector } = one;
     *kind == other.kind
-        && (*restart, *shutdown) == (other.restart, other.shutdown)
-        && (*max_restarts, *max_restart_window) == (other.max_restarts, other.max_restart_window)
+        && *restart == other.restart
+        && *shutdown == other.shutdown
+        && *max_restarts == other.max_restarts
+        && *max_restart_window == other.max_restart_window
         && *node_selector == other.node_selector
         && forms().are_same(Forms::of(&other.args))
 }
@@ -160,7 +166,10 @@ impl Spec {
     /// Returns this spec for nodes that support only the given encoding, or `None` if it would be unchanged.
     pub(crate) fn reduced(&self, to: Encoding) -> Option<Spec> {
         let forms = Forms::of(&self.args);
-        let reduced = Some(forms.reduced(to)).filter(|reduced| *reduced != forms)?;
+        let reduced = forms.reduced(to);
+        if reduced == forms {
+            return None;
+        }
         Some(Spec { args: reduced.joined().into(), ..self.clone() })
     }
 

@@ -11,19 +11,27 @@ pub const GROUP_CHILDREN_MAX: usize = 256;
 /// Returns the first child in a list that conflicts with the earlier children of its group, and the error.
 pub(crate) fn group_conflict(children: &[ChildSpec]) -> Option<(&ChildId, SpecError)> {
     let mut groups: OrdMap<&str, (&Spec, usize)> = OrdMap::new();
-    children.iter().find_map(|child| {
-        let (first, count) = groups.entry(child.spec.group()?).or_insert((&child.spec, 0));
+    for child in children {
+        let Some(group) = child.spec.group() else { continue };
+        let (first, count) = groups.entry(group).or_insert((&child.spec, 0));
+        if let Some(error) = child.spec.group_conflict(first, *count) {
+            return Some((&child.id, error));
+        }
         *count += 1;
-        Some((&child.id, child.spec.group_conflict(first, *count - 1)?))
-    })
+    }
+    None
 }
 
 impl Spec {
     /// Whether the same nodes may run both specs, so that they can share a group.
     pub(crate) fn fits(&self, other: &Spec) -> bool {
-        let matters = |pair: &&(Box<str>, Box<str>)| ![LEAVE_STAGE, INIT_FIRST].contains(&&*pair.0);
-        let [one, other_one] = [self, other].map(|spec| spec.node_selector.iter().filter(matters));
-        self.kind == other.kind && one.eq(other_one)
+        let matters = |pair: &&(Box<str>, Box<str>)| {
+            let (name, _) = pair;
+            ![LEAVE_STAGE, INIT_FIRST].contains(&&**name)
+        };
+        let own = self.node_selector.iter().filter(matters);
+        let others = other.node_selector.iter().filter(matters);
+        self.kind == other.kind && own.eq(others)
     }
 
     /// Returns the error if this spec cannot join its group, which has `count` children beginning with `first`.

@@ -13,18 +13,20 @@ pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// Parses a wait time. Only the canonical form is accepted, so that equal times give equal specs.
 fn parse(text: &str) -> Option<Duration> {
-    let millis = text.parse().ok().filter(|millis: &u64| millis.to_string() == text)?;
-    Some(Duration::from_millis(millis)).filter(|wait| !wait.is_zero() && *wait <= NODE_WAIT_MAX)
+    let millis: u64 = text.parse().ok()?;
+    let wait = Duration::from_millis(millis);
+    let is_valid = millis.to_string() == text && !wait.is_zero() && wait <= NODE_WAIT_MAX;
+    is_valid.then_some(wait)
 }
 
 /// Returns the error if the option is invalid for this spec.
 pub(super) fn node_wait_error(spec: &Spec) -> Option<SpecError> {
     let text = option_in(&spec.node_selector, NODE_WAIT)?;
-    match spec.group() {
-        _ if parse(text).is_none() => Some(SpecError::NodeWait { text: text.into() }),
-        Some(group) => Some(SpecError::NodeWaitInGroup { group: group.into() }),
-        None => None,
+    if parse(text).is_none() {
+        return Some(SpecError::NodeWait { text: text.into() });
     }
+    let group = spec.group()?;
+    Some(SpecError::NodeWaitInGroup { group: group.into() })
 }
 
 impl Spec {

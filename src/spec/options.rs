@@ -141,7 +141,10 @@ impl ChildSpec {
     pub(super) fn checked(self) -> Result<Self, SpecError> {
         let error = self.spec.group_error().or_else(|| stage_error(&self.spec)).or_else(|| node_wait_error(&self.spec));
         let error = error.or_else(|| self.spec.exclusive_error()).or_else(|| selector_error(&self.spec.node_selector));
-        error.map_or(Ok(self), Err)
+        match error {
+            Some(error) => Err(error),
+            None => Ok(self),
+        }
     }
 
     /// Returns the options that are set, so that a new node selector can keep them.

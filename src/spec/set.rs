@@ -39,8 +39,11 @@ impl ChildSet {
     pub fn new(name: &str, revision: u64, children: impl IntoIterator<Item = ChildSpec>) -> Result<Self, ApplyError> {
         let bytes = [name.as_bytes(), &[END_OF_NAME]].concat();
         let is_name = !name.is_empty() && !name.as_bytes().contains(&END_OF_NAME) && bytes.len() < NAME_BYTES_MAX;
-        let mark = ChildId::new(bytes).ok().filter(|_| is_name);
-        let mark = mark.ok_or_else(|| ApplyError::SetName { name: name.into() })?;
+        let mark = match ChildId::new(bytes) {
+            Ok(mark) if is_name => mark,
+            _ => return Err(ApplyError::SetName { name: name.into() }),
+        };
+
         let children: Vec<ChildSpec> = children.into_iter().collect();
         let (order, repeated) = order_by_id(&children, ChildSpec::id);
         if let Some(twice) = repeated.first() {
@@ -52,6 +55,7 @@ impl ChildSet {
         if let Some((id, reason)) = group_conflict(&children) {
             return Err(ApplyError::Group { id: id.clone(), reason });
         }
+
         let mut scratch = Vec::new();
         let digest = children.iter().map(|child| digest(child, &mut scratch)).fold(0, u64::wrapping_add);
         Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children, order })

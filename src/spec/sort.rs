@@ -14,6 +14,7 @@ pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u3
     let shared = list.iter().fold(first.len(), |shared, one| {
         first[..shared].iter().zip(id(one).as_bytes()).take_while(|(one, other)| one == other).count()
     });
+
     // The bytes after the common prefix almost always decide the order. As contiguous integers, they sort quickly.
     let key = |one: &T| {
         let bytes = id(one).as_bytes()[shared..].iter().take(KEY_BYTES).zip((0..16).rev());
@@ -21,6 +22,7 @@ pub(super) fn order_by_id<T>(list: &[T], id: impl Fn(&T) -> &ChildId) -> (Vec<u3
     };
     let mut order: Vec<u128> = list.iter().zip(0..).map(|(one, index)| key(one) | index).collect();
     order.sort_unstable();
+
     let id_of = |entry: &u128| id(&list[*entry as u32 as usize]);
     let mut indices = Vec::with_capacity(list.len());
     let mut repeated = Vec::new();
@@ -39,13 +41,18 @@ pub(crate) fn sort_by_id<T>(list: &mut Vec<T>, id: impl Fn(&T) -> &ChildId) {
     let (mut indices, repeated) = order_by_id(list, &id);
     let len = indices.len();
     indices.extend(repeated);
+
     let mut swaps = Vec::new();
     for start in 0..list.len() {
         let mut to = start;
-        while let from = std::mem::replace(&mut indices[to], to as u32) as usize
-            && from != start
-        {
-            swaps.push((std::mem::replace(&mut to, from), from));
+        loop {
+            let from = indices[to] as usize;
+            indices[to] = to as u32;
+            if from == start {
+                break;
+            }
+            swaps.push((to, from));
+            to = from;
             if swaps.len() == SWAPS_AT_ONCE {
                 swap_all(list, &mut swaps, &id);
             }

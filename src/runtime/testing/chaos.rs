@@ -98,12 +98,15 @@ impl Cluster {
         let with_store = |faults: &'static [Fault]| if self.store().database.is_used() { faults } else { &[] };
         let of_nodes = [&[Crash, PowerOff, Pause, Leave, Deploy], with_store(&[CrashAll, LeaveAll])].concat();
         let of_saves = &[Save(SaveFault::CrashBefore), Save(SaveFault::CrashAfter), Save(SaveFault::LoseAnswer)];
+
         // A node may be waiting for the end of a fault that the test has injected.
         let repair = async {
             self.advance(duration).await;
             self.heal();
             self.store().up();
-            self.nodes().iter().for_each(TestNode::resume);
+            for node in &self.nodes() {
+                node.resume();
+            }
         };
         tokio::join!(
             group("nodes").run(&of_nodes),
@@ -113,6 +116,7 @@ impl Cluster {
             group("deliveries").run(with_store(&[Deliveries])),
             repair,
         );
+
         for attempt in 1.. {
             let Err(error) = self.restart_stopped().await else { break };
             assert!(attempt < RESTARTS_MAX, "after chaos, {error}");
@@ -132,7 +136,13 @@ struct Group<'a> {
 
 impl Group<'_> {
     async fn run(self, all: &[Fault]) {
-        let faults: Vec<_> = all.iter().copied().filter(|_| self.rng.within(0..2) == 0).collect();
+        let mut faults = Vec::new();
+        for fault in all {
+            if self.rng.within(0..2) == 0 {
+                faults.push(*fault);
+            }
+        }
+
         // A short chaos has faults too.
         let pause_max = self.time_left().min(*self.rng.pick(&PAUSES));
         while !faults.is_empty() && self.wait(pause_max).await {
@@ -146,7 +156,8 @@ impl Group<'_> {
 
     /// Waits for a random time. Returns whether the chaos goes on.
     async fn wait(&self, max: u64) -> bool {
-        self.cluster.world().schedule.sleep(self.rng.within(1..max + 2).min(self.time_left())).await;
+        let length = self.rng.within(1..max + 2).min(self.time_left());
+        self.cluster.world().schedule.sleep(length).await;
         self.time_left() > 0
     }
 
@@ -160,10 +171,14 @@ impl Group<'_> {
             Fault::Crash => node.crash(),
             Fault::PowerOff => node.power_off(),
             Fault::Pause => node.pause(),
-            Fault::Leave => drop(node.leave().await),
+            Fault::Leave => {
+                let _ = node.leave().await;
+            }
             Fault::Deploy => self.deploy(&nodes).await,
             Fault::CrashAll => cluster.crash_all(),
-            Fault::LeaveAll => drop(cluster.leave_all().await),
+            Fault::LeaveAll => {
+                let _ = cluster.leave_all().await;
+            }
             Fault::Save(fault) => store.arm(fault, None),
             Fault::Partition => {
                 let size = self.rng.within(0..(nodes.len() as u64 / 2).max(1)) as usize + 1;
@@ -174,7 +189,13 @@ impl Group<'_> {
             Fault::StoreCutOff => store.cut_off(node),
             Fault::Deliveries => *lock(&cluster.world().deliveries.odds) = *self.rng.pick(&[2, 3, 10]),
         }
-        self.wait(if matches!(fault, Fault::Deliveries) { DELIVERIES_LENGTH } else { *self.rng.pick(&LENGTHS) }).await;
+
+        let length_max = match fault {
+            Fault::Deliveries => DELIVERIES_LENGTH,
+            _ => *self.rng.pick(&LENGTHS),
+        };
+        self.wait(length_max).await;
+
         match fault {
             Fault::Pause => node.resume(),
             Fault::Partition => cluster.heal(),
@@ -182,16 +203,23 @@ impl Group<'_> {
             Fault::StoreDown | Fault::StoreSlow | Fault::StoreCutOff => store.up(),
             Fault::Save(_) => {
                 store.disarm_untargeted();
-                cluster.nodes().iter().for_each(TestNode::start_if_stopped);
+                for node in &cluster.nodes() {
+                    node.start_if_stopped();
+                }
             }
             // Without a store, the next fault must wait until this node knows the children.
-            _ => drop(cluster.restart_stopped().await),
+            _ => {
+                let _ = cluster.restart_stopped().await;
+            }
         }
     }
 
     async fn deploy(&self, nodes: &[TestNode]) {
         self.cluster.note("a deploy begins");
-        for old in nodes.iter().take_while(|_| self.time_left() > 0) {
+        for old in nodes {
+            if self.time_left() == 0 {
+                break;
+            }
             let _ = self.cluster.add(old.service.clone()).ready().await;
             self.cluster.remove(old);
             let _ = old.leave().await;

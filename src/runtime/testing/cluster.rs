@@ -56,8 +56,7 @@ impl Cluster {
         service: impl AsyncFn(Host) -> Result<Supervisor, BoxError> + 'static,
     ) -> Result<Vec<TestNode>, BoxError> {
         let service = erase(service);
-        let nodes: Vec<_> = (0..count).map(|_| self.add(service.clone())).collect();
-        all_ready(&nodes).await.map(|()| nodes)
+        self.add_ready(count, &service).await
     }
 
     /// Replaces all nodes by new ones that run `service`, as a rolling update of a Kubernetes Deployment does: a new node starts, an old
@@ -74,10 +73,11 @@ impl Cluster {
         self.note("a deploy begins");
         let service = erase(service);
         let (running, stopped): (Vec<_>, Vec<_>) = self.nodes().into_iter().partition(TestNode::is_running);
-        for old in stopped.iter() {
+        for old in &stopped {
             self.remove(old);
         }
-        all_ready(&Vec::from_iter(stopped.iter().map(|_| self.add(service.clone())))).await?;
+        self.add_ready(stopped.len(), &service).await?;
+
         for old in running {
             self.add(service.clone()).ready().await?;
             self.remove(&old);
@@ -160,8 +160,13 @@ impl Cluster {
     /// Cuts these nodes off from all other nodes, until [`heal`](Self::heal). Packets between the sides are dropped silently. Both sides
     /// still reach the store and the test's clients. Each call makes one more side.
     pub fn partition<'a>(&self, nodes: impl IntoIterator<Item = &'a TestNode>) {
-        let (names, hosts): (Vec<_>, Vec<_>) =
-            nodes.into_iter().inspect(|node| node.assert_current()).map(|node| (node.name(), node.host)).unzip();
+        let mut names = Vec::new();
+        let mut hosts = Vec::new();
+        for node in nodes {
+            node.assert_current();
+            names.push(node.name());
+            hosts.push(node.host);
+        }
         self.note(format_args!("a partition cuts off {}", names.join(" and ")));
         self.world().network.partition(hosts.into_iter());
     }
@@ -175,7 +180,9 @@ impl Cluster {
 
     /// [Crashes](TestNode::crash) all nodes at once.
     pub fn crash_all(&self) {
-        self.nodes().iter().for_each(TestNode::crash);
+        for node in &self.nodes() {
+            node.crash();
+        }
     }
 
     /// Lets all nodes [leave](TestNode::leave) at once.
@@ -183,8 +190,13 @@ impl Cluster {
     /// # Errors
     /// The first [`LeaveError`]. All processes have ended in any case.
     pub async fn leave_all(&self) -> Result<(), LeaveError> {
+        let mut leaves = Vec::new();
+        for node in &self.nodes() {
+            leaves.push(node.begin_leave());
+        }
+
         let mut result = Ok(());
-        for left in Vec::from_iter(self.nodes().iter().map(TestNode::begin_leave)) {
+        for left in leaves {
             result = result.and(left.await);
         }
         result
@@ -195,7 +207,9 @@ impl Cluster {
     /// # Errors
     /// As for [`start`](Self::start).
     pub async fn restart_stopped(&self) -> Result<(), BoxError> {
-        self.nodes().iter().for_each(TestNode::start_if_stopped);
+        for node in &self.nodes() {
+            node.start_if_stopped();
+        }
         all_ready(&self.nodes()).await
     }
 
@@ -256,6 +270,16 @@ impl Cluster {
         let node = TestNode::new(self.0.launcher.clone(), service);
         self.0.nodes.borrow_mut().push(node.clone());
         node
+    }
+
+    /// Adds `count` nodes at once, and waits until all are ready.
+    async fn add_ready(&self, count: usize, service: &Service) -> Result<Vec<TestNode>, BoxError> {
+        let mut nodes = Vec::with_capacity(count);
+        for _ in 0..count {
+            nodes.push(self.add(service.clone()));
+        }
+        all_ready(&nodes).await?;
+        Ok(nodes)
     }
 
     pub(super) fn remove(&self, node: &TestNode) {

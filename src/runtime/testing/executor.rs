@@ -42,15 +42,22 @@ pub(super) fn run(world: &World, running: &mut Vec<Running<'_>>, launches: &Laun
         for process in running.iter_mut() {
             // The test comes first. Through a supervisor or a channel, it may have woken any task.
             process.has_input |= has_test_acted;
-            has_test_acted |= process.step(now) && process.process.host == TEST_HOST;
+            let was_polled = process.step(now);
+            has_test_acted |= was_polled && process.process.host == TEST_HOST;
         }
-        running.retain(|it| it.process.state() != State::Ended);
+        running.retain(|entry| entry.process.state() != State::Ended);
         running.extend(launches.take().into_iter().map(|(process, main)| Running::new(process, main)));
-        if journal.result().is_some() || !schedule.advance(running.iter().map(Running::due).min().unwrap_or(now)) {
+        if journal.result().is_some() {
+            break;
+        }
+
+        let next_step = running.iter().map(Running::due).min().unwrap_or(now);
+        let is_event_due = schedule.advance(next_step);
+        if !is_event_due {
             continue;
         }
         while let Some(event) = schedule.pop_due() {
-            if let Some(process) = running.iter_mut().rfind(|it| Some(it.process.host) == event.host) {
+            if let Some(process) = running.iter_mut().rfind(|entry| Some(entry.process.host) == event.host) {
                 process.run_until(schedule.now());
                 process.has_input = true;
             }
@@ -82,8 +89,10 @@ pub(super) struct Running<'a> {
     main_waker: Arc<MainWaker>,
     waker: Waker,
     span: NodeSpan,
-    /// How far the runtime has run, on the schedule's clock and on its own.
-    reached: (u64, Instant),
+    /// How far the runtime has run, on the schedule's clock.
+    reached: u64,
+    /// The same time on the runtime's own clock.
+    reached_instant: Instant,
     has_input: bool,
     was_paused: bool,
 }
@@ -94,7 +103,8 @@ impl<'a> Running<'a> {
         let runtime = runtime.expect("a runtime without sockets needs nothing from the system");
         let main_waker = Arc::new(MainWaker { is_woken: AtomicBool::new(true), runtime: Waker::noop().clone().into() });
         Running {
-            reached: (process.world.schedule.now(), runtime.block_on(async { Instant::now() })),
+            reached: process.world.schedule.now(),
+            reached_instant: runtime.block_on(async { Instant::now() }),
             span: NodeSpan::new(process.name.clone()),
             process,
             runtime: Some(runtime),
@@ -112,10 +122,12 @@ impl<'a> Running<'a> {
 
     /// Returns when it needs its next step.
     fn due(&self) -> u64 {
-        match self {
-            Running { was_paused: true, .. } => u64::MAX,
-            _ if self.has_work() => 0,
-            _ => self.reached.0 + STEP_MAX,
+        if self.was_paused {
+            u64::MAX
+        } else if self.has_work() {
+            0
+        } else {
+            self.reached + STEP_MAX
         }
     }
 
@@ -124,29 +136,37 @@ impl<'a> Running<'a> {
         if self.has_work() || self.was_paused {
             self.has_input = false;
             self.run_until(now + 1)
+        } else if self.reached + STEP_MAX <= now {
+            self.run_until(now)
         } else {
-            self.reached.0 + STEP_MAX <= now && self.run_until(now)
+            false
         }
     }
 
     /// Runs all that is due before this time. Returns whether `main` was polled.
     fn run_until(&mut self, until: u64) -> bool {
-        let Running { process, runtime: Some(runtime), main, main_waker, waker, reached, .. } = self else {
+        let Running { process, runtime: Some(runtime), main, main_waker, waker, .. } = self else {
             return false;
         };
         let World { schedule, journal, activity, .. } = &*process.world;
         let state = process.state();
         self.was_paused |= state == State::Paused;
-        if state != State::Running || until <= reached.0 {
+        if state != State::Running || until <= self.reached {
             return false;
         }
+
         activity.begin_step(&process.name, waker);
         let _entered = (simulation::enter(process.clone()), self.span.get().enter(), runtime.enter());
-        let pause = std::mem::take(&mut self.was_paused).then(|| schedule.now().saturating_sub(reached.0));
-        // The clock jumps before any task is polled, and all timers that have expired meanwhile fire at once.
-        pause.inspect(|pause| runtime.block_on(tokio::time::advance(Duration::from_millis(*pause))));
-        *reached = (until, reached.1 + Duration::from_millis(until - reached.0));
-        let mut end = pin!(sleep_until(reached.1));
+        if self.was_paused {
+            self.was_paused = false;
+            // The clock jumps before any task is polled, and all timers that have expired meanwhile fire at once.
+            let pause = Duration::from_millis(schedule.now().saturating_sub(self.reached));
+            runtime.block_on(tokio::time::advance(pause));
+        }
+        self.reached_instant += Duration::from_millis(until - self.reached);
+        self.reached = until;
+
+        let mut end = pin!(sleep_until(self.reached_instant));
         let mut was_polled = false;
         runtime.block_on(poll_fn(|cx| {
             if end.as_mut().poll(cx).is_ready() || journal.result().is_some() {
@@ -155,7 +175,11 @@ impl<'a> Running<'a> {
             lock(&main_waker.runtime).clone_from(cx.waker());
             if main_waker.is_woken.swap(false, Ordering::SeqCst) {
                 was_polled = true;
-                main.take_if(|main| main.as_mut().poll(&mut Context::from_waker(waker)).is_ready());
+                if let Some(future) = main
+                    && future.as_mut().poll(&mut Context::from_waker(waker)).is_ready()
+                {
+                    *main = None;
+                }
             }
             if main.is_some() { Poll::Pending } else { Poll::Ready(()) }
         }));

@@ -56,7 +56,8 @@ impl Launcher {
         let own = instance.clone();
         let main = async move {
             tokio::spawn(connection);
-            let end = own.serve(service(Host { id, name, store }).await).await;
+            let started = service(Host { id, name, store }).await;
+            let end = own.serve(started).await;
             own.process.set_state(State::Ended, &end);
         };
         self.launches.borrow_mut().push((process, Box::pin(main)));
@@ -80,10 +81,12 @@ impl Instance {
             () = self.status.wait_for(|status| status.is_leaving) => {}
             () = self.report_readiness(&supervisor) => {}
         }
+
         let left = supervisor.node().leave().await;
-        let end = left
-            .as_ref()
-            .map_or_else(|error| format!("exits, and its leave has failed: {error}"), |()| "has left".into());
+        let end = match &left {
+            Ok(()) => "has left".into(),
+            Err(error) => format!("exits, and its leave has failed: {error}"),
+        };
         self.status.update(|status| status.left = Some(left));
         end
     }

@@ -60,13 +60,14 @@ impl Report {
 
     /// Returns the positions of the events for a short page.
     fn selection(&self) -> Vec<usize> {
-        let is_boundary = |it: char| it.is_whitespace() || "\"'`,;()[]{}".contains(it);
+        let is_boundary = |character: char| character.is_whitespace() || "\"'`,;()[]{}".contains(character);
         let words = self.failure().unwrap_or_default().split(is_boundary);
         let words: Vec<_> = words.map(|word| word.trim_end_matches([':', '.']).as_bytes()).collect();
         let rank = |at: &usize| match &self.lines[*at] {
             Line { child: Some(id), .. } if words.contains(&id.as_bytes()) => 0,
             Line { child: Some(_), text, .. } if text.ends_with(" saved") || text.ends_with(" started") => 3,
-            Line { child, .. } => 1 + u8::from(child.is_some()),
+            Line { child: Some(_), .. } => 2,
+            Line { child: None, .. } => 1,
         };
         let mut events: Vec<_> = (0..self.lines.len()).rev().filter(|at| !self.lines[*at].by.is_empty()).collect();
         events.sort_by_key(rank);
@@ -96,6 +97,7 @@ impl fmt::Display for Report {
             Some(failure) => writeln!(f, "seed {seed} failed after {time} of virtual time: {failure}\n")?,
             None => writeln!(f, "seed {seed} passed after {time} of virtual time\n")?,
         }
+
         let selection = self.selection();
         let mut left_out = 0;
         for (at, line) in self.lines.iter().enumerate() {
@@ -105,6 +107,7 @@ impl fmt::Display for Report {
                 left_out += 1;
             }
         }
+
         writeln!(f)?;
         if let Some(repetition) = self.repetition {
             writeln!(f, "A second run of this seed {repetition}")?;
@@ -114,6 +117,9 @@ impl fmt::Display for Report {
             write!(f, " and see {left_out} more events")?;
         }
         write!(f, ": HAULOUT_SEED={seed} cargo test")?;
-        self.test.iter().try_for_each(|test| write!(f, " {test}"))
+        if let Some(test) = &self.test {
+            write!(f, " {test}")?;
+        }
+        Ok(())
     }
 }

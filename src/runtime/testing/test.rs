@@ -126,7 +126,8 @@ impl Test {
         let (mut report, has_stalled) = self.run_watched(seed, body);
         if report.failure.is_some() && !has_stalled {
             eprintln!("\nseed {seed} has failed; it runs again, to see whether it repeats");
-            report.compare(&self.run_watched(seed, body).0);
+            let (again, _) = self.run_watched(seed, body);
+            report.compare(&again);
         }
         report
     }
@@ -151,6 +152,7 @@ impl Test {
         let launches = Launches::default();
         let store = TestStore { database, journal: world.journal.clone(), handle };
         let cluster = Cluster::new(world.clone(), store.clone(), launches.clone());
+
         let main = async move {
             tokio::spawn(connection);
             let result = body(cluster).await.map_err(|error| error.to_string());
@@ -158,12 +160,16 @@ impl Test {
         };
         let mut running = vec![Running::new(process, Box::pin(main))];
         let run = || executor::run(world, &mut running, &launches, millis(self.time_limit));
-        // Has no effect if the body has returned.
-        world.journal.end(Err(match catch_unwind(AssertUnwindSafe(run)) {
+        let why = match catch_unwind(AssertUnwindSafe(run)) {
             Ok(()) => "the test has not ended: it hangs, or needs a higher Test::time_limit".into(),
             Err(panic) => panic_text(&*panic).into(),
-        }));
-        drop((running, launches.take()));
+        };
+        // Has no effect if the body has returned.
+        world.journal.end(Err(why));
+
+        let never_started = launches.take();
+        drop(running);
+        drop(never_started);
         world.schedule.clear();
     }
 }

@@ -66,7 +66,8 @@ impl TestStore {
 
     /// Ends [`down`](Self::down), [`slow`](Self::slow) and [`cut_off`](Self::cut_off).
     pub fn up(&self) {
-        if std::mem::take(&mut *lock(&self.database.outage)) != Outage::default() {
+        let outage = std::mem::take(&mut *lock(&self.database.outage));
+        if outage != Outage::default() {
             self.journal.action("the store is repaired");
         }
     }
@@ -102,8 +103,9 @@ impl TestStore {
     pub fn saved<T: DeserializeOwned>(&self, id: impl AsRef<[u8]>) -> Result<Option<T>, LoadError> {
         let states = self.database.states(child_id(id.as_ref()));
         assert!(states.len() <= 1, "several scopes have a state with this id: use store.handle().saved_states(..)");
-        let state = states.first().map(|state| values::read(state_header::split(state).1)).transpose();
-        state.map_err(|reason| LoadError::Deserialize { type_name: type_name::<T>(), reason })
+        let Some(state) = states.first() else { return Ok(None) };
+        let (_version, bytes) = state_header::split(state);
+        values::read(bytes).map(Some).map_err(|reason| LoadError::Deserialize { type_name: type_name::<T>(), reason })
     }
 
     /// Returns the committed rows of an actor's table, in the order of their keys. `id` is `KIND/key`. It takes no virtual time, and works

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::cluster::Cluster;
 use super::node::TestNode;
+use super::world::database::Receiver;
 use crate::proto::{Node, ScopeId};
 use crate::spec::{ChildId, Kind};
 
@@ -27,16 +28,18 @@ impl Cluster {
         for (receiver, request) in self.store().database.pending_messages() {
             requests.entry(receiver).or_default().push(request);
         }
-        let lines = requests.into_iter().filter_map(|((scope, child, started_as), requests)| {
-            let kind = self.unknown_kind(ScopeId::of(&scope), &child, started_as)?;
+
+        let mut lines = self.world().journal.aborts();
+        for (Receiver { scope, child, started_as }, requests) in requests {
+            let Some(kind) = self.unknown_kind(ScopeId::of(&scope), &child, started_as) else { continue };
+            let Some(first) = requests.first() else { continue };
             let count = requests.len();
-            let first = requests.first()?;
             let what = if count == 1 { "its message".into() } else { format!("{count} messages, such as") };
-            Some(format!(
+            lines.push(format!(
                 "{child}: no node of the scope {scope} knows the kind {kind}, so none handles {what} \"{first}\""
-            ))
-        });
-        self.world().journal.aborts().into_iter().chain(lines).collect()
+            ));
+        }
+        lines
     }
 
     /// Returns the kind of a child, or that with which its messages would start it, if running nodes have its scope and all lack the kind.
@@ -49,6 +52,9 @@ impl Cluster {
         let (known, kinds): (Vec<_>, Vec<_>) =
             running.filter_map(|node| node.try_supervisor()?.node().dispatcher().view.peek(view)?).unzip();
         let kind = kinds.into_iter().flatten().next().or(started_as)?;
-        (!known.is_empty() && !known.iter().any(|kinds| kinds.contains(&kind))).then_some(kind)
+        if known.is_empty() || known.iter().any(|kinds| kinds.contains(&kind)) {
+            return None;
+        }
+        Some(kind)
     }
 }

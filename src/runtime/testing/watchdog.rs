@@ -40,9 +40,13 @@ fn next_stall(world: &World, limit: Duration, ended: &Receiver<()>) -> Option<(S
     let mut unchanged = 0;
     while ended.recv_timeout(limit / SAMPLES) == Err(RecvTimeoutError::Timeout) {
         let Some(step) = world.activity.sample() else { continue };
-        let before = last.replace(step.clone()).filter(|before| before.number == step.number);
-        unchanged = if before.is_some() { unchanged + 1 } else { 0 };
-        if let Some(before) = before.filter(|_| unchanged == SAMPLES) {
+        let before = last.replace(step.clone());
+        let Some(before) = before.filter(|before| before.number == step.number) else {
+            unchanged = 0;
+            continue;
+        };
+        unchanged += 1;
+        if unchanged == SAMPLES {
             let culprit = culprit(&step, step.polls != before.polls);
             let remedy = "let it sleep or wait for input, or raise Test::watchdog";
             return Some((step, format!("{culprit} has spun or blocked for {limit:?} of real time: {remedy}")));

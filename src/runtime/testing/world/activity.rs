@@ -30,16 +30,17 @@ impl Activity {
 
     pub(super) fn begin_poll(&self, child: &ChildId) {
         if let Some(step) = &mut *lock(&self.0) {
-            (step.child, step.polls) = (Some((child.clone(), true)), step.polls + 1);
+            step.child = Some((child.clone(), true));
+            step.polls += 1;
         }
     }
 
     /// Returns whether a child was being polled.
     pub(super) fn end_poll(&self) -> bool {
-        lock(&self.0)
-            .as_mut()
-            .and_then(|step| step.child.as_mut())
-            .is_some_and(|(_, is_polled)| std::mem::take(is_polled))
+        match &mut *lock(&self.0) {
+            Some(Step { child: Some((_, is_polled)), .. }) => std::mem::take(is_polled),
+            _ => false,
+        }
     }
 
     pub(crate) fn sample(&self) -> Option<Step> {

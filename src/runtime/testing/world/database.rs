@@ -46,8 +46,14 @@ pub(crate) struct Outage {
 /// The tables of one cluster, and the names of its scopes.
 type Tables = (MemoryStore, BTreeSet<Box<str>>);
 
-/// The scope and the id of a child that has messages, and the kind with which they would start it.
-type Receiver = (Box<str>, ChildId, Option<Kind>);
+/// A child that has messages.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Receiver {
+    pub(crate) scope: Box<str>,
+    pub(crate) child: ChildId,
+    /// The kind with which its messages would start it.
+    pub(crate) started_as: Option<Kind>,
+}
 
 /// A message or a task in the store.
 pub(crate) struct Waiting {
@@ -73,8 +79,14 @@ pub(crate) struct Database {
 impl Database {
     pub(crate) fn new(seed: u64) -> Arc<Self> {
         let rng = Rng::new(seed, "database");
-        let (outage, armed, skipped, clusters) = Default::default();
-        Arc::new(Database { outage, armed, skipped, clusters, latency_max: rng.within(1..6), rng })
+        Arc::new(Database {
+            outage: Mutex::default(),
+            armed: Mutex::default(),
+            skipped: Mutex::default(),
+            clusters: Mutex::default(),
+            latency_max: rng.within(1..6),
+            rng,
+        })
     }
 
     /// Returns a process's handle, and the task that takes the place of its store's thread.
@@ -115,7 +127,11 @@ impl Database {
             for name in scopes.iter() {
                 for row in store.scope(ScopeId::of(name)).messages.rows().values() {
                     let task = StoredHead::of(row).map(|stored| stored.head);
-                    let until = task.as_ref().map_or(row.next_at, |head| if head.is_open { 0 } else { head.due() });
+                    let until = match &task {
+                        Some(head) if head.is_open => 0,
+                        Some(head) => head.due(),
+                        None => row.next_at,
+                    };
                     let to = row.to.id().clone();
                     all.push(Waiting { scope: ScopeId::of(name), to, id: row.id, is_task: task.is_some(), until });
                 }
@@ -130,10 +146,11 @@ impl Database {
         for (store, scopes) in lock(&self.clusters).values_mut() {
             for name in scopes.iter() {
                 let messages = &store.scope(ScopeId::of(name)).messages;
-                all.extend(messages.rows().values().map(|row| {
+                for row in messages.rows().values() {
                     let kind = messages.wakes().get(&row.to).and_then(|wake| Some(wake.spec.as_ref()?.kind.clone()));
-                    ((name.clone(), row.to.id().clone(), kind), row.content.name.clone())
-                }));
+                    let receiver = Receiver { scope: name.clone(), child: row.to.id().clone(), started_as: kind };
+                    all.push((receiver, row.content.name.clone()));
+                }
             }
         }
         all
@@ -158,9 +175,13 @@ impl Database {
         let key = ChildKey::new(id);
         let mut all = Vec::new();
         for (store, scopes) in lock(&self.clusters).values_mut() {
-            let of_scope =
-                |name: &str| Some(Vec::from_iter(store.scope(ScopeId::of(name)).actors.of(&key, table)?.clone()));
-            all.extend(scopes.iter().map(|name| &**name).filter_map(of_scope).filter(|rows| !rows.is_empty()));
+            for name in scopes.iter() {
+                let Some(rows) = store.scope(ScopeId::of(name)).actors.of(&key, table) else { continue };
+                let rows = Vec::from_iter(rows.clone());
+                if !rows.is_empty() {
+                    all.push(rows);
+                }
+            }
         }
         all
     }
@@ -174,14 +195,19 @@ impl Database {
         let arrival = schedule.now() + latency();
         let deadline = schedule.now() + millis(timeout);
         let answered = arrival + latency();
-        let mut done = Some(done);
-        if let Some(done) = done.take_if(|_| answered > deadline) {
+
+        let done = if answered > deadline {
             schedule.add(deadline, host, || done(Err(StoreError::Timeout)));
-        }
+            None
+        } else {
+            Some(done)
+        };
         schedule.clone().add(arrival, None, move || {
             let result = database.handle(&process, &scope, &operation);
             let at = if matches!(result, Err(StoreError::Timeout)) { deadline } else { answered };
-            done.map(|done| schedule.add(at, host, || done(result)));
+            if let Some(done) = done {
+                schedule.add(at, host, || done(result));
+            }
         });
     }
 
@@ -191,15 +217,16 @@ impl Database {
             outage if outage.is_down => return Err(StoreError::Unreachable("the test has taken it down".into())),
             _ => {}
         }
+
         let journal = &process.world.journal;
         let lost = || StoreError::Unreachable("the connection was lost".into());
         let saves = saves_of(operation);
-        if let Some(id) =
-            saves.iter().flatten().map(|(it, _)| it.key.id()).find(|id| self.fires(SaveFault::CrashBefore, process, id))
-        {
+        let ids = saves.iter().flatten().map(|(save, _)| save.key.id());
+        if let Some(id) = self.take_fault(SaveFault::CrashBefore, process, ids) {
             process.set_state(State::Ended, &format!("crashes before its save of {id} is committed"));
             return Err(lost());
         }
+
         let answer = self.execute(process.world.schedule.now(), scope, operation);
         let results = match (operation, &answer) {
             (_, Answer::Saved(results)) => results.clone(),
@@ -211,9 +238,10 @@ impl Database {
             }
             _ => return Ok(answer),
         };
+
         let mut saved = Vec::new();
-        for (commit, result) in saves.iter().zip(&results).filter_map(|(save, result)| Some(((*save)?, result))) {
-            let (save, keeps_state) = commit;
+        for (save, result) in saves.iter().zip(&results) {
+            let Some((save, keeps_state)) = *save else { continue };
             let id = save.key.id();
             let what = match (result, &save.state) {
                 (Saved::Done, Some(_)) => "saved",
@@ -223,22 +251,41 @@ impl Database {
             };
             journal.hash(save.state.as_deref().unwrap_or_default());
             journal.event(&process.name, Some(id), format_args!("{id} {what}"));
-            saved.extend((*result == Saved::Done).then_some(id));
+            if *result == Saved::Done {
+                saved.push(id);
+            }
         }
-        if let Some(id) = saved.iter().find(|id| self.fires(SaveFault::CrashAfter, process, id)) {
+
+        if let Some(id) = self.take_fault(SaveFault::CrashAfter, process, saved.iter().copied()) {
             process.set_state(State::Ended, &format!("crashes after its save of {id} is committed"));
-        } else if let Some(id) = saved.iter().find(|id| self.fires(SaveFault::LoseAnswer, process, id)) {
+        } else if let Some(id) = self.take_fault(SaveFault::LoseAnswer, process, saved.iter().copied()) {
             journal.action(format_args!("the answer to the save of {id} is lost"));
             return Err(lost());
         }
         Ok(answer)
     }
 
-    /// Disarms a fault, if it waits for this save.
-    fn fires(&self, fault: SaveFault, process: &Process, id: &ChildId) -> bool {
-        let mut armed = lock(&self.armed);
-        let at = armed.iter().position(|(it, child)| *it == fault && child.as_ref().is_none_or(|child| child == id));
-        at.filter(|_| process.host != TEST_HOST && process.state() != State::Ended).map(|at| armed.remove(at)).is_some()
+    /// Disarms a fault if it waits for the save of one of these children, and returns the first such child.
+    fn take_fault<'a>(
+        &self,
+        fault: SaveFault,
+        process: &Process,
+        ids: impl Iterator<Item = &'a ChildId>,
+    ) -> Option<&'a ChildId> {
+        for id in ids {
+            let mut armed = lock(&self.armed);
+            let at = armed
+                .iter()
+                .position(|(waiting, child)| *waiting == fault && child.as_ref().is_none_or(|child| child == id));
+            if let Some(at) = at
+                && process.host != TEST_HOST
+                && process.state() != State::Ended
+            {
+                armed.remove(at);
+                return Some(id);
+            }
+        }
+        None
     }
 
     fn execute(&self, now: u64, name: &ScopeName, operation: &Operation) -> Answer {
@@ -259,7 +306,7 @@ fn saves_of(operation: &Operation) -> Vec<Option<(&Save, bool)>> {
         Operation::Save(saves) => saves.iter().map(|save| Some((save, false))).collect(),
         Operation::Commit(all) => all
             .iter()
-            .map(|it| (!it.exchange.is_bookkeeping()).then_some((&it.save, it.exchange.keeps_state)))
+            .map(|commit| (!commit.exchange.is_bookkeeping()).then_some((&commit.save, commit.exchange.keeps_state)))
             .collect(),
         _ => Vec::new(),
     }
@@ -273,7 +320,7 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
     let child = commit.save.key.id();
     let note = |what: String| process.world.journal.event(&process.name, Some(child), format_args!("{child} {what}"));
     let request_of = |id| process.world.deliveries.request_of(id);
-    for id in commit.exchange.changes.done.iter() {
+    for id in &commit.exchange.changes.done {
         note(format!("acknowledged message {id}{}", request_of(*id)));
     }
     for (id, error) in commit.exchange.failures.iter().filter(|(_, error)| **error != *INJECTED) {

@@ -26,8 +26,12 @@ pub(crate) struct Deliveries {
 
 impl Deliveries {
     pub(super) fn new(seed: u64) -> Self {
-        let (armed, odds, seen) = Default::default();
-        Deliveries { armed, odds, seen, rng: Rng::new(seed, "deliveries") }
+        Deliveries {
+            armed: Mutex::default(),
+            odds: Mutex::default(),
+            seen: Mutex::default(),
+            rng: Rng::new(seed, "deliveries"),
+        }
     }
 
     /// Records an attempt, and returns its error if it has to fail.
@@ -36,12 +40,21 @@ impl Deliveries {
         by: &Process,
         to: &ChildId,
         request: &str,
-        (id, attempt): (MessageId, u32),
+        id: MessageId,
+        attempt: u32,
     ) -> Option<&'static str> {
         let mut armed = lock(&self.armed);
         let at = armed.iter().position(|(child, name)| child == to && name == request);
-        let odds = Some(*lock(&self.odds)).filter(|odds| *odds > 0 && attempt <= FAILED_ATTEMPTS_MAX);
-        let fails = at.map(|at| armed.remove(at)).is_some() || odds.is_some_and(|odds| self.rng.within(0..odds) == 0);
+        let odds = *lock(&self.odds);
+        let fails = if let Some(at) = at {
+            armed.remove(at);
+            true
+        } else if odds > 0 && attempt <= FAILED_ATTEMPTS_MAX {
+            self.rng.within(0..odds) == 0
+        } else {
+            false
+        };
+
         let mut seen = lock(&self.seen);
         let (_, was_handled) = seen.entry(id).or_insert_with(|| (request.into(), false));
         let again = if *was_handled { " again" } else { "" };

@@ -91,13 +91,22 @@ impl Journal {
         let text = Escaped(text).to_string();
         let now = self.schedule.now();
         self.hash(text.as_bytes());
+
         let Lines { all, latest } = &mut *lock(&self.lines);
-        let last = child.map_or(all.len().checked_sub(1), |child| latest.get(child).copied());
+        let last = match child {
+            Some(child) => latest.get(child).copied(),
+            None => all.len().checked_sub(1),
+        };
         match last.map(|at| &mut all[at]).filter(|last| last.text == text && !by.is_empty()) {
-            Some(last) if last.by == by => (last.last_at, last.times) = (now, last.times + 1),
+            Some(last) if last.by == by => {
+                last.last_at = now;
+                last.times += 1;
+            }
             Some(last) if child.is_none() => last.by.extend(by),
             _ => {
-                latest.extend(child.map(|child| (child.clone(), all.len())));
+                if let Some(child) = child {
+                    latest.insert(child.clone(), all.len());
+                }
                 all.push(Line { first_at: now, last_at: now, times: 1, by, child: child.cloned(), text });
             }
         }

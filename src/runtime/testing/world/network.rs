@@ -108,14 +108,21 @@ impl Network {
 
     /// Returns whether there was a partition.
     pub(crate) fn heal(&self) -> bool {
-        lock(&self.state).hosts.iter_mut().map(|host| std::mem::take(&mut host.side)).max() > Some(0)
+        let mut was_partitioned = false;
+        for host in &mut lock(&self.state).hosts {
+            was_partitioned |= host.side > 0;
+            host.side = 0;
+        }
+        was_partitioned
     }
 
     /// A host without power forgets its connections, and answers nothing.
     pub(super) fn set_power(&self, host: HostId, is_on: bool) {
         let mut state = lock(&self.state);
         state.hosts[host].is_off = !is_on;
-        state.ends.retain(|_, end| is_on || end.host() != host);
+        if !is_on {
+            state.ends.retain(|_, end| end.host() != host);
+        }
     }
 
     /// Does what a kernel does when the process of a host has ended.

@@ -66,8 +66,11 @@ impl Process {
     fn note_panic(&self, panic: &PanicHookInfo<'_>) {
         let place = panic.location().map(|place| format!(" (at {place})")).unwrap_or_default();
         let text = format!("{}{place}", panic_text(panic.payload()));
+        let is_of_child = self.world.activity.end_poll();
+        if is_of_child {
+            return;
+        }
         match self.host {
-            _ if self.world.activity.end_poll() => {}
             TEST_HOST => self.world.journal.end(Err(text)),
             _ => self.world.journal.failure(&self.name, None, format_args!("a task panicked: {text}")),
         }
@@ -100,7 +103,8 @@ impl System for Process {
     }
 
     fn deliver(&self, to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str> {
-        self.world.deliveries.attempt(self, to, request, attempt)
+        let (id, attempt) = attempt;
+        self.world.deliveries.attempt(self, to, request, id, attempt)
     }
 
     fn trace(&self, trace: Trace<'_>) {
@@ -121,7 +125,9 @@ impl System for Process {
             Trace::Task(id, what) => journal.event(&self.name, Some(id), what),
             Trace::TaskFailed(id, what) => journal.failure(&self.name, Some(id), what),
             Trace::PollBegins(id) => activity.begin_poll(id),
-            Trace::PollEnds => _ = activity.end_poll(),
+            Trace::PollEnds => {
+                activity.end_poll();
+            }
             Trace::Panic(panic) => self.note_panic(panic),
             Trace::LoopPanic(text) => {
                 journal.end(Err(format!("bug in haulout: the protocol loop of {} panicked: {text}", self.name)));

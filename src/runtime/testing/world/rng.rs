@@ -16,7 +16,8 @@ impl Rng {
     }
 
     pub(crate) fn next(&self) -> u64 {
-        XxHash3_64::oneshot_with_seed(self.key, &self.drawn.fetch_add(1, Ordering::Relaxed).to_le_bytes())
+        let drawn = self.drawn.fetch_add(1, Ordering::Relaxed);
+        XxHash3_64::oneshot_with_seed(self.key, &drawn.to_le_bytes())
     }
 
     pub(crate) fn within(&self, range: Range<u64>) -> u64 {

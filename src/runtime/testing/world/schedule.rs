@@ -53,7 +53,13 @@ impl Schedule {
     }
 
     pub(crate) fn pop_due(&self) -> Option<Event> {
-        Some(lock(&self.events).first_entry().filter(|first| first.key().0 <= self.now())?.remove())
+        let mut events = lock(&self.events);
+        let first = events.first_entry()?;
+        let (at, _) = *first.key();
+        if at > self.now() {
+            return None;
+        }
+        Some(first.remove())
     }
 
     /// Drops all events, which hold the parts that have scheduled them.
@@ -85,10 +91,16 @@ impl Timer {
 
     fn arm(&self, due: Option<u64>) {
         let mut event = lock(&self.event);
-        if event.map(|(at, _)| at) != due {
-            event.take().map(|key| lock(&self.schedule.events).remove(&key));
+        if event.map(|(at, _)| at) == due {
+            return;
+        }
+        if let Some(key) = event.take() {
+            lock(&self.schedule.events).remove(&key);
+        }
+        if let Some(due) = due {
             let waker = self.waker.clone();
-            *event = due.map(|due| self.schedule.add(due, Some(self.host), move || wake(&mut lock(&waker))));
+            let key = self.schedule.add(due, Some(self.host), move || wake(&mut lock(&waker)));
+            *event = Some(key);
         }
     }
 }

@@ -60,11 +60,18 @@ impl simulation::Port for Port {
     }
 
     fn send(&self, bytes: &[u8], to: SocketAddr) {
-        let Some((from, bytes)) = self.with(|_| (self.addr, bytes.to_vec())) else { return };
+        let is_open = lock(&self.network.state).ports.contains_key(&self.addr);
+        if !is_open {
+            return;
+        }
+
+        let from = self.addr;
+        let bytes = bytes.to_vec();
         self.network.journal.hash(&bytes);
         self.network.at(self.network.arrival(), to, move |_, state| {
             if state.reaches(from, to)
-                && let Some(queues) = state.ports.get_mut(&to).filter(|it| it.datagrams.len() < DATAGRAMS_MAX)
+                && let Some(queues) = state.ports.get_mut(&to)
+                && queues.datagrams.len() < DATAGRAMS_MAX
             {
                 queues.datagrams.push_back((from, bytes));
                 wake(&mut queues.reader);
@@ -85,9 +92,12 @@ impl simulation::Port for Port {
     }
 
     fn poll_accept(&self, cx: &Context<'_>) -> Poll<Arc<dyn simulation::Stream>> {
-        let next = self.with(|it| it.backlog.pop_front().map_or_else(|| pending(&mut it.acceptor, cx), Poll::Ready));
-        let stream = |(id, peer)| Arc::new(Stream { network: self.network.clone(), id, local: self.addr, peer }) as _;
-        next.unwrap_or(Poll::Pending).map(stream)
+        let next = self.with(|queues| match queues.backlog.pop_front() {
+            Some(connection) => Poll::Ready(connection),
+            None => pending(&mut queues.acceptor, cx),
+        });
+        let Some(Poll::Ready((id, peer))) = next else { return Poll::Pending };
+        Poll::Ready(Arc::new(Stream { network: self.network.clone(), id, local: self.addr, peer }))
     }
 }
 

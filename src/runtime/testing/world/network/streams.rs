@@ -68,8 +68,15 @@ struct Incoming {
 
 impl End {
     fn new(local: SocketAddr, peer: SocketAddr, is_connected: bool) -> Self {
-        let (outgoing, incoming) = Default::default();
-        End { local, peer, is_connected, is_closed: false, error: None, outgoing, incoming }
+        End {
+            local,
+            peer,
+            is_connected,
+            is_closed: false,
+            error: None,
+            outgoing: Outgoing::default(),
+            incoming: Incoming::default(),
+        }
     }
 
     pub(super) fn host(&self) -> HostId {
@@ -96,7 +103,8 @@ impl Network {
         state.connections += 1;
         let id = 2 * state.connections;
         let local = SocketAddr::new(ip_of(host), 0x8000 | state.connections as u16);
-        self.send(id, state.ends.entry(id).or_insert(End::new(local, peer, false)), Segment::Connect);
+        let end = state.ends.entry(id).or_insert(End::new(local, peer, false));
+        self.send(id, end, Segment::Connect);
         Arc::new(Stream { network: self.clone(), id, local, peer })
     }
 
@@ -126,18 +134,25 @@ impl Network {
     fn deliver(self: &Arc<Self>, state: &mut State, id: EndId, attempts: u32) {
         let Some(&End { local, peer, .. }) = state.ends.get(&id) else { return };
         if attempts == RETRANSMITS_MAX {
-            return state.fail(id, ErrorKind::TimedOut);
-        } else if !state.reaches(local, peer) {
-            let again = self.schedule.now() + (RETRANSMIT_AFTER << attempts);
-            return self.at(again, peer, move |network, state| network.deliver(state, id, attempts + 1));
+            state.fail(id, ErrorKind::TimedOut);
+            return;
         }
+        if !state.reaches(local, peer) {
+            let again = self.schedule.now() + (RETRANSMIT_AFTER << attempts);
+            self.at(again, peer, move |network, state| network.deliver(state, id, attempts + 1));
+            return;
+        }
+
         let Some(end) = state.ends.get_mut(&id) else { return };
         let Some((_, segment)) = end.outgoing.segments.pop_front() else { return };
         match end.outgoing.segments.front() {
             Some((next, _)) => self.at(*next, peer, move |network, state| network.deliver(state, id, 0)),
-            None if end.is_closed => drop(state.ends.remove(&id)),
+            None if end.is_closed => {
+                state.ends.remove(&id);
+            }
             None => {}
         }
+
         let received = match segment {
             Segment::Connect => self.accept(state, id ^ 1, End::new(peer, local, true)),
             segment => self.receive(state, id ^ 1, segment),
@@ -148,14 +163,19 @@ impl Network {
     }
 
     fn accept(self: &Arc<Self>, state: &mut State, id: EndId, end: End) -> Result<(), ErrorKind> {
-        state.ports.get_mut(&end.local).ok_or(ErrorKind::ConnectionRefused)?.add_connection(id, end.peer);
-        self.send(id, state.ends.entry(id).or_insert(end), Segment::Accept);
+        let queues = state.ports.get_mut(&end.local).ok_or(ErrorKind::ConnectionRefused)?;
+        queues.add_connection(id, end.peer);
+        let end = state.ends.entry(id).or_insert(end);
+        self.send(id, end, Segment::Accept);
         Ok(())
     }
 
     fn receive(self: &Arc<Self>, state: &mut State, id: EndId, segment: Segment) -> Result<(), ErrorKind> {
         let end = state.ends.get_mut(&id).filter(|end| end.error.is_none()).ok_or(ErrorKind::ConnectionReset)?;
-        wake(if matches!(segment, Segment::Window(_)) { &mut end.outgoing.writer } else { &mut end.incoming.reader });
+        match segment {
+            Segment::Window(_) => wake(&mut end.outgoing.writer),
+            _ => wake(&mut end.incoming.reader),
+        }
         match segment {
             Segment::Connect | Segment::Accept => end.is_connected = true,
             Segment::Data(_) if end.is_closed => self.send(id, end, Segment::Reset),
@@ -167,18 +187,19 @@ impl Network {
         Ok(())
     }
 
-    fn probe_later(
-        self: &Arc<Self>,
-        id: EndId,
-        (local, peer): (SocketAddr, SocketAddr),
-        interval: u64,
-        was_lost: bool,
-    ) {
-        self.at(self.schedule.now() + interval, local, move |network, state| match state.reaches(local, peer) {
-            _ if !state.ends.contains_key(&id) => {}
-            true if !state.ends.contains_key(&(id ^ 1)) => state.fail(id, ErrorKind::ConnectionReset),
-            false if was_lost => state.fail(id, ErrorKind::TimedOut),
-            is_answered => network.probe_later(id, (local, peer), interval, !is_answered),
+    fn probe_later(self: &Arc<Self>, id: EndId, local: SocketAddr, peer: SocketAddr, interval: u64, was_lost: bool) {
+        self.at(self.schedule.now() + interval, local, move |network, state| {
+            if !state.ends.contains_key(&id) {
+                return;
+            }
+            let is_answered = state.reaches(local, peer);
+            if is_answered && !state.ends.contains_key(&(id ^ 1)) {
+                state.fail(id, ErrorKind::ConnectionReset);
+            } else if !is_answered && was_lost {
+                state.fail(id, ErrorKind::TimedOut);
+            } else {
+                network.probe_later(id, local, peer, interval, !is_answered);
+            }
         });
     }
 }
@@ -193,7 +214,10 @@ pub(super) struct Stream {
 
 impl Stream {
     fn poll<T>(&self, poll: impl FnOnce(&mut End) -> Poll<T>) -> Poll<T> {
-        lock(&self.network.state).ends.get_mut(&self.id).filter(|end| !end.is_closed).map_or(Poll::Pending, poll)
+        match lock(&self.network.state).ends.get_mut(&self.id) {
+            Some(end) if !end.is_closed => poll(end),
+            _ => Poll::Pending,
+        }
     }
 }
 
@@ -218,7 +242,10 @@ impl simulation::Stream for Stream {
         self.poll(|end| {
             let Incoming { bytes, is_finished, read_bytes, reader } = &mut end.incoming;
             if bytes.is_empty() && !*is_finished {
-                return end.error.map_or_else(|| pending(reader, cx), |error| Poll::Ready(Err(error.into())));
+                return match end.error {
+                    Some(error) => Poll::Ready(Err(error.into())),
+                    None => pending(reader, cx),
+                };
             }
             let length = bytes.len().min(buffer.remaining());
             buffer.put_slice(&bytes.split_to(length));
@@ -237,7 +264,7 @@ impl simulation::Stream for Stream {
             (None, 0) => pending(&mut end.outgoing.writer, cx),
             (None, room) => {
                 let mut bytes = Vec::new();
-                for part in parts.iter() {
+                for part in parts {
                     bytes.extend_from_slice(&part[..part.len().min(room - bytes.len())]);
                 }
                 let length = bytes.len();
@@ -256,7 +283,7 @@ impl simulation::Stream for Stream {
     }
 
     fn keep_alive(&self, interval: Duration) {
-        self.network.probe_later(self.id, (self.local, self.peer), millis(interval), false);
+        self.network.probe_later(self.id, self.local, self.peer, millis(interval), false);
     }
 }
 
