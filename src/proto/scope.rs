@@ -89,7 +89,7 @@ use store_client::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
 use table::{Phase, Table};
-use waiters::Waiters;
+use waiters::{ChildCall, Waiters};
 
 /// See the module.
 #[derive(Debug)]
@@ -182,7 +182,8 @@ impl Scope {
     }
 
     pub(crate) fn durability(&mut self) -> Option<Durability<'_>> {
-        let (state, store) = self.durability.as_deref_mut().zip(self.store.as_deref_mut())?;
+        let state = self.durability.as_deref_mut()?;
+        let store = self.store.as_deref_mut()?;
         let runner = &mut self.runner;
         let api = &mut self.api;
         Some(with_writer!(self, Durability { state: state, store: store, runner: runner, api: api }, mut roster))
@@ -190,7 +191,7 @@ impl Scope {
 
     /// Prolongs the wait for the leases of other nodes by a time in which this node did not run.
     pub(crate) fn skip_in_leases(&mut self, unwatched: Duration) {
-        for store in self.store.iter_mut() {
+        if let Some(store) = &mut self.store {
             store.lease.skip(unwatched);
         }
     }
@@ -217,6 +218,7 @@ impl Scope {
             draining: cx.is_draining() || cx.is_drained(),
             left: false,
         };
+
         let declarations = Declarations::new(id, setup.children);
         if !record.add_capabilities(cx.capabilities(), declarations.startup().hash()) {
             line!(
@@ -231,6 +233,7 @@ impl Scope {
         record.set_types(&setup.types);
         record.set_actor_kinds(|kind| setup.actors.iter().any(|(actor, _)| actor == kind));
         record.set_drained(cx.is_drained());
+
         let mut scope = Scope {
             table: Table::new(id, setup.name.into(), me, cx.rules()),
             roster: Roster::new(id, me),
@@ -250,6 +253,7 @@ impl Scope {
             record.set_store(StoreLabel { id: store.id, has_lease: false, is_backfilling: false, is_failing: false });
             scope.table.log_changes();
         }
+
         scope.roster.write_me(cx, &mut scope.table, record);
         scope.syncer().begin_settling(cx);
         scope
@@ -266,20 +270,29 @@ impl Scope {
 
     /// Settles without the state of another member, unless the store has to be read first or shows a live cluster.
     fn settle_alone(&mut self, cx: &mut Context) {
-        if self.durability().is_none_or(|mut it| it.may_settle_alone(cx)) {
-            cx.count().settled_alone += 1;
-            self.settle(cx);
-        } else {
+        if let Some(mut durability) = self.durability()
+            && !durability.may_settle_alone(cx)
+        {
             self.syncer().postpone_settling(cx);
+            return;
         }
+        cx.count().settled_alone += 1;
+        self.settle(cx);
     }
 
     /// Lets this node own children and carry out commands from now on.
     fn settle(&mut self, cx: &mut Context) {
-        let may_settle = self.is_settled() || self.durability().is_none_or(|mut it| it.may_settle(cx));
-        if !may_settle || !self.syncer().end_settling(cx) {
+        if !self.is_settled()
+            && let Some(mut durability) = self.durability()
+            && !durability.may_settle(cx)
+        {
             return;
         }
+        let was_settling = self.syncer().end_settling(cx);
+        if !was_settling {
+            return;
+        }
+
         cx.admission_mut().note_settled();
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
@@ -288,11 +301,13 @@ impl Scope {
             record.joined = joined;
             record.set_place(place.as_deref());
         });
+
         self.writer().start_listed(cx);
         cx.event(self.id(), Event::Settled);
-        if let Some(mut it) = self.durability() {
-            it.settled(cx);
+        if let Some(mut durability) = self.durability() {
+            durability.settled(cx);
         }
+
         // Calls fail for a child without an owner, and this node may be the first that can own any.
         self.refresh_members(cx);
         self.placement.place_groups(&mut self.table, &self.roster);
@@ -328,6 +343,7 @@ impl Scope {
         let (downgrade, mut writer) = self.downgrade();
         writer.compare_lists(cx);
         downgrade.members_changed(cx, &mut writer);
+
         self.placement.mark_held_for_node(&mut self.table);
         let actor_change = self.roster.refresh_actors();
         let actors = self.placement.owners(&self.table, &self.roster).affected_by(actor_change);
@@ -336,11 +352,12 @@ impl Scope {
             self.placement.place_all(&mut self.table, &self.roster, changed, self.runner.has_deferred(&self.roster));
             self.runner().kinds().mark_declined_without_owner();
         }
+
         cx.output(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.
         self.waiters.mark_all(&mut self.table);
-        if let Some(mut it) = self.durability() {
-            it.members_changed(cx);
+        if let Some(mut durability) = self.durability() {
+            durability.members_changed(cx);
         }
     }
 
@@ -355,7 +372,7 @@ impl Scope {
     /// Drops the reply to a command.
     pub(crate) fn cancel(&mut self, request: RequestId) {
         self.api().cancel(request);
-        for durability in self.durability.iter_mut() {
+        if let Some(durability) = &mut self.durability {
             durability.cancel(request);
         }
     }
@@ -370,8 +387,8 @@ impl Scope {
     pub(crate) fn flush(&mut self, cx: &mut Context) {
         self.delivery().send_removals(cx);
         self.runner().claims().begin_claim_delay(cx);
-        if let Some(mut it) = self.durability() {
-            it.flush(cx);
+        if let Some(mut durability) = self.durability() {
+            durability.flush(cx);
         }
     }
 
@@ -392,7 +409,8 @@ impl Scope {
     /// Removes members that are down, with their claims.
     pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
         self.roster.note_departures(cx, down);
-        let released: OrdSet<_> = down.iter().copied().filter(|it| self.listing().has_released_runs(*it)).collect();
+        let released: OrdSet<_> =
+            down.iter().copied().filter(|member| self.listing().has_released_runs(*member)).collect();
         for (key, record) in self.table.forget_members(cx, down) {
             match key.child() {
                 Some(_) => self.owned_removed(cx, &key, &record),
@@ -400,6 +418,7 @@ impl Scope {
             }
         }
         self.roster.trim_departures();
+
         for &instance in down {
             self.remove_member(cx, instance, released.contains(&instance));
             self.syncer().member_down(cx, instance);
@@ -434,14 +453,15 @@ impl Scope {
     }
 
     /// Returns the level of the children that a run of this scope calls, and whether it is in its `init`.
-    pub(crate) fn level_of_call(&self, run: RunId) -> Option<(u8, bool)> {
+    pub(crate) fn level_of_call(&self, run: RunId) -> Option<ChildCall> {
         let key = self.runner.child_of(run)?;
         let in_init = self.table.run(key).is_none_or(|run| run.phase() == Phase::Starting);
-        Some((self.waiters.demand().level_below(&self.table, key), in_init))
+        let level = self.waiters.demand().level_below(&self.table, key);
+        Some(ChildCall { level, in_init })
     }
 
     /// Records that a child on this node calls another: at this level, and whether from its `init`.
-    pub(crate) fn add_dependency(&mut self, cx: &mut Context, key: &ChildKey, call: (u8, bool)) {
+    pub(crate) fn add_dependency(&mut self, cx: &mut Context, key: &ChildKey, call: ChildCall) {
         self.waiters.add_dependency(cx, &self.table, key, call);
     }
 
@@ -452,16 +472,19 @@ impl Scope {
 
     /// Returns why a child is not running; `None` if it is, or is not known here.
     pub(crate) fn why_not_running(&self, cx: &Context, key: &ChildKey) -> Option<NotRunning> {
-        match self.store_status().filter(|status| **status != StoreStatus::Starting) {
-            _ if self.is_settled() => self.listing().explain(cx.now(), key),
+        if self.is_settled() {
+            return self.listing().explain(cx.now(), key);
+        }
+        match self.store_status() {
+            None | Some(StoreStatus::Starting) => Some(NotRunning::NotSettled(cx.standing().clone())),
             Some(status) => Some(NotRunning::StoreBlocks(status.to_string().into())),
-            None => Some(NotRunning::NotSettled(cx.standing().clone())),
         }
     }
 
     /// Explains why a child runs where it does, or nowhere.
     pub(crate) fn explanation(&self, cx: &Context, key: &ChildKey) -> Option<Explanation> {
-        self.listing().explanation(cx, key, self.runner.wait_of(cx, (&self.table, &self.roster), key))
+        let wait = self.runner.wait_of(cx, &self.table, &self.roster, key);
+        self.listing().explanation(cx, key, wait)
     }
 
     /// Publishes whether an operator has drained this node.
@@ -481,6 +504,7 @@ impl Scope {
         let wakes = self.store.as_ref().and_then(|store| store.wakes.as_ref());
         let (messages_overdue, overdue_by) = wakes.map(|wakes| wakes.overdue()).unwrap_or_default();
         let (messages_unmoved, unmoved_for) = wakes.map(|wakes| wakes.unmoved()).unwrap_or_default();
+
         ScopeStats {
             members: self.roster.len() as u64,
             members_settled: self.roster.iter().filter(|(_, member)| member.record.settled).count() as u64,
@@ -575,7 +599,8 @@ impl Scope {
     pub(crate) fn has_moved(&self, now: Time, key: &ChildKey, epoch: Epoch, must_be_up: bool) -> bool {
         let counts = |state| !must_be_up || state != ClaimState::Starting;
         let owners = self.placement.owners(&self.table, &self.roster);
-        self.table.record(key).and(self.table.owner(key)).is_none()
+        self.table.record(key).is_none()
+            || self.table.owner(key).is_none()
             || self.table.foreign_claims(key).any(|(_, claim)| claim.epoch > epoch && counts(claim.state))
             || owners.is_left_waiting(now, key)
             || owners.is_dormant(key) && !self.runner.is_offering(key)
@@ -596,8 +621,8 @@ impl Scope {
         self.roster.change_me(cx, &mut self.table, |record| record.left = true);
         self.reconcile_dirty(cx);
         self.api().close(cx);
-        if let Some(mut it) = self.durability() {
-            it.close(cx);
+        if let Some(mut durability) = self.durability() {
+            durability.close(cx);
         }
     }
 }

@@ -58,7 +58,8 @@ impl ApiState {
     }
 
     pub(super) fn release_ready(&mut self, cx: &mut Context) {
-        for request in self.awaiting_ready.take().into_iter().flatten() {
+        let Some(waiting) = self.awaiting_ready.take() else { return };
+        for request in waiting {
             cx.reply(request, Reply::Ready);
         }
     }
@@ -139,16 +140,20 @@ impl Api<'_> {
     /// Carries out a command, or queues it until this node has settled.
     pub(crate) fn command(&mut self, cx: &mut Context, request: RequestId, command: Command) {
         if !self.sync.is_settled() {
-            return self.queue(cx, request, command);
+            self.queue(cx, request, command);
+            return;
         }
         if self.table.has_store() && is_change(&command) && !request.is_subcommand() {
-            return self.state.for_store.push((request, command));
+            self.state.for_store.push((request, command));
+            return;
         }
         if !self.table.has_store()
             && let Some(refusal) = refusal_without_store(&command)
         {
-            return cx.reply(request, refusal);
+            cx.reply(request, refusal);
+            return;
         }
+
         match command {
             Command::Start { spec, replicated, .. } => match self.owners().group_conflict(&spec, false) {
                 Some(group_conflict) => cx.reply(request, Reply::Started(Err(group_conflict.into()))),
@@ -169,7 +174,9 @@ impl Api<'_> {
             }
             Command::Whereis { id, .. } => cx.reply(request, Reply::Whereis(self.listing().locate(&ChildKey::new(id)))),
             Command::AwaitReady { .. } => match &mut self.state.awaiting_ready {
-                Some(waiting) => _ = waiting.insert(request),
+                Some(waiting) => {
+                    waiting.insert(request);
+                }
                 None => cx.reply(request, Reply::Ready),
             },
             Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
@@ -178,9 +185,10 @@ impl Api<'_> {
             }
             Command::SeekOrStart { ref id, not, ref spec, is_wake_call, .. } => {
                 let key = ChildKey::new(id.clone());
-                match self.table.has_store() && self.needs_start(&key, spec) {
-                    true => self.state.for_store.push((request, command)),
-                    false => self.start_on_demand(cx, request, (key, Lookup { not, is_wake_call }), spec),
+                if self.table.has_store() && self.needs_start(&key, spec) {
+                    self.state.for_store.push((request, command));
+                } else {
+                    self.start_on_demand(cx, request, (key, Lookup { not, is_wake_call }), spec);
                 }
             }
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
@@ -215,7 +223,11 @@ impl Api<'_> {
 
     /// Fails the queued commands if the cluster or the store has kept this node from settling for too long.
     pub(super) fn refuse_queued(&mut self, cx: &mut Context, does_store_block: bool) {
-        let Some(unavailable) = cx.shut_out().or(does_store_block.then_some(Unavailable::Store)) else { return };
+        let unavailable = match cx.shut_out() {
+            Some(unavailable) => unavailable,
+            None if does_store_block => Unavailable::Store,
+            None => return,
+        };
         for request in std::mem::take(&mut self.state.queued).into_keys() {
             cx.reply(request, Reply::Unavailable(unavailable));
         }
@@ -223,14 +235,17 @@ impl Api<'_> {
 
     /// Drops the reply to a command. A command that changes a child is still carried out.
     pub(crate) fn cancel(&mut self, request: RequestId) {
-        let applying = self.declarations.sets().applying().values_mut();
-        for it in applying.filter(|it| it.request == Some(request)) {
-            it.request = None;
+        for applying in self.declarations.sets().applying().values_mut() {
+            if applying.request == Some(request) {
+                applying.request = None;
+            }
         }
         if self.state.queued.get(&request).is_some_and(|command| !is_change(command)) {
             self.state.queued.remove(&request);
         }
-        self.state.awaiting_ready.iter_mut().for_each(|waiting| _ = waiting.remove(&request));
+        if let Some(waiting) = &mut self.state.awaiting_ready {
+            waiting.remove(&request);
+        }
         self.state.searches.retain(|_, search| !search.ends_with(request));
         if let Some(key) = self.waiters.cancel(request) {
             self.delivery.cancel(&key, request);
@@ -263,7 +278,10 @@ impl Api<'_> {
             None => self.check_room(cx).map(|()| true),
         };
         match is_new {
-            Err(_) => return cx.reply(request, Reply::Started(is_new)),
+            Err(_) => {
+                cx.reply(request, Reply::Started(is_new));
+                return;
+            }
             Ok(false) => restore_arguments(cx, &mut self.writer(), &key, &spec),
             Ok(true) => {
                 let spec = self.roster.desired_spec(spec);
@@ -271,7 +289,7 @@ impl Api<'_> {
             }
         }
         // An existing child is sent too, because the node that started it may be the only one that knows of it.
-        self.delivery().send_start(cx, &key, (request, replicated, Reply::Started(is_new)));
+        self.delivery().send_start(cx, &key, request, replicated, Reply::Started(is_new));
     }
 
     /// Checks that another child may be started through this node.
@@ -290,7 +308,8 @@ impl Api<'_> {
     fn update_child(&mut self, cx: &mut Context, request: RequestId, spec: ChildSpec, replicated: usize) {
         let key = ChildKey::new(spec.id.clone());
         let Some(record) = self.table.live(&key) else {
-            return self.search(cx, request, key, Purpose::Update { spec: Box::new(spec), replicated });
+            self.search(cx, request, key, Purpose::Update { spec: Box::new(spec), replicated });
+            return;
         };
         let is_changed = !spec.is_equivalent_to(&record.value.spec);
         if is_changed {
@@ -298,12 +317,13 @@ impl Api<'_> {
             self.writer().write(cx, &key, spec);
             self.delivery().publish(cx, &key);
         }
-        self.delivery().answer_when_replicated(cx, &key, (request, replicated, Reply::Updated(Ok(is_changed))));
+        self.delivery().answer_when_replicated(cx, &key, request, replicated, Reply::Updated(Ok(is_changed)));
     }
 
     fn terminate_child(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, replicated: usize) {
         if self.table.live(&key).is_none() {
-            return self.search(cx, request, key, Purpose::Terminate { replicated });
+            self.search(cx, request, key, Purpose::Terminate { replicated });
+            return;
         }
         self.waiters.add(request, &key);
         self.writer().remove(cx, &key, Some(Notice::Terminated { request, replicated }));
@@ -314,14 +334,16 @@ impl Api<'_> {
         if !self.table.has_store() && self.roster.iter().any(|(_, member)| member.store.is_some()) {
             let error =
                 StoreError::Config("only other members have the store, so delete the child through one of them".into());
-            return cx.reply(request, Reply::Terminated(Err(DurabilityError::NotApplied(error).into())));
+            cx.reply(request, Reply::Terminated(Err(DurabilityError::NotApplied(error).into())));
+            return;
         }
         self.terminate_child(cx, request, key, 0);
     }
 
     fn wait_until_running(&mut self, cx: &mut Context, request: RequestId, key: ChildKey) {
         if self.table.live(&key).is_none() {
-            return self.search(cx, request, key, Purpose::Wait);
+            self.search(cx, request, key, Purpose::Wait);
+            return;
         }
         self.waiters.add_for_run(request, &key);
         // Replicate while the child starts, so that the reply need not wait for that.
@@ -346,13 +368,17 @@ impl Api<'_> {
         if !self.waiters.is_awaited(key) {
             return;
         }
-        let result = match self.table.live(key).map(|record| self.listing().locate_version(key, record.dot)) {
-            None => Err(WaitError::NotFound),
-            Some(None) => return,
-            // A user who learns that a child runs may send the next command to any other node.
-            Some(Some(_)) if !self.delivery().is_replicated(cx, key) => return self.delivery().replicate(cx, key),
-            Some(Some(location)) => Ok(location),
+
+        let Some(record) = self.table.live(key) else {
+            self.waiters.answer_running(cx, key, &Err(WaitError::NotFound));
+            return;
         };
-        self.waiters.answer_running(cx, key, &result);
+        let Some(location) = self.listing().locate_version(key, record.dot) else { return };
+        // A user who learns that a child runs may send the next command to any other node.
+        if self.delivery().is_replicated(cx, key) {
+            self.waiters.answer_running(cx, key, &Ok(location));
+        } else {
+            self.delivery().replicate(cx, key);
+        }
     }
 }

@@ -35,7 +35,8 @@ impl Downgrade {
     /// Starts over if a new member can't read what the others can.
     pub(super) fn members_changed(&mut self, cx: &mut Context, writer: &mut Writer<'_>) {
         let can_read = writer.roster.encoding();
-        if std::mem::replace(&mut self.could_read, can_read) > can_read {
+        let could_read = std::mem::replace(&mut self.could_read, can_read);
+        if could_read > can_read {
             self.next = 0;
             self.rewrite_all(cx, writer);
         }
@@ -56,16 +57,22 @@ impl Downgrade {
         if encoding == Encoding::Exact {
             return;
         }
+
         // Children that run nowhere are rewritten by one member, not by all.
         let is_first = first_beyond(writer.roster, encoding) == Some(writer.table.me());
-        let is_mine = |entry: &Entry| entry.runs_here() || is_first && !entry.claims().any(|(_, it)| it.is_live());
+        let is_mine =
+            |entry: &Entry| entry.runs_here() || is_first && !entry.claims().any(|(_, claim)| claim.is_live());
         let entries = writer.table.iter_from(first).take(TURN).filter(|(_, entry)| is_mine(entry));
         let reduced = entries.filter_map(|(key, entry)| {
             let spec = &entry.record()?.value.spec;
             let forms = Forms::of(&spec.args);
-            Some((key.clone(), (forms.reduced(encoding) != forms).then(|| spec.reduced(encoding))??))
+            if forms.reduced(encoding) == forms {
+                return None;
+            }
+            Some((key.clone(), spec.reduced(encoding)?))
         });
         let reduced: Vec<(ChildKey, Spec)> = reduced.collect();
+
         self.next = if first + TURN < writer.table.len() { first + TURN } else { 0 };
         for (key, spec) in reduced {
             rewrite(cx, writer, &key, spec);

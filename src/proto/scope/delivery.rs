@@ -104,14 +104,19 @@ impl Delivery<'_> {
     /// Returns the other members that must act on a change of a child: its owner, and those that claim it.
     pub(super) fn affected(&self, key: &ChildKey) -> InstanceSet {
         let mut affected: InstanceSet = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
-        affected.extend(self.table.owner(key).filter(|owner| *owner != self.table.me()));
+        if let Some(owner) = self.table.owner(key)
+            && owner != self.table.me()
+        {
+            affected.insert(owner);
+        }
         affected
     }
 
     fn report(&mut self, cx: &mut Context, completion: Event) {
-        match self.table.has_store() {
-            true => self.state.completions.push(completion),
-            false => cx.event(self.table.scope(), completion),
+        if self.table.has_store() {
+            self.state.completions.push(completion);
+        } else {
+            cx.event(self.table.scope(), completion);
         }
     }
 

@@ -129,15 +129,20 @@ impl Writer<'_> {
             self.states.record_changed(self.table, key, old);
         }
         self.delivery().record_changed(cx, key);
+
         let new = self.table.record(key);
         self.placement.update_node_wait(key, old, new);
         self.placement.update_group(key, old, new);
         if new.is_some_and(|record| !record.is_ended()) {
             self.waiters.outcomes().forget(cx.rules(), key);
         }
+
         // Only start-up children, placeholders and revisions have this clock, so the records of users cost no further lookup.
         let is_declared = [old, new].into_iter().flatten().any(|record| record.birth == 0);
-        let is_same_spec = old.zip(new).is_some_and(|(old, new)| old.value.spec.is_same(&new.value.spec));
+        let is_same_spec = match (old, new) {
+            (Some(old), Some(new)) => old.value.spec.is_same(&new.value.spec),
+            _ => false,
+        };
         let is_removed = new.is_none();
         if let Some(old) = old {
             self.note_replaced(cx, key, old);
@@ -147,6 +152,7 @@ impl Writer<'_> {
         } else if !is_same_spec || self.table.has_declines() {
             self.placement.place(self.table, self.roster, key);
         }
+
         if is_declared {
             self.table.count_placeholders(key, old);
             self.note_unlisted(key, old);
@@ -174,9 +180,12 @@ impl Writer<'_> {
     fn note_replaced(&mut self, cx: &mut Context, key: &ChildKey, old: &Record<Desired>) {
         let Some(new) = self.table.record(key) else { return };
         if new.over == Some(old.dot) {
-            cx.count().replaced_over += u64::from(new.dot.writer != self.table.me());
+            if new.dot.writer != self.table.me() {
+                cx.count().replaced_over += 1;
+            }
             return;
         }
+
         // A call accepts any spec.
         let is_promised = || !old.is_ended() && !old.value.spec.is_on_demand();
         if old.dot.writer == self.table.me() && !new.value.spec.is_same(&old.value.spec) && is_promised() {

@@ -63,10 +63,18 @@ impl Owners<'_> {
         let may_own = |instance| self.roster.is_eligible(instance, spec) && !decliners.contains(instance);
         if spec.node_wait().is_some() {
             let all = self.roster.iter().filter(|(_, member)| member.is_candidate());
-            return rendezvous::owner_among(key.hash(), all.map(|(instance, it)| (&it.by_name, instance)), may_own);
+            return rendezvous::owner_among(
+                key.hash(),
+                all.map(|(instance, member)| (&member.by_name, instance)),
+                may_own,
+            );
         }
         self.roster.candidates().into_iter().find_map(|candidates| {
-            rendezvous::owner_among(key.hash(), candidates.iter().map(|(instance, it)| (it, *instance)), may_own)
+            rendezvous::owner_among(
+                key.hash(),
+                candidates.iter().map(|(instance, candidate)| (candidate, *instance)),
+                may_own,
+            )
         })
     }
 
@@ -79,8 +87,10 @@ impl Owners<'_> {
     /// Returns the first other member in placement order that may own this version of a child, and whose loads and saves work.
     pub(super) fn next_with_store(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
         let decliners = self.table.decliners(key, version);
-        let working = self.roster.others().filter(|(_, it)| it.is_store_working() && it.is_eligible(spec));
-        rendezvous::owner_among(key.hash(), working.map(|(id, it)| (&it.candidate, id)), |id| !decliners.contains(id))
+        let working = self.roster.others().filter(|(_, member)| member.is_store_working() && member.is_eligible(spec));
+        rendezvous::owner_among(key.hash(), working.map(|(id, member)| (&member.candidate, id)), |id| {
+            !decliners.contains(id)
+        })
     }
 
     /// Returns the first member in placement order that may own a new child, and whose loads and saves work.
@@ -91,7 +101,7 @@ impl Owners<'_> {
 
     /// Returns the other members that are most likely to own an id, whatever its kind.
     pub(super) fn likely(self, key: &ChildKey, count: usize) -> Vec<InstanceId> {
-        let mut order = rendezvous::order(key.hash(), self.roster.others().map(|(id, it)| (&it.candidate, id)));
+        let mut order = rendezvous::order(key.hash(), self.roster.others().map(|(id, member)| (&member.candidate, id)));
         order.truncate(count);
         order
     }
@@ -134,7 +144,8 @@ impl Placement {
         let Some(record) = table.record(key) else { return };
         if let Some(group) = record.value.spec.group() {
             self.groups.mark(key, group);
-            return table.insert_child(key);
+            table.insert_child(key);
+            return;
         }
         let owner = self.owners(table, roster).find(key, &record.value.spec, record.dot);
         table.insert_child(key);
@@ -153,15 +164,19 @@ impl Placement {
         has_deferred: bool,
     ) {
         let present = || changed.iter().filter_map(|instance| roster.get(*instance));
-        let challengers: Vec<&Candidate> =
-            present().filter(|it| it.is_candidate() && !it.is_reserve).map(|it| &it.candidate).collect();
+        let challengers: Vec<&Candidate> = present()
+            .filter(|member| member.is_candidate() && !member.is_reserve)
+            .map(|member| &member.candidate)
+            .collect();
         // A reserve loses a child to any other member that can run it.
-        let has_reserve = !roster.candidates()[1].is_empty();
+        let [_, reserve] = roster.candidates();
+        let has_reserve = !reserve.is_empty();
         // So does a member that lingers.
         let has_stopgap = has_reserve || roster.lingering().next().is_some();
         let is_stopgap = |owner| roster.get(owner).is_some_and(|member| member.is_reserve || member.is_lingering);
         let is_unchanged = |owner: &InstanceId| !(changed.contains(owner) || has_stopgap && is_stopgap(*owner));
         let has_deferred = has_deferred || present().any(|member| member.record.draining);
+
         let mut deferred = Vec::new();
         let mut unsure = Vec::new();
         for (key, entry) in table.iter() {
@@ -174,13 +189,16 @@ impl Placement {
             let keeps_it = |owner: InstanceId| {
                 challengers.is_empty()
                     || roster.get(owner).is_some_and(|owner| {
-                        !challengers.iter().any(|it| rendezvous::beats(key.hash(), it, &owner.candidate))
+                        !challengers
+                            .iter()
+                            .any(|challenger| rendezvous::beats(key.hash(), challenger, &owner.candidate))
                     })
             };
             if !child.owner().filter(is_unchanged).is_some_and(keeps_it) {
                 unsure.push(key.clone());
             }
         }
+
         table.mark_all(deferred);
         unsure.extend(self.node_waits.unsure(table, roster, changed));
         for key in unsure {

@@ -35,9 +35,16 @@ impl Candidates {
     /// Adds, replaces or removes a member. Returns whether the list has changed.
     fn set(&mut self, instance: InstanceId, candidate: Option<&Candidate>) -> bool {
         match (self.0.binary_search_by_key(&instance, |(instance, _)| *instance), candidate) {
-            (Ok(index), Some(candidate)) if self.0[index].1 == *candidate => return false,
-            (Ok(index), Some(candidate)) => self.0[index].1.clone_from(candidate),
-            (Ok(index), None) => drop(self.0.remove(index)),
+            (Ok(index), Some(candidate)) => {
+                let (_, listed) = &mut self.0[index];
+                if listed == candidate {
+                    return false;
+                }
+                listed.clone_from(candidate);
+            }
+            (Ok(index), None) => {
+                self.0.remove(index);
+            }
             (Err(index), Some(candidate)) => self.0.insert(index, (instance, candidate.clone())),
             (Err(_), None) => return false,
         }
@@ -153,7 +160,7 @@ impl Roster {
 
     /// Returns the other members that have the state of the scope, and so accept commands.
     pub(super) fn settled_others(&self) -> impl Iterator<Item = InstanceId> {
-        self.others().filter(|(_, it)| it.record.settled && !it.record.left).map(|(instance, _)| instance)
+        self.others().filter(|(_, member)| member.record.settled && !member.record.left).map(|(instance, _)| instance)
     }
 
     /// Whether another member has settled and is not leaving.
@@ -266,7 +273,7 @@ impl Roster {
         let mine = table.my_record();
         let version = mine.map_or(0, |record| record.dot.n);
         let (echo, echoed) = self.get(to).map_or((0, 0), |member| (member.serial, member.echoed));
-        let record = mine.filter(|_| echoed < version).cloned().map(Box::new);
+        let record = if echoed < version { mine.cloned().map(Box::new) } else { None };
         ScopeMessage::Lead { version, echo, record }
     }
 
@@ -282,7 +289,11 @@ impl Roster {
         let Owned::Member(new) = &record.value else { return false };
         let old = self.get(instance);
         let identity = if instance == self.me { Some(cx.me()) } else { cx.membership().identity_of(instance) };
-        let Some(identity) = identity.filter(|_| old.is_none_or(|old| old.serial < record.dot.n)) else { return false };
+        let Some(identity) = identity else { return false };
+        if old.is_some_and(|old| old.serial >= record.dot.n) {
+            return false;
+        }
+
         let member = Member::new(new, record.dot.n, identity.addr, self.candidate_of(new), old);
         // A 0.1.0 node can't read deltas, and would reject most of a batch.
         let reads_deltas = member.capabilities.reads_deltas() || cx.lacks(Rule::SequelsOnlyToReaders);
@@ -292,6 +303,7 @@ impl Roster {
         if old.is_none() && instance != self.me {
             cx.event(self.scope, Event::MemberUp(member.info(instance)));
         }
+
         self.kinds.add_loading(new.loading_kinds());
         let runs_other_children = self.get(instance).is_some_and(|old| !old.runs_the_same_as(&member));
         let old = self.members.insert(instance, member).map(|old| old.record);
@@ -300,6 +312,7 @@ impl Roster {
         if let Some(old) = old.filter(|old| old.name != new.name) {
             self.remove_name(instance, &old.name);
         }
+
         self.names.entry(new.name.clone()).or_default().insert(instance);
         self.dirty_names.insert(new.name.clone());
         self.member_changed(instance, runs_other_children);
@@ -343,10 +356,13 @@ impl Roster {
             self.dirty_members.extend(lingering.map(|(instance, _)| *instance));
         }
         self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());
+
         let member = self.members.get(&instance).filter(|member| member.is_candidate());
-        let listed = |is_reserve| member.filter(|it| it.is_reserve == is_reserve).map(|it| &it.candidate);
-        let lists_changed = self.candidates.set(instance, listed(false)) | self.reserve.set(instance, listed(true));
-        if lists_changed || affects_placement {
+        let listed =
+            |is_reserve| member.filter(|member| member.is_reserve == is_reserve).map(|member| &member.candidate);
+        let candidates_changed = self.candidates.set(instance, listed(false));
+        let reserve_changed = self.reserve.set(instance, listed(true));
+        if candidates_changed || reserve_changed || affects_placement {
             self.dirty_members.insert(instance);
         }
     }
@@ -385,9 +401,10 @@ impl Roster {
             for instance in holders {
                 let Some(member) = self.members.get_mut(&instance) else { continue };
                 let is_shadowed = first != Some(instance);
-                if std::mem::replace(&mut member.is_shadowed, is_shadowed) == is_shadowed {
+                if member.is_shadowed == is_shadowed {
                     continue;
                 }
+                member.is_shadowed = is_shadowed;
                 let loser = member.addr;
                 let is_lingering = member.is_lingering;
                 self.member_changed(instance, is_lingering);

@@ -4,7 +4,7 @@ use super::sync::Handled;
 use super::{Scope, Table};
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
-use crate::proto::crdt::{MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Owned, OwnedKey, Record};
 use crate::proto::transport::state_transfer::Receipt;
 use crate::proto::wire::{Answer, Ask, Exchange, Fate, ScopeMessage};
 use crate::proto::{Identity, InstanceId, Rule};
@@ -19,7 +19,9 @@ impl Scope {
         let rumour = rumour.map(|rumour| (self.table.root(), rumour));
         self.delivery.silence().forget(from.instance);
         self.route(cx, from, message);
-        if let Some((_, rumour)) = rumour.filter(|(before, _)| self.table.root() != *before) {
+        if let Some((root_before, rumour)) = rumour
+            && self.table.root() != root_before
+        {
             cx.spread(self.id(), rumour);
         }
     }
@@ -34,11 +36,14 @@ impl Scope {
                 }
                 self.roster.note_echo(sender, echo);
             }
-            ScopeMessage::Put(key, record) => drop(self.writer().merge(cx, &key, record)),
+            ScopeMessage::Put(key, record) => {
+                self.writer().merge(cx, &key, record);
+            }
             ScopeMessage::PutDirect(key, record) => {
                 let dot = record.dot;
                 let is_on_demand = record.value.spec.is_on_demand();
-                if self.writer().merge(cx, &key, record) && !self.declarations.sets().withholds_ack(&key) {
+                let is_merged = self.writer().merge(cx, &key, record);
+                if is_merged && !self.declarations.sets().withholds_ack(&key) {
                     if is_on_demand {
                         self.delivery().repeat_removal(cx, from, &key, dot);
                     }
@@ -64,8 +69,8 @@ impl Scope {
             }
             ScopeMessage::PutOwned(key, record) => self.merge_owned(cx, &key, record),
             ScopeMessage::DelOwned(key, dot) => {
-                for it in self.table.merge_owned_removal(cx, &key, dot).iter() {
-                    self.owned_removed(cx, &key, it);
+                if let Some(removed) = self.table.merge_owned_removal(cx, &key, dot) {
+                    self.owned_removed(cx, &key, &removed);
                 }
             }
             ScopeMessage::Ask(ask) => self.handle_ask(cx, sender, &ask),
@@ -78,28 +83,29 @@ impl Scope {
             }
             ScopeMessage::Exchange(step) => self.handle_exchange(cx, from, step),
             ScopeMessage::Find(token, key) => self.delivery().answer_find(cx, from, token, key),
-            ScopeMessage::Found(token, key, record) => match self.delivery().awaits_removal_ack(sender, token) {
-                true => self.writer().handle_removal_ack(cx, (sender, token), &key, record.as_ref()),
-                false => self.api().handle_found(cx, (sender, token), &key, record),
-            },
-            ScopeMessage::State(key, epoch, state) => {
-                self.transfers().handle_whole_state(cx, from, (key, epoch), state)
+            ScopeMessage::Found(token, key, record) => {
+                if self.delivery().awaits_removal_ack(sender, token) {
+                    self.writer().handle_removal_ack(cx, sender, token, &key, record.as_ref())
+                } else {
+                    self.api().handle_found(cx, sender, token, &key, record)
+                }
             }
+            ScopeMessage::State(key, epoch, state) => self.transfers().handle_whole_state(cx, from, key, epoch, state),
             ScopeMessage::StateHeld(key, epoch) => {
-                self.runner().handle_receipt(cx, sender, (&key, epoch), Receipt::Complete)
+                self.runner().handle_receipt(cx, sender, &key, epoch, Receipt::Complete)
             }
             ScopeMessage::StateChunk { key, version, epoch, chunk } => {
-                self.transfers().handle_chunk(cx, from, (key, version, epoch), chunk);
+                self.transfers().handle_chunk(cx, from, key, version, epoch, chunk);
             }
             ScopeMessage::StateReceipt(key, epoch, receipt) => {
-                self.runner().handle_receipt(cx, sender, (&key, epoch), receipt)
+                self.runner().handle_receipt(cx, sender, &key, epoch, receipt)
             }
             ScopeMessage::Succeed => self.roster.succeed(cx, &mut self.table, sender),
             // A settled node has seen the absences itself.
             ScopeMessage::Absent { .. } if self.is_settled() => {}
             ScopeMessage::Absent { record, ago } => self.placement.merge_absence(cx.now(), record, ago),
             ScopeMessage::Inquiry(token, key) => self.api().answer_inquiry(cx, from, token, key),
-            ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, (sender, token), &key, report),
+            ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, sender, token, &key, report),
             ScopeMessage::Wanted(key, level) => {
                 self.waiters.demand_mut().add_wanted(cx.now(), &mut self.table, &key, level);
                 self.runner().claims().tell_caller(cx, from, &key);
@@ -134,11 +140,13 @@ impl Scope {
             // This node keeps its version until the winner arrives. Otherwise both would be lost if the winner's node crashed.
             if answer.fate == Fate::Replaced {
                 self.runner().permissions().void_free(from, answer);
-                return self.reconcile_dirty(cx);
+                self.reconcile_dirty(cx);
+                return;
             }
             // The answer is merged before its verdict counts, or a completed child could run again, or two runs share an epoch.
             self.writer().merge_answer(cx, answer);
         }
+
         self.reconcile_dirty(cx);
         self.runner().handle_verdict(cx, from, answer);
     }
@@ -147,8 +155,7 @@ impl Scope {
         let is_valid = match self.syncer().handle_step(cx, from, step) {
             Handled::Done { is_valid } => is_valid,
             Handled::Spans { desired, owned, is_last } => {
-                let is_valid = desired.into_iter().all(|span| self.writer().merge_span(cx, span))
-                    && owned.into_iter().all(|span| self.merge_owned_span(cx, span));
+                let is_valid = self.merge_spans(cx, desired, owned);
                 if is_valid && is_last {
                     if self.syncer().finish_pull(cx) {
                         self.settle(cx);
@@ -161,6 +168,26 @@ impl Scope {
             }
         };
         self.syncer().end_step(cx, from, is_valid);
+    }
+
+    /// Merges the spans of a pull. Stops and returns `false` at the first invalid one.
+    fn merge_spans(
+        &mut self,
+        cx: &mut Context,
+        desired: Vec<Span<ChildKey, Desired>>,
+        owned: Vec<Span<OwnedKey, Owned>>,
+    ) -> bool {
+        for span in desired {
+            if !self.writer().merge_span(cx, span) {
+                return false;
+            }
+        }
+        for span in owned {
+            if !self.merge_owned_span(cx, span) {
+                return false;
+            }
+        }
+        true
     }
 
     fn merge_owned(&mut self, cx: &mut Context, key: &OwnedKey, record: Record<Owned>) {
@@ -194,11 +221,15 @@ impl Scope {
     /// Handles a merged claim or member record. If its removal arrived first, it has only displaced `old`.
     fn owned_changed(&mut self, cx: &mut Context, key: &OwnedKey, old: Option<Record<Owned>>) {
         let Some(record) = self.table.owned(key).cloned() else {
-            return old.iter().for_each(|old| self.owned_removed(cx, key, old));
+            if let Some(old) = &old {
+                self.owned_removed(cx, key, old);
+            }
+            return;
         };
         match (&record.value, key.child()) {
             (Owned::Member(member), None) => {
-                if self.roster.update(cx, key.instance(), &record) && member.settled {
+                let is_updated = self.roster.update(cx, key.instance(), &record);
+                if is_updated && member.settled {
                     self.syncer().member_settled(cx, key.instance());
                 }
             }

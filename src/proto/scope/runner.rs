@@ -40,6 +40,7 @@ use claims::DelayedClaims;
 use expiry::Expiry;
 use fitness::Fitness;
 use offers::Offers;
+pub(crate) use operator::LocalWait;
 use operator::UnplacedSince;
 use permission::ask_queue::AskQueue;
 use permission::prepare::Preparations;
@@ -91,8 +92,8 @@ impl RunnerState {
     }
 }
 
-/// Decides what happens to each child, and follows its run. It borrows the most, because the end of a run can remove its child, which takes a
-/// [`Writer`], and can begin the next round within the same input.
+/// Decides what happens to each child, and follows its run. It borrows the most, because the end of a run can remove its child, which takes
+/// a [`Writer`], and can begin the next round within the same input.
 pub(crate) struct Runner<'a> {
     pub(super) state: &'a mut RunnerState,
     pub(super) store: Option<&'a mut StoreState>,

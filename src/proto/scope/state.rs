@@ -169,7 +169,8 @@ impl Transfers<'_> {
         let is_only =
             run.phase() == Phase::Running && run.duplicate_since().is_none() && !self.table.is_claimed_elsewhere(key);
         if is_only
-            && (record.dot, record.birth) == (run.version(), run.epoch().birth)
+            && record.dot == run.version()
+            && record.birth == run.epoch().birth
             && !self.is_last_run(cx, key, run.epoch())
             && !cx.lacks(Rule::SurvivorHasNewestState)
             && let Some(run) = self.table.run_mut(key)
@@ -248,17 +249,15 @@ impl Transfers<'_> {
         if !cx.lacks(Rule::StateIsOfferedAgain) {
             self.states.routes.cancel(key);
         }
+
         match &mut held.content {
             Content::State(state) => (Some(state.clone()), StateStatus::Inherited),
             Content::Missing(Missing::Unsaved) => (None, StateStatus::Unknown),
             Content::Missing(missing) => {
-                if std::mem::replace(missing, Missing::Counted) == Missing::Lost {
-                    count_loss(
-                        cx,
-                        self.table.scope(),
-                        key,
-                        "the previous run could not hand it over, or the transfer failed",
-                    );
+                let before = std::mem::replace(missing, Missing::Counted);
+                if before == Missing::Lost {
+                    let why = "the previous run could not hand it over, or the transfer failed";
+                    count_loss(cx, self.table.scope(), key, why);
                 }
                 (None, StateStatus::Lost)
             }
@@ -274,7 +273,8 @@ impl Transfers<'_> {
             StartReason::Restarted { .. } | StartReason::Updated => false,
         };
         let Some(run) = self.table.run_mut(key) else { return StateStatus::Unknown };
-        if run.note_unknown_state(is_unknown) { StateStatus::Unknown } else { StateStatus::NoState }
+        let may_lack_state = run.note_unknown_state(is_unknown);
+        if may_lack_state { StateStatus::Unknown } else { StateStatus::NoState }
     }
 
     /// Drops what this node has of a child's state if there has been a later run.
@@ -286,7 +286,8 @@ impl Transfers<'_> {
         let Some(held) = self.states.held.get(key) else { return };
         if !self.is_last_run(cx, key, held.epoch) {
             let is_desired = self.table.live(key).is_some();
-            if self.states.drop_held(key).is_some_and(|held| held.counts_here()) && is_desired {
+            let dropped = self.states.drop_held(key);
+            if is_desired && dropped.is_some_and(|held| held.counts_here()) {
                 count_loss(cx, self.table.scope(), key, "the child has started on another node without it");
             }
         }
@@ -295,14 +296,19 @@ impl Transfers<'_> {
     /// Does the same for all children, because a later run may become known without its claim.
     pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
         let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
-        for key in keys.iter() {
+        for key in &keys {
             self.drop_outdated_state(cx, key);
         }
+
         // After a partition, another member may keep a run with the same epoch, whose later state must not tie with this one. That is
         // not checked at once, because both runs may be ending.
         for key in keys.iter().filter(|key| self.table.is_idle(key)) {
             let own = self.states.held.get(key).filter(|held| held.source.is_none()).map(|held| held.epoch);
-            if self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && Some(it.epoch) == own) {
+            if self
+                .table
+                .foreign_claims(key)
+                .any(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) == own)
+            {
                 self.states.drop_held(key);
             }
         }

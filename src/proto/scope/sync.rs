@@ -75,9 +75,11 @@ pub(crate) struct SyncState {
     synced: Time,
     settled: Time,
     /// This node's root at the last comparison, and when it was found to have changed.
-    compared: (u64, Time),
+    compared_root: u64,
+    root_changed: Time,
     /// How many claims had changed by then, and until when a batch is assumed to continue.
-    batch: (u64, Time),
+    compared_changes: u64,
+    batch_until: Time,
     /// The members to pull from because this node was declared down, and since when.
     resync: OrdSet<InstanceId>,
     resync_since: Time,
@@ -154,23 +156,29 @@ impl Syncer<'_> {
         let now = cx.now();
         let mine = self.table.root();
         let state = &mut *self.state;
-        if state.compared.0 != mine {
-            state.compared = (mine, now);
+        if state.compared_root != mine {
+            state.compared_root = mine;
+            state.root_changed = now;
             let changes = self.table.owned_replica().seen().changes();
-            if changes - std::mem::replace(&mut state.batch.0, changes) >= BATCH_CHANGES {
-                state.batch.1 = now + DIFFER_MIN;
+            if changes - state.compared_changes >= BATCH_CHANGES {
+                state.batch_until = now + DIFFER_MIN;
             }
+            state.compared_changes = changes;
         }
+
         let was_full = cx.gossip_full().is_some_and(|full| now.since(full) < OVERFLOW_MAX);
         let is_overflow = was_full && !cx.is_small() && state.pull.is_none();
-        let is_spreading = now.since(state.compared.1) < DIFFER_MIN && cx.gossip().len() < RUMOURS_MAX;
+        let is_spreading = now.since(state.root_changed) < DIFFER_MIN && cx.gossip().len() < RUMOURS_MAX;
         // What a member knew before it joined or rejoined is not being gossiped.
         let is_new = cx.uptime_of(from.instance).is_some_and(|uptime| uptime < 2 * PULL_INTERVAL);
-        let interval = match (is_overflow, is_spreading && !is_new && !cx.is_small()) {
-            (true, _) => OVERFLOW_PULL_INTERVAL,
-            (false, true) => BUSY_PULL_INTERVAL,
-            (false, false) => PULL_INTERVAL,
+        let interval = if is_overflow {
+            OVERFLOW_PULL_INTERVAL
+        } else if is_spreading && !is_new && !cx.is_small() {
+            BUSY_PULL_INTERVAL
+        } else {
+            PULL_INTERVAL
         };
+
         let may_pull = state.last_pull.is_none_or(|last| now.since(last) >= interval);
         let is_due = if root == mine {
             state.synced = now;
@@ -179,7 +187,7 @@ impl Syncer<'_> {
         } else {
             let since = *state.differing.entry(from.instance).or_insert(now);
             let is_first = is_new && since == now && (may_pull || cx.is_small());
-            let is_batch = now < state.batch.1 && cx.is_small() && !is_new;
+            let is_batch = now < state.batch_until && cx.is_small() && !is_new;
             let differ_min = if is_batch { BUSY_PULL_INTERVAL } else { DIFFER_MIN };
             is_last || is_first || (may_pull && (is_overflow || now.since(since) >= differ_min))
         };
@@ -193,7 +201,7 @@ impl Syncer<'_> {
         let open = self.state.pull.as_ref().filter(|pull| pull.from == from.instance).map(|pull| pull.session);
         let is_valid = match step {
             Exchange::Pull { session, members, desired, owned } => {
-                self.serve_pull(cx, from, session, members, (&desired, &owned))
+                self.serve_pull(cx, from, session, members, &desired, &owned)
             }
             Exchange::Descend { session, desired, owned } => self.serve_descend(cx, from, session, *desired, *owned),
             Exchange::More { session } => self.serve_more(cx, from, session, Default::default()),
@@ -209,7 +217,8 @@ impl Syncer<'_> {
             Exchange::Snap { settled, desired, owned, .. } => self.pull_snapshot(cx, from, settled, *desired, *owned),
             Exchange::Deeper { desired, owned, .. } => self.pull_deeper(cx, from, *desired, *owned),
             Exchange::Spans { last, gone, seen, desired, owned, .. } => {
-                if self.end_comparison(cx, &gone, *seen) {
+                let (desired_seen, owned_seen) = *seen;
+                if self.end_comparison(cx, &gone, desired_seen, owned_seen) {
                     return Handled::Spans { desired, owned, is_last: last };
                 }
                 false
@@ -261,6 +270,7 @@ impl Syncer<'_> {
                 self.check_within(cx, (pull.progress + PULL_TIMEOUT).since(now));
             }
         }
+
         self.state.served.retain(|_, serve| now.since(serve.used) < SERVE_TIMEOUT);
         if now.since(self.state.resync_since) >= RESYNC_MAX {
             self.state.resync.clear();
@@ -301,7 +311,7 @@ impl Syncer<'_> {
         self.state.queue.retain(|queued| *queued != instance);
         self.state.differing.remove(&instance);
         self.state.resync.remove(&instance);
-        for settling in self.state.settling.iter_mut() {
+        if let Some(settling) = &mut self.state.settling {
             settling.forget(instance);
         }
         for serve in self.state.served.values_mut() {

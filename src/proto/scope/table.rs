@@ -125,8 +125,12 @@ impl Table {
 
     /// Updates the count of placeholders after a record has replaced `displaced`.
     pub(super) fn count_placeholders(&mut self, key: &ChildKey, displaced: Option<&Record<Desired>>) {
-        self.counts.placeholders += usize::from(self.record(key).is_some_and(Record::is_ended));
-        self.counts.placeholders -= usize::from(displaced.is_some_and(Record::is_ended));
+        if self.record(key).is_some_and(Record::is_ended) {
+            self.counts.placeholders += 1;
+        }
+        if displaced.is_some_and(Record::is_ended) {
+            self.counts.placeholders -= 1;
+        }
     }
 
     /// Raises the highest known run number of a child. Each node keeps its own; this is not a write to the record.
@@ -209,7 +213,12 @@ impl Table {
 
     /// Records whether a claim is `Declined`. Returns whether it was before.
     pub(super) fn set_declined(&mut self, key: &OwnedKey, is_declined: bool) -> bool {
-        if is_declined { !self.declined.insert(key.clone()) } else { self.declined.remove(key) }
+        if is_declined {
+            let is_new = self.declined.insert(key.clone());
+            !is_new
+        } else {
+            self.declined.remove(key)
+        }
     }
 
     /// Returns the claims that decline this version of a child.

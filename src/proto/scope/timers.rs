@@ -19,7 +19,8 @@ impl Scope {
             }
             ScopeTimer::Sync => self.syncer().check(cx),
             ScopeTimer::Settle => {
-                let does_store_block = self.durability.as_ref().is_some_and(|it| it.is_blocked(cx.now()));
+                let does_store_block =
+                    self.durability.as_ref().is_some_and(|durability| durability.is_blocked(cx.now()));
                 self.api().refuse_queued(cx, does_store_block);
                 if self.syncer().check_settling(cx) {
                     self.settle_alone(cx);
@@ -40,7 +41,9 @@ impl Scope {
                 downgrade.rewrite_all(cx, &mut writer);
             }
             ScopeTimer::Ask(rounds) => {
-                rounds.iter().for_each(|(key, round)| self.runner().next_attempt(cx, key, *round))
+                for (key, round) in &rounds {
+                    self.runner().next_attempt(cx, key, *round);
+                }
             }
             ScopeTimer::AskTick => self.runner().end_ask_tick(cx),
             ScopeTimer::Backoff(key, run) => self.runner().end_backoff(cx, &key, run),
@@ -56,7 +59,11 @@ impl Scope {
             ScopeTimer::Grace => self.runner().check_graces(cx),
             ScopeTimer::Offers => self.runner().repeat_offers(cx),
             ScopeTimer::Expiry => self.runner().expire_dormant(cx),
-            ScopeTimer::Store => self.durability().into_iter().for_each(|mut it| it.handle_timer(cx)),
+            ScopeTimer::Store => {
+                if let Some(mut durability) = self.durability() {
+                    durability.handle_timer(cx);
+                }
+            }
         }
     }
 
@@ -64,6 +71,7 @@ impl Scope {
     pub(crate) fn sync(&mut self, cx: &mut Context) {
         let unstable = self.table.unstable();
         self.table.mark_all(unstable);
+
         let (downgrade, mut writer) = self.downgrade();
         downgrade.rewrite_some(cx, &mut writer);
         self.waiters.demand_mut().expire(cx.now(), &mut self.table);
@@ -72,9 +80,10 @@ impl Scope {
         self.transfers().drop_outdated_states(cx);
         self.runner().kinds().continue_trials();
         self.runner().remove_unreadable(cx);
-        if let Some(mut it) = self.durability() {
-            it.release_restored_locks(cx);
+        if let Some(mut durability) = self.durability() {
+            durability.release_restored_locks(cx);
         }
+
         self.reconcile_dirty(cx);
         self.runner().audit(cx);
         self.reconcile_dirty(cx);

@@ -11,6 +11,7 @@ use crate::status::{ChildStatus, Location};
 mod demand;
 mod outcomes;
 
+pub(crate) use demand::ChildCall;
 use demand::Demand;
 use outcomes::Outcomes;
 

@@ -48,15 +48,21 @@ fn note_reply(applying: &mut Applying, reply: Reply) {
 impl Api<'_> {
     pub(super) fn apply(&mut self, cx: &mut Context, request: RequestId, set: ChildSet) {
         let mut applying = Applying::new(request, set);
-        if let Some(refusal) = applying.conflict(self.table).or(cx.is_draining().then_some(Unavailable::Leaving.into()))
-        {
-            return cx.reply(request, Reply::Applied(Err(refusal)));
+        if let Some(refusal) = applying.conflict(self.table) {
+            cx.reply(request, Reply::Applied(Err(refusal)));
+            return;
         }
+        if cx.is_draining() {
+            cx.reply(request, Reply::Applied(Err(Unavailable::Leaving.into())));
+            return;
+        }
+
         // The first step publishes the revision, so that no child of a lower one starts afterwards. A 0.1.0 member can't take part.
         if !self.writer().follows_lists(cx) || cx.lacks(Rule::AppliedInTurn) {
             applying.step = Step::Terminate(None);
         }
-        self.declarations.sets().applying().insert(cx.subcommands().begin(), applying);
+        let id = cx.subcommands().begin();
+        self.declarations.sets().applying().insert(id, applying);
         self.schedule_apply(cx);
     }
 
@@ -69,7 +75,9 @@ impl Api<'_> {
         for (mark, revision) in self.declarations.sets().take_losers() {
             self.store_revision(cx, &mark, revision);
         }
-        for id in self.declarations.sets().applying().keys().copied().collect::<Vec<_>>() {
+
+        let ids: Vec<u32> = self.declarations.sets().applying().keys().copied().collect();
+        for id in ids {
             // It can be taken out meanwhile, because no command on a single child looks at applies.
             let Some(mut applying) = self.declarations.sets().applying().remove(&id) else { continue };
             self.take_turn(cx, id, &mut applying);
@@ -88,22 +96,33 @@ impl Api<'_> {
 
     fn end_apply(&mut self, cx: &mut Context, applying: &mut Applying) {
         let is_spread = applying.refusal.is_some() || applying.applied.started == 0 || self.delivery().is_alone(cx);
-        applying.step = Step::Done(if is_spread { cx.now() } else { cx.now() + SPREAD_WITHIN });
-        if !is_spread {
+        if is_spread {
+            applying.step = Step::Done(cx.now());
+        } else {
+            applying.step = Step::Done(cx.now() + SPREAD_WITHIN);
             cx.set_scope_timer(self.table.scope(), SPREAD_WITHIN, Wakeup::Call, ScopeTimer::Apply);
         }
         if let Some(request) = applying.request.take() {
-            cx.reply(request, Reply::Applied(applying.refusal.take().map_or(Ok(applying.applied), Err)));
+            let result = match applying.refusal.take() {
+                Some(refusal) => Err(refusal),
+                None => Ok(applying.applied),
+            };
+            cx.reply(request, Reply::Applied(result));
         }
     }
 
     fn take_turn(&mut self, cx: &mut Context, id: u32, applying: &mut Applying) {
+        if applying.unanswered >= UNANSWERED_MAX {
+            return;
+        }
         match applying.step {
-            _ if applying.unanswered >= UNANSWERED_MAX => {}
             Step::Claim if applying.unanswered == 0 => self.claim_revision(cx, id, applying),
             Step::Terminate(end) => self.terminate_unlisted(cx, id, applying, end),
             Step::Start(next) if !self.is_paused(cx) => self.start_listed(cx, id, applying, next),
-            Step::Wait if std::mem::take(&mut applying.is_overtaken) => self.replicate_writes(cx, id, applying),
+            Step::Wait if applying.is_overtaken => {
+                applying.is_overtaken = false;
+                self.replicate_writes(cx, id, applying);
+            }
             Step::Claim | Step::Start(_) | Step::Wait | Step::Done(_) => {}
         }
     }
@@ -116,16 +135,20 @@ impl Api<'_> {
             return;
         }
         if let Some(refusal) = applying.conflict(self.table) {
-            return applying.stop(refusal);
+            applying.stop(refusal);
+            return;
         }
+
         if self.table.record(&applying.mark).and_then(Record::revision) != Some(applying.set.revision()) {
             self.store_revision(cx, &applying.mark, applying.set.revision());
         } else if self.delivery().is_replicated(cx, &applying.mark) {
-            return self.terminate_unlisted(cx, id, applying, None);
+            self.terminate_unlisted(cx, id, applying, None);
+            return;
         }
+
         applying.unanswered += 1;
         let request = cx.subcommands().next(id);
-        self.delivery().answer_when_replicated(cx, &applying.mark, (request, 0, Reply::Ready));
+        self.delivery().answer_when_replicated(cx, &applying.mark, request, 0, Reply::Ready);
     }
 
     fn store_revision(&mut self, cx: &mut Context, mark: &ChildKey, revision: Revision) {
@@ -160,6 +183,7 @@ impl Api<'_> {
         let mut keyed = applying.set.children().iter().skip(next).map(|spec| (ChildKey::new(spec.id().clone()), spec));
         let first: Vec<_> = keyed.by_ref().take(CHANGED_MAX).collect();
         self.table.prefetch_desired(first.iter().map(|(key, _)| key));
+
         for (key, spec) in first.into_iter().chain(keyed).take(CHECKED_MAX) {
             if new.len() + updated == CHANGED_MAX {
                 break;
@@ -178,6 +202,7 @@ impl Api<'_> {
                 }
             }
         }
+
         applying.unanswered += updated;
         applying.step = if next < applying.set.children().len() { Step::Start(next) } else { Step::Wait };
         let (written, refusal) = self.write_new(cx, &mut new);
@@ -186,6 +211,7 @@ impl Api<'_> {
         if let Some(refusal) = refusal {
             note_reply(applying, Reply::Started(Err(refusal)));
         }
+
         if self.delivery.batched_len() >= UNDELIVERED_MAX {
             self.state.applies_paused_until = cx.now() + DELIVERY_WAIT;
             cx.set_scope_timer(self.table.scope(), DELIVERY_WAIT, Wakeup::Call, ScopeTimer::Apply);
@@ -219,7 +245,7 @@ impl Api<'_> {
         applying.unanswered += written.len();
         for key in written {
             let request = cx.subcommands().next(id);
-            self.delivery().answer_when_replicated(cx, &key, (request, 0, Reply::Ready));
+            self.delivery().answer_when_replicated(cx, &key, request, 0, Reply::Ready);
         }
     }
 

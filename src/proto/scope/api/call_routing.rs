@@ -25,22 +25,27 @@ impl Listing<'_> {
         let runs = claims().filter(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) != not);
         let Some((instance, run)) = runs.max_by_key(|(_, claim)| claim.epoch) else {
             let is_unplaced = table.owner(key).is_none() && !table.claims(key).any(|(_, claim)| claim.is_live());
-            let reason = || NotRunning::Unplaced(self.0.unplaced_reason(key, record));
-            return is_unplaced.then(|| Err(Undelivered::NotRunning(reason())));
+            if !is_unplaced {
+                return None;
+            }
+            let reason = NotRunning::Unplaced(self.0.unplaced_reason(key, record));
+            return Some(Err(Undelivered::NotRunning(reason)));
         };
+
         // A member that has rejoined still has its old run, which will yield to the later one.
-        let is_later = |(other, claim): (InstanceId, &Claim)| {
+        let is_later = |other: InstanceId, claim: &Claim| {
             let is_up = matches!(claim.state, ClaimState::Starting | ClaimState::Running | ClaimState::Stopping);
             is_up && (claim.epoch, other) > (run.epoch, instance)
         };
-        if claims().any(is_later) && !rules.lacks(Rule::CallsAwaitLaterRun) {
+        if claims().any(|(other, claim)| is_later(other, claim)) && !rules.lacks(Rule::CallsAwaitLaterRun) {
             return None;
         }
+
         let member = self.0.roster.get(instance)?;
-        Some(match instance == table.me() || member.capabilities.takes_calls() {
-            true => Ok(instance),
-            false => Err(Undelivered::NodeTooOld { node: member.record.name.clone() }),
-        })
+        if instance != table.me() && !member.capabilities.takes_calls() {
+            return Some(Err(Undelivered::NodeTooOld { node: member.record.name.clone() }));
+        }
+        Some(Ok(instance))
     }
 
     /// Returns the run of a child on this node.
@@ -78,7 +83,8 @@ impl Api<'_> {
     /// Answers when the child runs in another run than the one that the lookup excludes, or will not run.
     pub(super) fn look_up(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, lookup: Lookup) {
         if self.table.live(&key).is_none() {
-            return self.search(cx, request, key, Purpose::Lookup(lookup));
+            self.search(cx, request, key, Purpose::Lookup(lookup));
+            return;
         }
         self.waiters.add_lookup(request, &key, lookup);
         self.answer_lookups(cx, &key);
@@ -100,7 +106,8 @@ impl Api<'_> {
     /// Fails the lookups of children that will wait for this leaving node to return, so that they don't delay the leave.
     pub(crate) fn refuse_lookups_of_waiting(&mut self, cx: &mut Context) {
         let waiting = self.waiters.lookups().filter(|(_, key)| self.owners().is_left_waiting(cx.now(), key));
-        for request in waiting.map(|(request, _)| request).collect::<Vec<_>>() {
+        let requests: Vec<RequestId> = waiting.map(|(request, _)| request).collect();
+        for request in requests {
             self.cancel(request);
             cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
         }

@@ -10,6 +10,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::scope::placement::Owners;
+use crate::proto::scope::runner::LocalWait;
 use crate::proto::scope::table::{Entry, Phase, has_run};
 use crate::proto::{InstanceId, Page, Rule};
 use crate::spec::{ChildId, Restart, Spec};
@@ -33,8 +34,10 @@ impl Listing<'_> {
             _ if second.is_some() => (Condition::Doubled, second),
             (Some((instance, claim)), Some(record)) => {
                 let next = owner.filter(|owner| *owner != instance && !self.stays_on(instance, &record.value.spec));
-                let condition = condition_of(cx, claim, &record.value.spec, next.is_some());
-                (condition, next.filter(|_| condition == Condition::Moving))
+                match condition_of(cx, claim, &record.value.spec, next.is_some()) {
+                    Condition::Moving => (Condition::Moving, next),
+                    condition => (condition, None),
+                }
             }
             (None, Some(record)) => match info.state {
                 ChildState::Unplaced(_) => (Condition::Unplaced, None),
@@ -44,12 +47,17 @@ impl Listing<'_> {
                 _ => (Condition::Starting, None),
             },
         };
-        let obstacle = record.filter(|_| info.state == ChildState::Unplaced(Unplaced::NotReady)).and_then(|record| {
+
+        let obstacle = if let Some(record) = record
+            && info.state == ChildState::Unplaced(Unplaced::NotReady)
+        {
             let candidates = self.0.verdicts(key, record);
             let possible = [Verdict::NoLease, Verdict::NameConflict, Verdict::NotSettled];
-            possible.into_iter().find(|verdict| candidates.iter().any(|it| it.verdict == *verdict))
-        });
-        let other_node = other.map(|it| self.0.roster.display_name(it));
+            possible.into_iter().find(|verdict| candidates.iter().any(|candidate| candidate.verdict == *verdict))
+        } else {
+            None
+        };
+        let other_node = other.map(|member| self.0.roster.display_name(member));
         Some(ChildSummary { info, condition, other_node, failures: None, obstacle })
     }
 
@@ -59,20 +67,16 @@ impl Listing<'_> {
     }
 
     /// Explains where a child runs. `wait` is what this node's runner knows: what the child waits for here, and since when.
-    pub(crate) fn explanation(
-        self,
-        cx: &Context,
-        key: &ChildKey,
-        wait: Option<(Option<String>, Option<u64>)>,
-    ) -> Option<Explanation> {
+    pub(crate) fn explanation(self, cx: &Context, key: &ChildKey, wait: LocalWait) -> Option<Explanation> {
         let child = self.summary(cx, key, self.0.table.entry(key)?)?;
         let record = self.0.table.live(key);
         let not_running = match self.explain(cx.now(), key) {
             Some(NotRunning::Pending { node }) if self.0.is_dormant(key) => Some(NotRunning::Dormant { node }),
             other => other,
         };
+
         let candidates = record.map(|record| self.0.verdicts(key, record)).unwrap_or_default();
-        let (detail, since_ms) = wait.unwrap_or_default();
+        let LocalWait { detail, since_ms } = wait;
         let summary = match (&not_running, record, detail) {
             (_, None, _) => "it was terminated, and its last run has not ended yet".into(),
             (Some(why @ NotRunning::Pending { .. }), _, Some(detail)) => format!("{why}, {detail}"),
@@ -82,13 +86,17 @@ impl Listing<'_> {
                 .held_by_store(key, &child, &record.value.spec)
                 .unwrap_or_else(|| why_there(&child, &record.value.spec, &candidates)),
         };
+
         let since = since_ms.and_then(|ms| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
         Some(Explanation { since: child.info.since.or(since), child, summary, not_running, candidates })
     }
 
     /// Says how the store affects a child that is running, if it does.
     fn held_by_store(self, key: &ChildKey, child: &ChildSummary, spec: &Spec) -> Option<String> {
-        let node = child.info.node.as_deref().filter(|_| child.condition != Condition::Doubled)?;
+        if child.condition == Condition::Doubled {
+            return None;
+        }
+        let node = child.info.node.as_deref()?;
         if self.store_fails_for(key).is_some() {
             return Some(format!(
                 "it runs on {node}, whose loads and saves fail, and moves if it fails or has not loaded: check the store"
@@ -117,6 +125,7 @@ impl Listing<'_> {
             let spec = &record.value.spec;
             let from = run.map(|(instance, _)| instance);
             let owner = planned.0.compute_owner(key, record, &mut groups);
+
             let remaining = run.filter(|(instance, _)| roster.get(*instance).is_some());
             let stays = |(instance, claim): &(InstanceId, &Claim)| {
                 let is_up = claim.state != ClaimState::Backoff || spec.restart == Restart::Temporary;
@@ -127,15 +136,19 @@ impl Listing<'_> {
                 _ if has_run(record) && spec.restart == Restart::Temporary => None,
                 _ => owner,
             };
+
             // A child that is on its way there anyway is not moved by the plan.
             let is_same = to == from || from.is_none() && to == entry.child()?.owner();
             // Nor is a dormant one, as long as a member can run it.
             let is_same = is_same || to.is_some() && self.0.is_dormant(key);
-            (!is_same).then(|| PlannedMove {
+            if is_same {
+                return None;
+            }
+            Some(PlannedMove {
                 id: key.id().clone(),
                 kind: spec.kind.clone(),
-                from: from.map(|it| self.0.roster.display_name(it)),
-                to: to.map(|it| roster.display_name(it)),
+                from: from.map(|member| self.0.roster.display_name(member)),
+                to: to.map(|member| roster.display_name(member)),
             })
         }))
     }
@@ -173,7 +186,8 @@ fn condition_of(cx: &Context, claim: &Claim, spec: &Spec, has_other_owner: bool)
 /// Says why a child that is running is on its node.
 fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate]) -> String {
     let node = child.info.node.as_deref().unwrap_or("a node that is not known yet");
-    let owner = candidates.iter().find(|it| it.verdict == Verdict::Owner).map(|it| &*it.node);
+    let owner =
+        candidates.iter().find(|candidate| candidate.verdict == Verdict::Owner).map(|candidate| &*candidate.node);
     let reason = match (child.condition, owner, spec.group()) {
         (Condition::Doubled, ..) => format!("and also on {}", child.other_node.as_deref().unwrap_or_default()),
         (Condition::Moving, Some(owner), _) => format!("and is about to move to {owner}"),

@@ -58,7 +58,10 @@ impl Listing<'_> {
     /// Like [`page`](Self::page), but returns the specs. Terminated children that are still stopping are left out.
     pub(crate) fn specs(self, which: Which, end: Option<usize>, max: usize) -> Page<ChildSpec> {
         self.0.table.page(end, max, |key, entry| {
-            let record = entry.live().filter(|_| which == Which::Global || entry.runs_here())?;
+            let record = entry.live()?;
+            if which != Which::Global && !entry.runs_here() {
+                return None;
+            }
             Some(ChildSpec::of_desired(key.id().clone(), &record.value.spec))
         })
     }
@@ -81,6 +84,7 @@ impl Listing<'_> {
             }
             (None, _) => ChildState::Unplaced(self.0.unplaced_reason(key, record?)),
         };
+
         let (node, claim) = claim.unzip();
         Some(ChildInfo {
             id: key.id().clone(),
@@ -106,7 +110,10 @@ impl Listing<'_> {
     }
 
     fn location(self, (instance, claim): MemberClaim<'_>) -> Option<Location> {
-        let member = self.0.roster.get(instance).filter(|_| claim.state == ClaimState::Running)?;
+        let member = self.0.roster.get(instance)?;
+        if claim.state != ClaimState::Running {
+            return None;
+        }
         Some(Location { node: member.record.name.clone(), addr: member.addr, epoch: claim.epoch })
     }
 
@@ -117,6 +124,7 @@ impl Listing<'_> {
         let lacks_only_lease = |member: &Member| {
             member.is_candidate() && member.knows_kind(spec) && member.is_selected(spec) && !member.has_lease_for(spec)
         };
+
         Some(match &reason {
             NotRunning::Starting { node, last_error: Some(text) } if **text == *Claim::WAITING_FOR_ROOM => {
                 NotRunning::WaitingForRoom { node: node.clone() }
@@ -133,7 +141,9 @@ impl Listing<'_> {
             NotRunning::Starting { node, last_error: None } if self.store_fails_for(key).is_some() => {
                 NotRunning::StoreBlocks(format!("it is starting on {node}, whose loads fail").into())
             }
-            NotRunning::Unplaced(Unplaced::NotReady) if self.0.roster.iter().any(|(_, it)| lacks_only_lease(it)) => {
+            NotRunning::Unplaced(Unplaced::NotReady)
+                if self.0.roster.iter().any(|(_, member)| lacks_only_lease(member)) =>
+            {
                 NotRunning::NoLease
             }
             _ => reason,
@@ -167,6 +177,7 @@ impl Listing<'_> {
                 (None, None) => NotRunning::Unplaced(self.0.unplaced_reason(key, record)),
             });
         };
+
         let node = roster.display_name(instance);
         let last_error = claim.last_error.as_ref().map(|error| error.as_str().into());
         match claim.state {

@@ -69,15 +69,18 @@ impl Api<'_> {
         spec: &Arc<Spec>,
     ) {
         if !self.needs_start(&key, spec) {
-            return self.look_up(cx, request, key, lookup);
+            self.look_up(cx, request, key, lookup);
+            return;
         }
+
         let expected = self.expected_version(&key);
         let may_exist = expected.is_some() || self.sync.may_lack_early_starts() && self.table.live(&key).is_none();
         // The child may run although its record has not arrived here. A second version would replace that run.
         if may_exist && !cx.lacks(Rule::UnmergedAsksCount) {
-            return self.search(cx, request, key, Purpose::Start { spec: spec.clone(), lookup, expected });
+            self.search(cx, request, key, Purpose::Start { spec: spec.clone(), lookup, expected });
+            return;
         }
-        self.write_on_demand(cx, request, (key, lookup), spec);
+        self.write_on_demand(cx, request, key, lookup, spec);
     }
 
     /// Returns the version of a child that another member is about to start, unless it has been merged.
@@ -89,7 +92,8 @@ impl Api<'_> {
         &mut self,
         cx: &mut Context,
         request: RequestId,
-        (key, lookup): (ChildKey, Lookup),
+        key: ChildKey,
+        lookup: Lookup,
         spec: &Spec,
     ) {
         match self.checked(cx, &key, spec) {
@@ -112,21 +116,27 @@ impl Api<'_> {
         let max = cx.config().limits.children_max;
         if let Some(conflict) = self.owners().group_conflict(&child, false) {
             return Err(not_started(conflict, false));
-        } else if spec.is_exclusive() && !self.table.has_store() {
+        }
+        if spec.is_exclusive() && !self.table.has_store() {
             return Err(not_started(SpecError::ExclusiveWithoutStore, false));
-        } else if self.table.records_len() >= max {
+        }
+        if self.table.records_len() >= max {
             cx.count().refused_limit += 1;
             return Err(not_started(StartError::TooManyChildren { max }, true));
-        } else if self.owners().find(key, spec, self.table.desired().next_dot()).is_some() {
+        }
+        if self.owners().find(key, spec, self.table.desired().next_dot()).is_some() {
             return Ok(self.roster.desired_spec(child));
         }
+
         let reason = self.owners().why_none_is_eligible(spec);
         let mut members = self.roster.iter().map(|(_, member)| member);
-        Err(match members.find(|it| it.knows_kind(spec) && !it.capabilities.has(Capability::OnDemand)) {
-            Some(old) if reason == Unplaced::NodeSelector => Undelivered::Unsupported(
-                format!("{} has the child's kind, but is too old for on-demand children", old.record.name).into(),
-            ),
-            _ => Undelivered::NotRunning(NotRunning::Unplaced(reason)),
-        })
+        let too_old = members.find(|member| member.knows_kind(spec) && !member.capabilities.has(Capability::OnDemand));
+        if let Some(old) = too_old
+            && reason == Unplaced::NodeSelector
+        {
+            let text = format!("{} has the child's kind, but is too old for on-demand children", old.record.name);
+            return Err(Undelivered::Unsupported(text.into()));
+        }
+        Err(Undelivered::NotRunning(NotRunning::Unplaced(reason)))
     }
 }

@@ -82,10 +82,15 @@ impl Api<'_> {
         } else {
             self.owners().likely(&key, LIKELY_OWNERS).into_iter().collect()
         };
-        if let Purpose::Start { expected: Some(version), .. } = purpose {
-            pending.extend(cx.membership().identity_of(version.writer).map(|writer| writer.instance));
+        if let Purpose::Start { expected: Some(version), .. } = purpose
+            && let Some(writer) = cx.membership().identity_of(version.writer)
+        {
+            pending.insert(writer.instance);
         }
-        cx.count().finds += u64::from(!pending.is_empty());
+
+        if !pending.is_empty() {
+            cx.count().finds += 1;
+        }
         let token = self.delivery.next_token();
         self.state.searches.insert(token, Search { request, key, purpose, acks: Acks::new(cx.now(), pending) });
         self.retry_search(cx, token);
@@ -96,8 +101,10 @@ impl Api<'_> {
         let Some(search) = self.state.searches.get_mut(&token) else { return };
         search.acks.prune(cx, self.delivery.silence(), true);
         if search.acks.is_complete() {
-            return self.end_search(cx, token);
+            self.end_search(cx, token);
+            return;
         }
+
         let to = search.acks.next_try(cx, self.delivery.silence());
         cx.ask_all(to.into_iter(), self.table.scope(), &[ScopeMessage::Find(token, search.key.clone())]);
         let retry = search.acks.retry_delay(cx, Duration::ZERO, 0);
@@ -108,7 +115,8 @@ impl Api<'_> {
     pub(crate) fn handle_found(
         &mut self,
         cx: &mut Context,
-        (from, token): (InstanceId, u64),
+        from: InstanceId,
+        token: u64,
         key: &ChildKey,
         record: Option<Record<Desired>>,
     ) {
@@ -116,9 +124,9 @@ impl Api<'_> {
         search.acks.receive(from);
         let is_last = search.acks.is_complete();
         if let Some(record) = record {
-            let version = (record.dot, record.birth);
+            let Record { dot, birth, .. } = record;
             self.writer().merge(cx, key, record);
-            if self.table.live(key).is_none() && self.handle_unmerged(cx, from, token, version) {
+            if self.table.live(key).is_none() && self.handle_unmerged(cx, from, token, dot, birth) {
                 return;
             }
         }
@@ -128,7 +136,7 @@ impl Api<'_> {
     }
 
     /// Handles a version that a member holds and this node can't merge. Returns `false` if that member's answer simply counts as "no".
-    fn handle_unmerged(&mut self, cx: &mut Context, from: InstanceId, token: u64, (dot, birth): (Dot, u64)) -> bool {
+    fn handle_unmerged(&mut self, cx: &mut Context, from: InstanceId, token: u64, dot: Dot, birth: u64) -> bool {
         let is_removed = self.table.has_seen(dot);
         let Some(search) = self.state.searches.get_mut(&token) else { return true };
         let notice = match search.purpose {
@@ -142,6 +150,7 @@ impl Api<'_> {
                 return true;
             }
         };
+
         let Some(Search { request, key, .. }) = self.state.searches.remove(&token) else { return true };
         self.waiters.add(request, &key);
         self.writer().merge_removal(cx, &key, dot, birth);
@@ -155,12 +164,14 @@ impl Api<'_> {
         if let Purpose::Start { spec, lookup, expected } = &purpose
             && self.expected_version(&key).is_some_and(|version| Some(version) != *expected)
         {
-            return self.start_on_demand(cx, request, (key, *lookup), spec);
+            self.start_on_demand(cx, request, (key, *lookup), spec);
+            return;
         }
+
         self.state.unmerged.forget(&key);
         match purpose {
             Purpose::Start { spec, lookup, .. } if self.needs_start(&key, &spec) => {
-                self.write_on_demand(cx, request, (key, lookup), &spec)
+                self.write_on_demand(cx, request, key, lookup, &spec)
             }
             _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
             Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),

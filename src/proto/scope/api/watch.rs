@@ -25,7 +25,8 @@ pub(super) struct Inquiry {
 impl Api<'_> {
     pub(super) fn watch(&mut self, cx: &mut Context, request: RequestId, key: &ChildKey, known: Option<ChildStatus>) {
         if let Some(status) = self.live_status(cx, key).filter(|status| status.is_change_from(known.as_ref())) {
-            return cx.reply(request, Reply::Status(Box::new(status)));
+            cx.reply(request, Reply::Status(Box::new(status)));
+            return;
         }
         self.waiters.add_watcher(request, key, known);
         if !self.state.inquiries.contains_key(key) && self.table.live(key).is_none() {
@@ -48,13 +49,17 @@ impl Api<'_> {
 
     /// Returns `None` if the child is not live, or runs on a member whose record has not arrived.
     fn live_status(&self, cx: &Context, key: &ChildKey) -> Option<ChildStatus> {
-        let running = self.listing().locate_version(key, self.table.live(key)?.dot).map(ChildStatus::Running);
-        running.or_else(|| self.listing().why_not_running(cx.now(), key).map(ChildStatus::NotRunning))
+        let version = self.table.live(key)?.dot;
+        match self.listing().locate_version(key, version) {
+            Some(location) => Some(ChildStatus::Running(location)),
+            None => self.listing().why_not_running(cx.now(), key).map(ChildStatus::NotRunning),
+        }
     }
 
     fn inquire(&mut self, cx: &mut Context, key: &ChildKey) {
         let is_asked = |instance: &InstanceId| {
-            self.roster.get(*instance).is_some_and(|it| it.capabilities.takes_calls()) && !cx.lacks(Rule::EndsAreAsked)
+            self.roster.get(*instance).is_some_and(|member| member.capabilities.takes_calls())
+                && !cx.lacks(Rule::EndsAreAsked)
         };
         // Outcomes are not replicated, and a start may still be in flight, so any settled member may know more than this node.
         let pending = self.roster.settled_others().filter(is_asked).collect();
@@ -69,8 +74,10 @@ impl Api<'_> {
         let Some(inquiry) = self.state.inquiries.get_mut(key).filter(|inquiry| inquiry.token == token) else { return };
         inquiry.acks.prune(cx, self.delivery.silence(), true);
         if inquiry.acks.is_complete() {
-            return self.end_inquiry(cx, key);
+            self.end_inquiry(cx, key);
+            return;
         }
+
         let to = inquiry.acks.next_try(cx, self.delivery.silence());
         cx.ask_all(to.into_iter(), self.table.scope(), &[ScopeMessage::Inquiry(token, key.clone())]);
         let retry = inquiry.acks.retry_delay(cx, Duration::ZERO, self.waiters.watched_len());
@@ -89,7 +96,8 @@ impl Api<'_> {
     pub(crate) fn handle_report(
         &mut self,
         cx: &mut Context,
-        (from, token): (InstanceId, u64),
+        from: InstanceId,
+        token: u64,
         key: &ChildKey,
         report: Report,
     ) {

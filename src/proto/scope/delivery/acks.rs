@@ -29,12 +29,19 @@ impl Acks {
 
     /// Records an acknowledgement. Returns whether it was pending.
     pub(crate) fn receive(&mut self, from: InstanceId) -> bool {
-        self.pending.remove(from) && self.received.insert(from)
+        let was_pending = self.pending.remove(from);
+        if !was_pending {
+            return false;
+        }
+        self.received.insert(from)
     }
 
     /// Waits for a further member, unless it has acknowledged. Returns whether it is new.
     pub(crate) fn expect(&mut self, member: InstanceId) -> bool {
-        !self.received.contains(member) && self.pending.insert(member)
+        if self.received.contains(member) {
+            return false;
+        }
+        self.pending.insert(member)
     }
 
     /// Waits for a member again, because its answer has turned out not to count.
@@ -78,7 +85,9 @@ impl Acks {
     pub(crate) fn next_try(&mut self, cx: &Context, silence: &mut Silence) -> Vec<Identity> {
         self.tries += 1;
         let to: Vec<Identity> = self.pending.iter().filter_map(|member| cx.membership().identity_of(member)).collect();
-        to.iter().for_each(|member| _ = silence.note_sent(cx.now(), member.instance));
+        for member in &to {
+            silence.note_sent(cx.now(), member.instance);
+        }
         to
     }
 

@@ -54,12 +54,17 @@ impl Delivery<'_> {
             let same = to.filter(|to: &Identity| to.instance == owner);
             let Some(owner) = same.or_else(|| cx.membership().identity_of(owner)) else { continue };
             let Some(record) = self.table.record(&key).cloned() else { continue };
+
             let spec = &record.value.spec;
             let bytes = RECORD_BYTES + key.id().as_bytes().len() + spec.kind.as_str().len() + spec.payload_bytes();
-            if let Some(to) = to.replace(owner).filter(|to| *to != owner || filled + bytes > FRAME_BYTES_TARGET / 2) {
-                self.send_batch(cx, to, &mut puts);
+            let is_full = filled + bytes > FRAME_BYTES_TARGET / 2;
+            if let Some(previous) = to
+                && (previous != owner || is_full)
+            {
+                self.send_batch(cx, previous, &mut puts);
                 filled = 0;
             }
+            to = Some(owner);
             filled += bytes;
             puts.push((key, record));
         }
@@ -71,12 +76,12 @@ impl Delivery<'_> {
     fn send_batch(&mut self, cx: &mut Context, to: Identity, puts: &mut Vec<(ChildKey, Record<Desired>)>) {
         let versions: Vec<_> = puts.iter().map(|(key, record)| (key.clone(), record.dot)).collect();
         let Some(&(_, last)) = versions.last() else { return };
-        let messages = puts.drain(..).map(|(key, record)| match record.dot == last {
-            true => ScopeMessage::PutDirect(key, record),
-            false => ScopeMessage::Put(key, record),
+        let messages = puts.drain(..).map(|(key, record)| {
+            if record.dot == last { ScopeMessage::PutDirect(key, record) } else { ScopeMessage::Put(key, record) }
         });
         cx.outbox().push_atomic(to, self.table.scope(), messages);
         self.state.silence.note_sent(cx.now(), to.instance);
+
         let batches = &mut self.state.batches;
         batches.starts += versions.len();
         batches.sent.insert(last, Batch { to: to.instance, versions });
@@ -87,14 +92,21 @@ impl Delivery<'_> {
     /// Records that a member has a version. Returns whether that completes a batch.
     pub(crate) fn acknowledge_batch(&mut self, from: InstanceId, last: Dot) -> bool {
         let batches = &mut self.state.batches;
-        batches.sent.get(&last).is_some_and(|batch| batch.to == from) && batches.take(last).is_some()
+        let is_complete = batches.sent.get(&last).is_some_and(|batch| batch.to == from);
+        if is_complete {
+            batches.take(last);
+        }
+        is_complete
     }
 
     /// Sends the starts of an unacknowledged batch one by one.
     pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
+        let Some(batch) = self.state.batches.take(last) else { return };
         // The children of a lost batch would otherwise start only after the next exchange.
-        let batch = self.state.batches.take(last).filter(|_| !cx.lacks(Rule::ParcelsAreRepeated));
-        for (key, dot) in batch.into_iter().flat_map(|batch| batch.versions) {
+        if cx.lacks(Rule::ParcelsAreRepeated) {
+            return;
+        }
+        for (key, dot) in batch.versions {
             if self.table.holds(&key, dot) && !self.state.is_sending(&key) {
                 cx.count().directs_retried += 1;
                 self.send_to_affected(cx, &key);

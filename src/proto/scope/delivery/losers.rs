@@ -19,7 +19,14 @@ const LOSERS_MAX: usize = 16_384;
 pub(crate) struct Losers {
     by_child: BucketMap<ChildKey, SmallVec<[Record<Desired>; 1]>>,
     /// In the order in which they lost.
-    all: VecDeque<(Time, ChildKey, Dot)>,
+    all: VecDeque<Loser>,
+}
+
+#[derive(Debug)]
+struct Loser {
+    since: Time,
+    key: ChildKey,
+    dot: Dot,
 }
 
 impl Losers {
@@ -27,7 +34,7 @@ impl Losers {
     pub(crate) fn note(&mut self, now: Time, key: &ChildKey, lost: Record<Desired>) {
         self.forget_old(now);
         if self.all.len() < LOSERS_MAX && !lost.is_ended() {
-            self.all.push_back((now, key.clone(), lost.dot));
+            self.all.push_back(Loser { since: now, key: key.clone(), dot: lost.dot });
             self.by_child.get_or_insert_with(key, SmallVec::new).push(lost);
         }
     }
@@ -48,10 +55,10 @@ impl Losers {
     }
 
     fn forget_old(&mut self, now: Time) {
-        while self.all.front().is_some_and(|(since, ..)| now.since(*since) >= KEPT_FOR)
-            && let Some((_, key, dot)) = self.all.pop_front()
+        while self.all.front().is_some_and(|oldest| now.since(oldest.since) >= KEPT_FOR)
+            && let Some(oldest) = self.all.pop_front()
         {
-            self.forget(&key, dot);
+            self.forget(&oldest.key, oldest.dot);
         }
     }
 }

@@ -16,9 +16,6 @@ const TRIES_MAX: u32 = 12;
 /// Up to this many members are sent a record at once, so that those that must act on it don't wait. More are paced.
 const UNPACED_MAX: usize = 8;
 
-/// A command, how many members must have its record in any case, and its reply.
-type Pending = (RequestId, usize, Reply);
-
 /// The current record of a child, on its way.
 #[derive(Debug)]
 pub(super) struct Put {
@@ -52,14 +49,22 @@ impl DeliveryState {
 
 impl Delivery<'_> {
     /// Sends a start, and answers its command when `count` members have it.
-    pub(crate) fn send_start(&mut self, cx: &mut Context, key: &ChildKey, (request, count, reply): Pending) {
+    pub(crate) fn send_start(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        request: RequestId,
+        count: usize,
+        reply: Reply,
+    ) {
         let mut members = self.affected(key);
         self.add_witnesses(cx, &mut members, count);
         self.publish(cx, key);
         let count = count.min(members.len());
         if count == 0 {
             cx.reply(request, reply);
-            return self.begin_put(cx, key, members, None);
+            self.begin_put(cx, key, members, None);
+            return;
         }
         self.waiters.add(request, key);
         self.begin_put(cx, key, members, Some(Wait { request, count, needs_all: false, reply }));
@@ -73,7 +78,7 @@ impl Delivery<'_> {
         let others = cx.membership().active().len();
         for identity in cx.membership_mut().sample(others) {
             // Nodes of the cluster that are not in the scope store nothing of it.
-            if members.len() < count && self.roster.get(identity.instance).is_some_and(|it| !it.record.left) {
+            if members.len() < count && self.roster.get(identity.instance).is_some_and(|member| !member.record.left) {
                 members.insert(identity.instance);
             }
         }
@@ -84,15 +89,18 @@ impl Delivery<'_> {
         self.begin_put(cx, key, self.affected(key), None);
     }
 
-    /// Answers a command when every settled member has the record of a child.
+    /// Answers a command when every settled member has the record of a child. `count` members must have it in any case.
     pub(crate) fn answer_when_replicated(
         &mut self,
         cx: &mut Context,
         key: &ChildKey,
-        (request, count, reply): Pending,
+        request: RequestId,
+        count: usize,
+        reply: Reply,
     ) {
         if self.is_replicated(cx, key) {
-            return cx.reply(request, reply);
+            cx.reply(request, reply);
+            return;
         }
         self.waiters.add(request, key);
         self.send_to_all(cx, key, Some(Wait { request, count, needs_all: true, reply }));
@@ -120,13 +128,22 @@ impl Delivery<'_> {
             }
             return;
         };
-        put.waits.extend(wait);
-        if std::mem::replace(&mut put.is_for_all, true) {
+        if let Some(wait) = wait {
+            put.waits.push(wait);
+        }
+        if put.is_for_all {
             return;
         }
-        let new = all.iter().filter(|member| put.acks.expect(*member));
-        let to: Vec<Identity> = new.filter_map(|member| cx.membership().identity_of(member)).collect();
-        to.iter().for_each(|member| _ = self.state.silence.note_sent(cx.now(), member.instance));
+        put.is_for_all = true;
+
+        let mut to = Vec::new();
+        for member in all.iter() {
+            let is_new = put.acks.expect(member);
+            if is_new && let Some(identity) = cx.membership().identity_of(member) {
+                self.state.silence.note_sent(cx.now(), identity.instance);
+                to.push(identity);
+            }
+        }
         self.send_put(cx, key, &to);
     }
 
@@ -147,13 +164,17 @@ impl Delivery<'_> {
     }
 
     fn begin_put(&mut self, cx: &mut Context, key: &ChildKey, pending: InstanceSet, wait: Option<Wait>) {
-        let Some(record) = self.table.record(key).filter(|_| !pending.is_empty()) else {
+        let dot = match self.table.record(key) {
+            Some(record) if !pending.is_empty() => record.dot,
             // The members may have gone since the command was given.
-            return self.answer_all(cx, wait);
+            _ => {
+                self.answer_all(cx, wait);
+                return;
+            }
         };
+
         self.state.put_tokens = self.state.put_tokens.wrapping_add(1);
         let token = self.state.put_tokens;
-        let dot = record.dot;
         let older = self.state.puts.remove(key);
         let is_for_all = older.as_ref().is_some_and(|older| older.is_for_all);
         let waits = wait.into_iter().chain(older.into_iter().flat_map(|older| older.waits)).collect();
@@ -167,19 +188,27 @@ impl Delivery<'_> {
         let owner = self.table.owner(key).filter(|owner| *owner != self.table.me());
         let in_flight = self.state.puts.len();
         let Some(put) = self.state.puts.get_mut(key).filter(|put| put.token == token) else { return };
-        if let Some(owner) = owner.filter(|_| put.acks.tries() > 0) {
+        if let Some(owner) = owner
+            && put.acks.tries() > 0
+        {
             put.acks.expect(owner);
         }
+
         let may_excuse = put.is_for_all && put.waits.iter().all(|wait| put.acks.received() >= wait.count);
-        cx.count().answers_unconfirmed += put.acks.prune(cx, &self.state.silence, may_excuse);
+        let excused = put.acks.prune(cx, &self.state.silence, may_excuse);
+        cx.count().answers_unconfirmed += excused;
         let is_awaited = put.is_for_all || !put.waits.is_empty();
         if put.acks.is_complete() || (put.acks.tries() >= TRIES_MAX && !is_awaited) {
-            return self.end_put(cx, key);
+            self.end_put(cx, key);
+            return;
         }
+
         let to = put.acks.next_try(cx, &mut self.state.silence);
         let tries = put.acks.tries();
         let retry = put.acks.retry_delay(cx, Duration::ZERO, in_flight);
-        cx.count().directs_retried += u64::from(tries > 1);
+        if tries > 1 {
+            cx.count().directs_retried += 1;
+        }
         self.send_put(cx, key, &to);
         if tries >= RELAY_FROM_ATTEMPT {
             self.relay_put(cx, key, &to, tries == RELAY_FROM_ATTEMPT);
@@ -201,7 +230,8 @@ impl Delivery<'_> {
         let Some(record) = self.table.record(key) else { return };
         let put = [ScopeMessage::PutDirect(key.clone(), record.clone())];
         for target in to {
-            cx.count().directs_relayed += self.relay(cx, *target, &put);
+            let relays = self.relay(cx, *target, &put);
+            cx.count().directs_relayed += relays;
         }
         if is_first {
             // A silent owner sends no asks, so until it is declared down only this node would know of the start.
@@ -219,8 +249,10 @@ impl Delivery<'_> {
         }
         // Members that have gone don't count, so the last one that is left completes it.
         if put.acks.is_complete() {
-            return self.end_put(cx, key);
+            self.end_put(cx, key);
+            return;
         }
+
         let acked = put.acks.received();
         let answered: Vec<Wait> = put.waits.extract_if(.., |wait| !wait.needs_all && acked >= wait.count).collect();
         self.answer_all(cx, answered);
@@ -248,7 +280,11 @@ impl Delivery<'_> {
         if self.state.puts.get(key).is_none_or(|put| self.table.holds(key, put.dot)) {
             return;
         }
-        let Some(put) = self.state.puts.remove(key).filter(|put| !put.waits.is_empty()) else { return };
+        let Some(put) = self.state.puts.remove(key) else { return };
+        if put.waits.is_empty() {
+            return;
+        }
+
         if self.table.record(key).is_some() {
             for wait in put.waits {
                 self.send_to_all(cx, key, Some(Wait { needs_all: true, ..wait }));

@@ -42,7 +42,7 @@ impl Delivery<'_> {
         encode(&mut bytes, &Message::Members(cx.membership().summary(RECENT_MAX)));
         encode(&mut bytes, &Message::Scope(self.table.scope()));
         encode(&mut bytes, &Message::Scoped(self.roster.lead(self.table, to)));
-        for message in messages.iter() {
+        for message in messages {
             encode(&mut bytes, &Message::Scoped(message.clone()));
         }
         bytes

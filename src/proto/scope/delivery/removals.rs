@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::seen_removals::SeenRemovals;
+use super::seen_removals::{SeenRemoval, SeenRemovals};
 use super::{Acks, Delivery, RELAY_FROM_ATTEMPT};
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -58,9 +58,11 @@ pub(crate) struct Removal {
     notices: Notices,
     /// Whether the child was idle. This outlasts the notices, which are given early or passed on.
     is_idle: bool,
-    /// The version that the command removed first, and the highest logical clock known then. Other members use this version to look
-    /// up what they had written when they first heard of the command.
-    first: (Dot, u64),
+    /// The version that the command removed first. Other members use it to look up what they had written when they first heard of the
+    /// command.
+    first_dot: Dot,
+    /// The highest logical clock known then.
+    first_birth: u64,
     /// How many further versions the command has removed.
     followed: u8,
 }
@@ -73,10 +75,13 @@ impl Removal {
 
     fn messages(&self, knows_idle: bool) -> impl Iterator<Item = ScopeMessage> {
         let is_idle = knows_idle && self.is_idle;
-        let first = Some(self.first).filter(|(dot, _)| *dot != self.dot);
-        let del = move |(dot, birth)| match is_idle {
-            true => ScopeMessage::DelIdle { key: self.key.clone(), dot, birth },
-            false => ScopeMessage::Del { key: self.key.clone(), dot, birth, direct: false },
+        let first = (self.first_dot != self.dot).then_some((self.first_dot, self.first_birth));
+        let del = move |(dot, birth)| {
+            if is_idle {
+                ScopeMessage::DelIdle { key: self.key.clone(), dot, birth }
+            } else {
+                ScopeMessage::Del { key: self.key.clone(), dot, birth, direct: false }
+            }
         };
         first.into_iter().chain([(self.dot, self.birth)]).map(del)
     }
@@ -151,9 +156,14 @@ impl Delivery<'_> {
             cx.outbox().push_to_all(to.into_iter(), scope, del.clone());
             cx.spread(scope, del);
         }
+
         while let Some(loser) = self.state.losers.first(key).map(|loser| loser.dot) {
             self.state.losers.forget(key, loser);
-            self.queue_removal(cx, key, loser, is_idle(&notices).then_some(Notice::Idle).into_iter().collect());
+            let mut loser_notices = Notices::new();
+            if is_idle(&notices) {
+                loser_notices.push(Notice::Idle);
+            }
+            self.queue_removal(cx, key, loser, loser_notices);
         }
         self.queue_removal(cx, key, dot, notices);
     }
@@ -167,7 +177,8 @@ impl Delivery<'_> {
     pub(crate) fn queue_removal(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot, notices: Notices) {
         let birth = self.table.desired().top();
         let is_idle = is_idle(&notices);
-        let removal = Removal { key: key.clone(), dot, birth, notices, is_idle, first: (dot, birth), followed: 0 };
+        let removal =
+            Removal { key: key.clone(), dot, birth, notices, is_idle, first_dot: dot, first_birth: birth, followed: 0 };
         self.requeue_removal(cx, removal);
     }
 
@@ -198,6 +209,7 @@ impl Delivery<'_> {
         if self.state.removals.queued.is_empty() {
             return;
         }
+
         let queued = std::mem::take(&mut self.state.removals.queued);
         let is_large = queued.iter().map(|removal| self.bytes_max(removal)).sum::<usize>() > 2 * MESSAGES_BYTES_MAX;
         let room = if is_large { FRAME_BYTES_TARGET / 2 } else { MESSAGES_BYTES_MAX };
@@ -222,7 +234,8 @@ impl Delivery<'_> {
         const PLACEHOLDER: usize = 112;
         let id = removal.key.id().as_bytes().len();
         let messages = if removal.followed > 0 { 2 } else { 1 };
-        messages * (REMOVAL + id) + self.table.placeholder(&removal.key).map_or(0, |_| PLACEHOLDER + id)
+        let placeholder = if self.table.placeholder(&removal.key).is_some() { PLACEHOLDER + id } else { 0 };
+        messages * (REMOVAL + id) + placeholder
     }
 
     fn messages_of<'a>(
@@ -248,6 +261,7 @@ impl Delivery<'_> {
                 cx.ask_all(unsettled.into_iter(), self.table.scope(), &messages);
             }
         }
+
         self.state.removals.in_flight += removals.len();
         let group = Group { removals, acks: Acks::new(cx.now(), pending), is_large };
         self.state.removals.sent.insert(token, group);
@@ -262,26 +276,38 @@ impl Delivery<'_> {
             Notice::Reply(..) | Notice::Event(_) | Notice::Idle => true,
         };
         let may_excuse = group.removals.iter().flat_map(|removal| &removal.notices).all(is_replicated);
-        cx.count().answers_unconfirmed += group.acks.prune(cx, &self.state.silence, may_excuse);
+        let excused = group.acks.prune(cx, &self.state.silence, may_excuse);
+        cx.count().answers_unconfirmed += excused;
         if group.acks.is_complete() {
-            return self.end_group(cx, token);
+            self.end_group(cx, token);
+            return;
         }
+
         let to = group.acks.next_try(cx, &mut self.state.silence);
         let Group { removals, acks, is_large } = &self.state.removals.sent[&token];
-        cx.count().directs_retried += u64::from(acks.tries() > 1);
+        if acks.tries() > 1 {
+            cx.count().directs_retried += 1;
+        }
         let has_idle = removals.iter().any(|removal| removal.is_idle);
         let knows_idle = |to: &Identity| has_idle && self.roster.supports(to.instance, Capability::OnDemand);
         let (knowing, others): (Vec<_>, Vec<_>) = to.into_iter().partition(knows_idle);
-        for (to, knows_idle) in [(others, false), (knowing, true)].into_iter().filter(|(to, _)| !to.is_empty()) {
+        for (to, knows_idle) in [(others, false), (knowing, true)] {
+            if to.is_empty() {
+                continue;
+            }
             let mut messages = self.messages_of(removals.iter(), knows_idle);
-            messages.extend(removals.last().map(|last| ScopeMessage::Find(token, last.key.clone())));
+            if let Some(last) = removals.last() {
+                messages.push(ScopeMessage::Find(token, last.key.clone()));
+            }
             if acks.tries() >= RELAY_FROM_ATTEMPT && !is_large {
                 for target in &to {
-                    cx.count().directs_relayed += self.relay(cx, *target, &messages);
+                    let relays = self.relay(cx, *target, &messages);
+                    cx.count().directs_relayed += relays;
                 }
             }
             cx.ask_all(to.into_iter(), self.table.scope(), &messages);
         }
+
         let min = if *is_large { LARGE_RETRY } else { Duration::ZERO };
         let retry = acks.retry_delay(cx, min, self.state.removals.in_flight);
         cx.set_scope_timer(self.table.scope(), retry, Wakeup::Ask, ScopeTimer::Removals(token));
@@ -322,15 +348,26 @@ impl Delivery<'_> {
         held: &Record<Desired>,
     ) -> Option<Removal> {
         let group = self.state.removals.sent.get_mut(&token)?;
-        let removal = group.removals.iter_mut().rfind(|it| it.key == *key).filter(|it| it.followed < FOLLOWED_MAX)?;
+        let removal = group.removals.iter_mut().rfind(|removal| removal.key == *key)?;
+        if removal.followed >= FOLLOWED_MAX {
+            return None;
+        }
+
         let is_gone = self.table.has_seen(held.dot) && !self.table.holds(key, held.dot);
         // It was written without knowing of the removal. Its writer reports that in `over`; from others only the clock shows it.
-        let is_concurrent = held.over.is_some() || held.birth <= removal.first.1;
+        let is_concurrent = held.over.is_some() || held.birth <= removal.first_birth;
         let is_own = held.dot.writer == self.table.me();
         let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.lacks(Rule::TerminateFollows);
+        if !is_gone && !is_followed {
+            return None;
+        }
+
         // Many members name the same version, and each removal of it makes all of them name the next one.
-        let mut is_needed = || self.state.removals.following.insert(held.dot) || !removal.notices.is_empty();
-        ((is_gone || is_followed) && is_needed()).then(|| Removal {
+        let is_new = self.state.removals.following.insert(held.dot);
+        if !is_new && removal.notices.is_empty() {
+            return None;
+        }
+        Some(Removal {
             key: key.clone(),
             dot: held.dot,
             notices: std::mem::take(&mut removal.notices),
@@ -343,7 +380,11 @@ impl Delivery<'_> {
     pub(crate) fn acknowledge_removals(&mut self, cx: &mut Context, from: InstanceId, token: u64, key: &ChildKey) {
         let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
         let is_last = group.removals.last().is_some_and(|last| last.key == *key);
-        if is_last && group.acks.receive(from) && group.acks.is_complete() {
+        if !is_last {
+            return;
+        }
+        let was_pending = group.acks.receive(from);
+        if was_pending && group.acks.is_complete() {
             self.end_group(cx, token);
         }
     }
@@ -354,7 +395,7 @@ impl Delivery<'_> {
         // In a large cluster the sender may only be passing it on.
         let origin = cx.is_small().then_some(from);
         let removals = &mut self.state.removals;
-        let next = removals.seen.note(cx.now(), &key, (origin, dot), self.table.desired().next_dot().n);
+        let next = removals.seen.note(cx.now(), &key, SeenRemoval { origin, dot }, self.table.desired().next_dot().n);
         let has_other = self.table.live(&key).is_some() || self.state.losers.first(&key).is_some();
         // The first removal of a command determines since when this node knows of it.
         let is_new = |conflict: &Conflict| conflict.from != from || conflict.key != key;
@@ -368,14 +409,18 @@ impl Delivery<'_> {
         self.note_maybe_idle(cx, key, dot);
         // This node may start the child again meanwhile, and the late terminate must not remove that new version.
         if !cx.lacks(Rule::IndirectRemovalsCount) {
-            self.state.removals.seen.note(cx.now(), key, (None, dot), self.table.desired().next_dot().n);
+            let removal = SeenRemoval { origin: None, dot };
+            self.state.removals.seen.note(cx.now(), key, removal, self.table.desired().next_dot().n);
         }
     }
 
     /// Records that another run may have removed this version as idle, so that a run here does not take that for a terminate.
     pub(crate) fn note_maybe_idle(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
         let is_current = self.table.record(key).is_none_or(|record| record.dot == dot);
-        if let Some(run) = self.table.run_mut(key).filter(|_| is_current && !cx.lacks(Rule::IdleIsNoTerminate)) {
+        if let Some(run) = self.table.run_mut(key)
+            && is_current
+            && !cx.lacks(Rule::IdleIsNoTerminate)
+        {
             run.note_ambiguous_removal();
         }
     }
@@ -392,15 +437,20 @@ impl Delivery<'_> {
 
     /// Answers a `Find`: a search for a child, or the end of a group of removals.
     pub(crate) fn answer_find(&mut self, cx: &mut Context, from: Identity, token: u64, key: ChildKey) {
-        let conflicts: Vec<_> = self.state.removals.conflicts.extract_if(.., |it| it.from == from.instance).collect();
+        let conflicts: Vec<_> =
+            self.state.removals.conflicts.extract_if(.., |conflict| conflict.from == from.instance).collect();
         // If there are too many for one answer, the group is not acknowledged, and the rest follow when it is sent again.
         let is_all = conflicts.len() <= CONFLICTS_MAX;
+
         let (last, before): (Vec<_>, Vec<_>) = conflicts.into_iter().partition(|conflict| conflict.key == key);
-        let found = |it: &Conflict| ScopeMessage::Found(token, it.key.clone(), self.conflicting_version(it));
+        let found =
+            |conflict: &Conflict| ScopeMessage::Found(token, conflict.key.clone(), self.conflicting_version(conflict));
         let mut answer: Vec<_> = before.iter().take(CONFLICTS_MAX).map(found).collect();
         if is_all {
-            let held = || self.table.live(&key).cloned();
-            let other = last.first().map_or_else(held, |conflict| self.conflicting_version(conflict));
+            let other = match last.first() {
+                Some(conflict) => self.conflicting_version(conflict),
+                None => self.table.live(&key).cloned(),
+            };
             answer.push(ScopeMessage::Found(token, key, other));
         }
         self.reply(cx, from, cx.via(), &answer);

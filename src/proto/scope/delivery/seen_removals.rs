@@ -14,16 +14,28 @@ const KEPT_FOR: Duration = Duration::from_secs(10);
 /// How many are remembered. A service that terminates more children at once does not restart them that soon.
 const SEEN_MAX: usize = 16_384;
 
-/// A removal, and the member that made it. `None` if that is not known: it came by gossip, in an answer or in a pull.
-type Removal = (Option<InstanceId>, Dot);
+/// The removal of one version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SeenRemoval {
+    /// The member that made it. `None` if that is not known: it came by gossip, in an answer or in a pull.
+    pub(super) origin: Option<InstanceId>,
+    pub(super) dot: Dot,
+}
+
+#[derive(Debug)]
+struct Arrival {
+    at: Time,
+    key: ChildKey,
+    removal: SeenRemoval,
+}
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct SeenRemovals {
     /// With each removal, the serial number of this node's next write when it first heard of it.
-    by_child: BucketMap<ChildKey, SmallVec<[(Removal, u64); 1]>>,
+    by_child: BucketMap<ChildKey, SmallVec<[(SeenRemoval, u64); 1]>>,
     /// In order of arrival.
-    all: VecDeque<(Time, ChildKey, Removal)>,
+    all: VecDeque<Arrival>,
 }
 
 impl SeenRemovals {
@@ -31,28 +43,29 @@ impl SeenRemovals {
     ///
     /// A removal of unknown origin is attributed to the first member that reports it as its own. Any further member has made
     /// another terminate, which may have been called after this node's writes.
-    pub(super) fn note(&mut self, now: Time, key: &ChildKey, removal: Removal, next: u64) -> u64 {
+    pub(super) fn note(&mut self, now: Time, key: &ChildKey, removal: SeenRemoval, next: u64) -> u64 {
         self.forget_old(now);
         let seen = self.by_child.get(key).map_or(&[][..], SmallVec::as_slice);
         if let Some((_, next)) = seen.iter().find(|(other, _)| *other == removal) {
             return *next;
         }
-        let mut of_version = seen.iter().filter(|((_, dot), _)| *dot == removal.1);
+        let mut of_version = seen.iter().filter(|(other, _)| other.dot == removal.dot);
         let next = match (of_version.next(), of_version.next()) {
-            (Some(((None, _), earlier)), None) => *earlier,
+            (Some((only, earlier)), None) if only.origin.is_none() => *earlier,
             _ => next,
         };
+
         if self.all.len() >= SEEN_MAX {
             return 0;
         }
-        self.all.push_back((now, key.clone(), removal));
+        self.all.push_back(Arrival { at: now, key: key.clone(), removal });
         self.by_child.get_or_insert_with(key, SmallVec::new).push((removal, next));
         next
     }
 
     fn forget_old(&mut self, now: Time) {
-        while self.all.front().is_some_and(|(since, ..)| now.since(*since) >= KEPT_FOR)
-            && let Some((_, key, removal)) = self.all.pop_front()
+        while self.all.front().is_some_and(|oldest| now.since(oldest.at) >= KEPT_FOR)
+            && let Some(Arrival { key, removal, .. }) = self.all.pop_front()
             && let Some(seen) = self.by_child.get_mut(&key)
         {
             seen.retain(|(other, _)| *other != removal);
@@ -73,7 +86,8 @@ mod tests {
     #[test]
     fn what_was_written_before_a_removal_is_remembered_for_a_while() {
         let key = ChildKey::new(ChildId::new("x").unwrap());
-        let removal = |by: u64, n| (Some(InstanceId::new(by)), Dot { writer: InstanceId::new(9), n });
+        let removal =
+            |by: u64, n| SeenRemoval { origin: Some(InstanceId::new(by)), dot: Dot { writer: InstanceId::new(9), n } };
         let mut seen = SeenRemovals::default();
         assert_eq!(seen.note(Time::ZERO, &key, removal(1, 1), 5), 5);
         assert_eq!(seen.note(Time::ZERO, &key, removal(1, 1), 6), 5);
@@ -93,7 +107,7 @@ mod tests {
         let dot = Dot { writer: InstanceId::new(9), n: 1 };
         let mut seen = SeenRemovals::default();
         let nexts = [(None, 5), (Some(1), 6), (Some(2), 7), (Some(1), 8)]
-            .map(|(by, next)| seen.note(Time::ZERO, &key, (by.map(InstanceId::new), dot), next));
+            .map(|(by, next)| seen.note(Time::ZERO, &key, SeenRemoval { origin: by.map(InstanceId::new), dot }, next));
         assert_eq!(nexts, [5, 5, 7, 5]);
     }
 }

@@ -15,7 +15,8 @@ impl<'a> Writer<'a> {
             let record = self.table.live(key).filter(|record| record.birth == 0 && !entry.matches(record))?;
             Some((key.clone(), self.other_service_with(&record.value.spec.kind)?))
         })?;
-        self.warn_of_conflict(&key, other).then_some(key)
+        let is_first = self.warn_of_conflict(&key, other);
+        is_first.then_some(key)
     }
 
     /// Returns a member that knows this kind and none of this node's. A new version of the same service would share some.
@@ -42,9 +43,11 @@ impl<'a> Writer<'a> {
 
     /// Returns whether this is the first warning.
     fn warn_of_conflict(&mut self, key: &ChildKey, other: &Member) -> bool {
-        if std::mem::replace(&mut self.declarations.startup.is_conflict_logged, true) {
+        if self.declarations.startup.is_conflict_logged {
             return false;
         }
+        self.declarations.startup.is_conflict_logged = true;
+
         let kinds = other.record.kinds.iter().map(Kind::as_str).collect::<Vec<_>>().join(", ");
         let scope = self.table.scope_name();
         let id = key.id();

@@ -21,6 +21,7 @@ impl Writer<'_> {
             cx.count().refused_limit += 1;
             return false;
         }
+
         let is_concurrent = held.is_some_and(|held| held.dot != record.dot && record.over != Some(held.dot));
         let concurrent = is_concurrent.then(|| record.clone());
         match (self.table.merge_desired(key, record), concurrent) {
@@ -41,7 +42,8 @@ impl Writer<'_> {
     /// Merges the removal of a version.
     pub(crate) fn merge_removal(&mut self, cx: &mut Context, key: &ChildKey, dot: Dot, birth: u64) {
         if self.table.desired().is_forged(dot) {
-            return self.table.refuse_forged(cx, dot);
+            self.table.refuse_forged(cx, dot);
+            return;
         }
         if !self.table.has_seen(dot) {
             cx.count().removed_unheld += 1;
@@ -64,7 +66,8 @@ impl Writer<'_> {
         let Some((removed, written)) = self.table.merge_desired_span(span) else { return false };
         let mut removed: OrdMap<ChildKey, _> = removed.into_iter().collect();
         for (key, old) in written {
-            self.changed(cx, &key, removed.remove(&key).or(old));
+            let old = removed.remove(&key).or(old);
+            self.changed(cx, &key, old);
         }
         for (key, record) in removed {
             self.delivery().note_indirect_removal(cx, &key, record.dot);
@@ -104,7 +107,8 @@ impl Writer<'_> {
     pub(crate) fn handle_removal_ack(
         &mut self,
         cx: &mut Context,
-        (from, token): (InstanceId, u64),
+        from: InstanceId,
+        token: u64,
         key: &ChildKey,
         held: Option<&Record<Desired>>,
     ) {
@@ -125,8 +129,9 @@ impl Writer<'_> {
     pub(crate) fn claim_changed(&mut self, cx: &Context, key: &OwnedKey, child: &ChildKey, claim: &Claim) -> bool {
         self.note_run(cx, child, claim);
         let is_declined = claim.state == ClaimState::Declined;
+        let was_declined = self.table.set_declined(key, is_declined);
         // A member that declines one version and then the next changes the owner both times.
-        let affects_owner = self.table.set_declined(key, is_declined) || is_declined;
+        let affects_owner = was_declined || is_declined;
         if affects_owner {
             self.placement.place(self.table, self.roster, child);
             self.table.mark(child);
@@ -137,7 +142,8 @@ impl Writer<'_> {
     /// Updates a child after another member's claim has been removed.
     pub(crate) fn claim_removed(&mut self, cx: &Context, key: &OwnedKey, child: &ChildKey, claim: &Claim) {
         self.note_run(cx, child, claim);
-        if self.table.set_declined(key, false) {
+        let was_declined = self.table.set_declined(key, false);
+        if was_declined {
             self.placement.place(self.table, self.roster, child);
         } else if !claim.is_waiting_to_start() {
             self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));

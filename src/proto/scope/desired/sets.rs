@@ -103,7 +103,9 @@ impl Sets {
     pub(crate) fn schedule(&mut self, cx: &mut Context, scope: ScopeId) {
         // A timer for the present moment would fire before any other input is handled.
         const SOON: Duration = Duration::from_nanos(1);
-        if std::mem::replace(&mut self.next_turn, cx.now() + SOON) <= cx.now() {
+        let is_scheduled = self.next_turn > cx.now();
+        self.next_turn = cx.now() + SOON;
+        if !is_scheduled {
             cx.set_scope_timer(scope, SOON, Wakeup::Call, ScopeTimer::Apply);
         }
     }
@@ -130,7 +132,9 @@ impl Sets {
             self.note_loser(cx, table, key, old);
         }
         let mut is_any = false;
-        for applying in self.applying.values_mut().filter(|it| it.mark == *key && it.step != Step::Claim) {
+        for applying in
+            self.applying.values_mut().filter(|applying| applying.mark == *key && applying.step != Step::Claim)
+        {
             if let Some(refusal) = applying.conflict(table) {
                 applying.stop(refusal);
                 applying.is_overtaken = true;
@@ -144,7 +148,8 @@ impl Sets {
 
     /// Whether this node must not acknowledge a revision yet, because it is finishing a lower one or has to write a higher one again.
     pub(crate) fn withholds_ack(&self, key: &ChildKey) -> bool {
-        let is_ending = |it: &Applying| it.mark == *key && it.step == Step::Wait && it.refusal.is_some();
+        let is_ending =
+            |applying: &Applying| applying.mark == *key && applying.step == Step::Wait && applying.refusal.is_some();
         self.losers.iter().any(|(mark, _)| mark == key) || self.applying.values().any(is_ending)
     }
 }

@@ -15,7 +15,6 @@ use crate::proto::base::hash::fmix64;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
-
 use crate::proto::scope::delivery::Notices;
 use crate::proto::scope::table::{RUNS_PER_STARTUP_VERSION, Table};
 use crate::proto::{Dot, InstanceId, Loss, Rule, ScopeId, Time, Wakeup};
@@ -110,7 +109,10 @@ fn first_run(spec: &ChildSpec, n: u64, replaced: Option<&Record<Desired>>) -> u3
         return 0; // Otherwise it would count as done.
     }
     let earlier = u32::try_from((n - 1).saturating_mul(RUNS_PER_STARTUP_VERSION)).unwrap_or(u32::MAX / 2);
-    earlier.max(replaced.filter(|record| record.birth == 0).map_or(0, |record| record.value.run))
+    match replaced {
+        Some(record) if record.birth == 0 => earlier.max(record.value.run),
+        _ => earlier,
+    }
 }
 
 impl Writer<'_> {
@@ -150,8 +152,10 @@ impl Writer<'_> {
         let spec = self.roster.desired_spec(entry.spec.clone());
         let writer = entry.writer();
         if cx.lacks(Rule::StartupIsOneLife) {
-            return self.write(cx, key, spec);
+            self.write(cx, key, spec);
+            return;
         }
+
         // Beside a 0.1.0 member there are no placeholders, so a new serial number would revive a terminated child.
         let is_once = self.is_mixed() || cx.lacks(Rule::ListedAgainIsNew);
         let n = if is_once { 1 } else { self.table.desired().seen().last(writer).saturating_add(1) };
@@ -170,15 +174,18 @@ impl Writer<'_> {
         let first = hashes.next().unwrap_or(0);
         let agreed = hashes.all(|hash| hash == first).then_some(first);
         self.check_reported_conflicts();
+
         let is_mixed = self.is_mixed();
         let list = &mut self.declarations.startup;
         let before = self.roster.iter().take_while(|(instance, _)| *instance < self.table.me());
         let before = before.filter(|(_, member)| member.record.settled && member.startup_hash == list.hash);
         list.turn = before.count().min(TURNS_MAX) as u32;
         let was_mixed = std::mem::replace(&mut list.was_mixed, is_mixed);
-        if std::mem::replace(&mut list.agreed, agreed) == agreed && was_mixed == is_mixed {
+        let agreed_before = std::mem::replace(&mut list.agreed, agreed);
+        if agreed_before == agreed && was_mixed == is_mixed {
             return;
         }
+
         if was_mixed && !is_mixed && self.sync.is_settled() {
             self.write_placeholders(cx);
         } else if is_mixed {
@@ -251,9 +258,14 @@ impl Writer<'_> {
 
     /// Schedules a check for when nothing has changed for a while.
     fn schedule_check(&mut self, cx: &mut Context) {
+        if !self.sync.is_settled() {
+            return;
+        }
         let list = &mut self.declarations.startup;
         let after = AGREED_FOR + TURN * list.turn;
-        if self.sync.is_settled() && list.next_check.replace(cx.now() + after).is_none() {
+        let has_timer = list.next_check.is_some();
+        list.next_check = Some(cx.now() + after);
+        if !has_timer {
             cx.set_scope_timer(self.table.scope(), after, Wakeup::Settle, ScopeTimer::StartupList);
         }
     }
@@ -271,11 +283,15 @@ impl Writer<'_> {
             self.remove_where(cx, |_, record| record.is_ended());
             return None;
         }
+
         let is_agreed = self.declarations.startup.agreed == Some(self.declarations.startup.hash);
-        let conflict = if is_agreed { None } else { self.find_conflict() };
-        if is_agreed {
+        let conflict = if is_agreed {
             self.follow_list(cx);
-        }
+            None
+        } else {
+            self.find_conflict()
+        };
+
         for (key, _) in self.declarations.startup.names() {
             match self.table.record(&key) {
                 Some(_) => {}
@@ -297,7 +313,7 @@ impl Writer<'_> {
                 info!(scope = &*scope, ended, replaced, "start-up children follow the list")
             );
         }
-        for key in replaced.iter() {
+        for key in &replaced {
             self.write_listed(cx, key);
         }
     }

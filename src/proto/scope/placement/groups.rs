@@ -119,12 +119,15 @@ impl Placement {
         let children = self.owners(table, roster).to_spread(name);
         let mut owners = self.owners(table, roster).spread(&children);
         let Some(group) = self.groups.groups.get_mut(name) else { return Vec::new() };
-        let mut others = std::mem::replace(&mut group.spread, children.into_iter().map(|(key, _)| key).collect());
+        let spread = children.into_iter().map(|(key, _)| key).collect();
+        let mut others = std::mem::replace(&mut group.spread, spread);
         others.extend(std::mem::take(&mut group.changed));
         others.retain(|key| !group.spread.contains(key));
+
         let count = group.children.len() - group.spread.len();
         let has_misfits = count > 0 && !self.rules.lacks(Rule::GroupsAreSpread);
-        if !std::mem::replace(&mut group.is_misfit_logged, has_misfits) && has_misfits {
+        let was_logged = std::mem::replace(&mut group.is_misfit_logged, has_misfits);
+        if has_misfits && !was_logged {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), group = name.to_owned(), count],
@@ -136,14 +139,18 @@ impl Placement {
                 )
             );
         }
-        owners.extend(others.into_iter().filter_map(|key| {
+
+        for key in others {
             // A child that has left the group was placed when it did.
-            let record = table.record(&key).filter(|record| record.value.spec.group() == Some(name))?;
-            let owner = self.owners(table, roster).find(&key, &record.value.spec, record.dot);
-            Some((key, owner))
-        }));
+            if let Some(record) = table.record(&key)
+                && record.value.spec.group() == Some(name)
+            {
+                let owner = self.owners(table, roster).find(&key, &record.value.spec, record.dot);
+                owners.push((key, owner));
+            }
+        }
         owners.retain(|(key, owner)| table.owner(key) != *owner);
-        for (key, owner) in owners.iter() {
+        for (key, owner) in &owners {
             table.set_owner(key, *owner);
         }
         owners.into_iter().map(|(key, _)| key).collect()
@@ -153,9 +160,12 @@ impl Placement {
 impl Owners<'_> {
     /// Returns the children of a group that are spread, with their versions: the oldest ones, if they match the first.
     pub(super) fn to_spread(self, name: &str) -> Vec<(ChildKey, Dot)> {
-        let group =
-            self.placement.groups.groups.get(name).filter(|_| !self.placement.rules.lacks(Rule::GroupsAreSpread));
-        let oldest = group.into_iter().flat_map(|group| group.children.values().take(GROUP_CHILDREN_MAX));
+        let Some(group) = self.placement.groups.groups.get(name) else { return Vec::new() };
+        if self.placement.rules.lacks(Rule::GroupsAreSpread) {
+            return Vec::new();
+        }
+
+        let oldest = group.children.values().take(GROUP_CHILDREN_MAX);
         let mut records = oldest.filter_map(|key| Some((key, self.table.record(key)?))).peekable();
         let Some(first) = records.peek().map(|(_, record)| record.value.spec.clone()) else { return Vec::new() };
         let fitting = records.filter(|(_, record)| record.value.spec.fits(&first));
@@ -168,12 +178,13 @@ impl Owners<'_> {
         let is_eligible =
             |(instance, _): &&(InstanceId, Candidate)| self.roster.is_eligible(*instance, &first.value.spec);
         let [candidates, reserve] = self.roster.candidates();
-        let candidates = if candidates.iter().any(|it| is_eligible(&it)) { candidates } else { reserve };
+        let candidates = if candidates.iter().any(|candidate| is_eligible(&candidate)) { candidates } else { reserve };
         if !candidates.iter().any(|candidate| is_eligible(&candidate)) {
             // Members that linger spread no groups.
             let place = |(key, version): &(ChildKey, Dot)| (key.clone(), self.find(key, &first.value.spec, *version));
             return children.iter().map(place).collect();
         }
+
         let (instances, candidates): (Vec<InstanceId>, Vec<&Candidate>) =
             candidates.iter().filter(is_eligible).map(|(instance, candidate)| (*instance, candidate)).unzip();
         let hashes: Vec<_> = children.iter().map(|(key, _)| key.hash()).collect();

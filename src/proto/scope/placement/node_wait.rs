@@ -65,9 +65,10 @@ impl NodeWaits {
         self.absent.retain(|_, other| other.duration(now) < NODE_WAIT_MAX);
         self.absent.insert(record.name.clone(), Absent { candidate: by_name(&record), record, noted: now, before });
         if self.absent.len() > ABSENT_MAX {
-            let oldest = self.absent.iter().max_by_key(|(_, it)| it.duration(now)).map(|(name, _)| name.clone());
+            let oldest =
+                self.absent.iter().max_by_key(|(_, absent)| absent.duration(now)).map(|(name, _)| name.clone());
             if let Some(name) = oldest {
-                drop(self.absent.remove(&name));
+                self.absent.remove(&name);
             }
         }
     }
@@ -75,10 +76,13 @@ impl NodeWaits {
     /// Returns the children whose owner may change because these members have.
     pub(super) fn unsure(&self, table: &Table, roster: &Roster, changed: &OrdSet<InstanceId>) -> Vec<ChildKey> {
         let present = changed.iter().filter_map(|instance| roster.get(*instance));
-        let challengers: Vec<&Candidate> = present.filter(|it| it.is_candidate()).map(|it| &it.by_name).collect();
+        let challengers: Vec<&Candidate> =
+            present.filter(|member| member.is_candidate()).map(|member| &member.by_name).collect();
         let is_unsure = |key: &&ChildKey| {
             let owner = table.owner(key).filter(|owner| !changed.contains(owner)).and_then(|owner| roster.get(owner));
-            owner.is_none_or(|owner| challengers.iter().any(|it| rendezvous::beats(key.hash(), it, &owner.by_name)))
+            owner.is_none_or(|owner| {
+                challengers.iter().any(|challenger| rendezvous::beats(key.hash(), challenger, &owner.by_name))
+            })
         };
         self.children.iter().filter(is_unsure).cloned().collect()
     }
@@ -98,6 +102,7 @@ impl<'a> Owners<'a> {
         if waits.children.is_empty() || self.placement.rules.lacks(Rule::NodesAreAwaited) {
             return None;
         }
+
         let record = self.table.live(key).filter(|record| has_run(record) && !waits.expired.contains(key))?;
         let spec = &record.value.spec;
         let wait = spec.node_wait()?;
@@ -109,19 +114,27 @@ impl<'a> Owners<'a> {
                 && rendezvous::beats(key.hash(), candidate, &owner.by_name)
         };
         let absent = |absent: &'a Absent| {
-            let until = Some(absent.noted + wait.saturating_sub(absent.before)).filter(|until| *until > now)?;
+            let until = absent.noted + wait.saturating_sub(absent.before);
+            if until <= now {
+                return None;
+            }
             let is_back = self.roster.has_candidate_named(&absent.record.name);
             (!is_back && would_own(&absent.record, &absent.candidate)).then_some((&absent.candidate, until))
         };
+
         // The wait includes the time that a node takes to leave.
         let since = waits.held.get(key).map_or(now, |held| held.since);
         let leaving = |member: &'a Member| {
             // A drained node is not about to restart.
             let is_drained = member.is_drained && !self.placement.rules.lacks(Rule::DrainedNodesAreNotAwaited);
             let is_leaving = member.record.settled && member.is_leaving() && !is_drained;
-            let until = Some(since + wait).filter(|until| is_leaving && *until > now)?;
+            let until = since + wait;
+            if !is_leaving || until <= now {
+                return None;
+            }
             would_own(&member.record, &member.by_name).then_some((&member.by_name, until))
         };
+
         let (candidate, until) = match last {
             Some(last) => match self.roster.get(last) {
                 Some(member) => leaving(member),
@@ -131,7 +144,7 @@ impl<'a> Owners<'a> {
             None => {
                 let leaving = self.roster.iter().filter_map(|(_, member)| leaving(member));
                 let all = waits.absent.values().filter_map(absent).chain(leaving);
-                rendezvous::owner(key.hash(), all.map(|awaited| (awaited.0, awaited)))
+                rendezvous::owner(key.hash(), all.map(|(candidate, until)| (candidate, (candidate, until))))
             }
         }?;
         Some((candidate.name.clone(), until))
@@ -150,8 +163,10 @@ impl<'a> Owners<'a> {
     /// Sends the absent nodes to a joining member, which may come to own children that wait for them.
     pub(crate) fn send_absences(self, cx: &mut Context, to: Identity) {
         // A puller whose record has not arrived yet is joining too.
-        let is_joining =
-            self.roster.get(to.instance).is_none_or(|it| !it.record.settled && it.capabilities.knows_options());
+        let is_joining = self
+            .roster
+            .get(to.instance)
+            .is_none_or(|member| !member.record.settled && member.capabilities.knows_options());
         if !is_joining || cx.lacks(Rule::AbsencesAreTold) {
             return;
         }
@@ -215,12 +230,13 @@ impl Placement {
         if waits.children.is_empty() && waits.held.is_empty() && waits.expired.is_empty() {
             return;
         }
+
         // A member that still runs it is asked to stop it anyway, and sends its state.
         let could_start = table.is_owner(key) && table.run(key).is_none() && !table.is_claimed_elsewhere(key);
-        let awaited = self.owners(table, roster).awaited(cx.now(), key).filter(|_| could_start);
+        let awaited = self.owners(table, roster).awaited(cx.now(), key);
         let waits = &mut self.node_waits;
         let held = waits.held.remove(key);
-        if let Some((_, until)) = awaited {
+        if could_start && let Some((_, until)) = awaited {
             waits.held.insert(key.clone(), Held { since: held.map_or(cx.now(), |held| held.since), until });
             waits.check_by(cx, table.scope(), until);
         } else if !could_start {

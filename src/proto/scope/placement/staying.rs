@@ -24,7 +24,8 @@ impl Owners<'_> {
         // Moving a child that waits for a restart interrupts nothing.
         let mut runs = self.table.foreign_claims(key).filter(|(_, claim)| claim.version == version && is_up(claim));
         // Of two runs, neither may ever yield unless the owner asks.
-        runs.next().is_some_and(|(instance, _)| self.roster.is_eligible(instance, spec)) && runs.next().is_none()
+        let (Some((instance, _)), None) = (runs.next(), runs.next()) else { return false };
+        self.roster.is_eligible(instance, spec)
     }
 
     /// Whether a child runs only on a leaving member that has not reached its stage.
@@ -46,14 +47,14 @@ impl Owners<'_> {
         if run.spec().restart == Restart::Temporary {
             return rules.lacks(Rule::TemporaryStays);
         }
-        let yields = |(claimer, claim): (InstanceId, &Claim)| {
+        let yields = |claimer: InstanceId, claim: &Claim| {
             run.phase() == Phase::Running && (claim.epoch, claimer) < (run.epoch(), me)
         };
         !run.spec().stays()
             || rules.lacks(Rule::StayingStays)
             || is_draining
             || !self.roster.may_own(self.table, key, me)
-            || !self.table.foreign_claims(key).all(yields)
+            || !self.table.foreign_claims(key).all(|(claimer, claim)| yields(claimer, claim))
     }
 }
 

@@ -6,7 +6,6 @@ use crate::proto::InstanceId;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
-use crate::proto::scope::roster::Member;
 
 /// The owners of the children of the groups that have been spread so far.
 pub(crate) type SpreadGroups<'a> = OrdMap<&'a str, OrdMap<ChildKey, Option<InstanceId>>>;
@@ -20,11 +19,13 @@ impl Owners<'_> {
         groups: &mut SpreadGroups<'a>,
     ) -> Option<InstanceId> {
         let spec = &record.value.spec;
-        let spread = spec.group().and_then(|name| {
+        if let Some(name) = spec.group() {
             let owners = groups.entry(name).or_insert_with(|| self.spread(&self.to_spread(name)).into_iter().collect());
-            owners.get(key).copied()
-        });
-        spread.unwrap_or_else(|| self.find(key, spec, record.dot))
+            if let Some(owner) = owners.get(key) {
+                return *owner;
+            }
+        }
+        self.find(key, spec, record.dot)
     }
 
     /// Returns all members in placement order, each with its verdict.
@@ -32,20 +33,28 @@ impl Owners<'_> {
         let spec = &record.value.spec;
         let owner = self.table.owner(key);
         let is_by_name = spec.node_wait().is_some();
-        let members =
-            self.roster.iter().map(|(id, it)| (if is_by_name { &it.by_name } else { &it.candidate }, (id, it)));
+        let members = self.roster.iter().map(|(instance, member)| {
+            let candidate = if is_by_name { &member.by_name } else { &member.candidate };
+            (candidate, (instance, member))
+        });
+
         let mut is_before_owner = true;
-        let verdict = |(instance, member): (InstanceId, &Member)| {
-            is_before_owner &= owner != Some(instance);
-            let verdict = self.obstacle(key, record, instance).unwrap_or(match member.is_reserve {
-                _ if owner == Some(instance) => Verdict::Owner,
-                true if !is_by_name => Verdict::WaitsForPlace,
-                _ if is_before_owner && self.is_spread(key, spec) => Verdict::GroupShareTaken,
-                _ => Verdict::Eligible,
-            });
-            Candidate { node: member.record.name.clone(), verdict }
-        };
-        rendezvous::order(key.hash(), members).into_iter().map(verdict).collect()
+        let mut verdicts = Vec::with_capacity(self.roster.len());
+        for (instance, member) in rendezvous::order(key.hash(), members) {
+            let is_owner = owner == Some(instance);
+            if is_owner {
+                is_before_owner = false;
+            }
+            let verdict = match self.obstacle(key, record, instance) {
+                Some(obstacle) => obstacle,
+                None if is_owner => Verdict::Owner,
+                None if member.is_reserve && !is_by_name => Verdict::WaitsForPlace,
+                None if is_before_owner && self.is_spread(key, spec) => Verdict::GroupShareTaken,
+                None => Verdict::Eligible,
+            };
+            verdicts.push(Candidate { node: member.record.name.clone(), verdict });
+        }
+        verdicts
     }
 
     /// Returns what rules a member out. What an operator has to change comes before what passes.
@@ -60,7 +69,7 @@ impl Owners<'_> {
         } else if !member.is_selected(spec) {
             Verdict::TooOld
         } else if let Some((_, claim)) = declined {
-            Verdict::Declined(claim.last_error.as_ref().map_or("no reason is known", |it| it.as_str()).into())
+            Verdict::Declined(claim.last_error.as_ref().map_or("no reason is known", |error| error.as_str()).into())
         } else if member.is_lingering && self.table.owner(key) == Some(instance) {
             return None;
         } else if member.is_drained {

@@ -23,11 +23,13 @@ impl Roster {
         } else if plan.with.len() > ADDED_MAX {
             return Err(format!("a plan can add at most {ADDED_MAX} nodes"));
         }
+
         let mut roster = Roster::new(self.scope, self.me);
-        for (instance, member) in
-            self.iter().filter(|(_, it)| !plan.without.iter().any(|name| **name == *it.record.name))
-        {
-            roster.members.insert(instance, member.clone());
+        for (instance, member) in self.iter() {
+            let is_removed = plan.without.iter().any(|name| **name == *member.record.name);
+            if !is_removed {
+                roster.members.insert(instance, member.clone());
+            }
         }
         for name in &plan.with {
             let existing = roster.iter().find(|(_, member)| *member.record.name == **name);
@@ -41,6 +43,7 @@ impl Roster {
             };
             roster.members.insert(instance, member);
         }
+
         for (instance, member) in &roster.members {
             let list = if member.is_reserve { &mut roster.reserve } else { &mut roster.candidates };
             list.set(*instance, member.is_candidate().then_some(&member.candidate));
@@ -49,24 +52,30 @@ impl Roster {
     }
 
     fn model(&self, plan: &Plan) -> Result<&Member, String> {
-        let holders = plan.like.as_deref().map_or(self.names.values().next(), |name| self.names.get(name));
+        let holders = match plan.like.as_deref() {
+            Some(name) => self.names.get(name),
+            None => self.names.values().next(),
+        };
         holders.and_then(|holders| self.get(*holders.first()?)).ok_or_else(|| "the scope has no member".into())
     }
 
     fn unused_instance(&self, assumed: &Roster) -> InstanceId {
-        let is_free = |it: &InstanceId| self.get(*it).is_none() && assumed.get(*it).is_none();
+        let is_free = |instance: &InstanceId| self.get(*instance).is_none() && assumed.get(*instance).is_none();
         (1..).map(InstanceId::new).find(is_free).unwrap_or(InstanceId::LOWEST)
     }
 
     /// Returns a member like `model` that has just settled under this name. If another member holds that place, it takes a free one.
     fn joined_like(&self, model: &Member, assumed: &Roster, name: &str) -> Member {
-        let is_undrained = *model.record.name == *name && assumed.iter().any(|(_, it)| *it.record.name == *name);
+        let is_undrained =
+            *model.record.name == *name && assumed.iter().any(|(_, member)| *member.record.name == *name);
         let mut place: Arc<str> = if is_undrained { model.candidate.name.clone() } else { name.into() };
         for _ in 0..assumed.len() {
-            let holds = |it: &&Member| it.is_candidate() && !it.is_reserve && it.candidate.name == place;
+            let holds =
+                |member: &&Member| member.is_candidate() && !member.is_reserve && member.candidate.name == place;
             let Some(holder) = assumed.members.values().find(holds) else { break };
             place = holder.record.name.clone();
         }
+
         let name: Arc<str> = name.into();
         let weight = model.record.weight;
         let record =

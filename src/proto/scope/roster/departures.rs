@@ -30,10 +30,12 @@ impl Roster {
             // If another member has its address, its process must have ended.
             let has_ended =
                 || cx.has_crashed(instance) || cx.membership().active().values().any(|other| other.addr == member.addr);
-            let end = match member.record.left {
-                true => RunEnd::Stopped,
-                false if has_ended() => RunEnd::Crashed,
-                false => RunEnd::Silent,
+            let end = if member.record.left {
+                RunEnd::Stopped
+            } else if has_ended() {
+                RunEnd::Crashed
+            } else {
+                RunEnd::Silent
             };
             self.departures.push_front(Departed { instance, name: member.record.name.clone(), end });
         }

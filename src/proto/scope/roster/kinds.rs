@@ -75,10 +75,13 @@ impl Kinds {
         if sources.iter().copied().eq(self.sources.iter().map(|(kinds, types)| (kinds, types))) {
             return;
         }
+
         let mut others = OrdMap::<&Kind, OrdSet<&Kind>>::new();
-        for typed in sources.iter().map(|(kinds, types)| kinds.iter().zip(types.iter())) {
+        for (kinds, types) in &sources {
+            let typed = kinds.iter().zip(types.iter());
             for (kind, its_type) in typed.clone() {
-                others.entry(kind).or_default().extend(typed.clone().filter(|it| it.1 != its_type).map(|it| it.0));
+                let different = typed.clone().filter(|(_, other_type)| *other_type != its_type);
+                others.entry(kind).or_default().extend(different.map(|(other, _)| other));
             }
         }
         let listed = others.into_iter().map(|(kind, others)| (kind.clone(), others.into_iter().cloned().collect()));

@@ -92,7 +92,9 @@ impl Member {
     /// Whether two records of one member differ in nothing that decides which children it gets.
     pub(super) fn runs_the_same_as(&self, new: &Member) -> bool {
         self.record.kinds == new.record.kinds
-            && (self.capabilities, self.store, self.is_drained) == (new.capabilities, new.store, new.is_drained)
+            && self.capabilities == new.capabilities
+            && self.store == new.store
+            && self.is_drained == new.is_drained
             && self.is_lingering == new.is_lingering
             && self.record.labels_but_features().eq(new.record.labels_but_features())
     }

@@ -44,14 +44,17 @@ pub(super) struct Succession {
     has_waited_again: bool,
     /// When this node will pick a free place, if another member holds its own.
     displaced_until: Option<Time>,
-    /// When this node began to search for a successor, and which member it asked last and when.
-    search: Option<(Time, Option<(InstanceId, Time)>)>,
+    /// When this node began to search for a successor.
+    search_began: Option<Time>,
+    /// The member that it asked last, and when.
+    last_asked: Option<(InstanceId, Time)>,
 }
 
 impl Succession {
     /// Updates the index after a member has joined, changed or gone.
     pub(super) fn update(&mut self, instance: InstanceId, old: Option<&MemberRecord>, new: Option<&MemberRecord>) {
-        let [before, now] = [old, new].map(|record| record?.place().map(Arc::<str>::from));
+        let before = old.and_then(MemberRecord::place).map(Arc::<str>::from);
+        let now = new.and_then(MemberRecord::place).map(Arc::<str>::from);
         if let Some(place) = &before
             && let Some(takers) = self.takers.get_mut(place)
         {
@@ -63,10 +66,15 @@ impl Succession {
         if let Some(place) = &now {
             self.takers.entry(place.clone()).or_default().insert(instance);
         }
+
         let name = old.or(new).map(|record| record.name.clone());
         let has_place = before.is_some() || now.is_some();
         self.dirty.extend([before, now].into_iter().flatten());
-        self.dirty.extend(name.filter(|name| has_place || self.takers.contains_key(name)));
+        if let Some(name) = name
+            && (has_place || self.takers.contains_key(&name))
+        {
+            self.dirty.insert(name);
+        }
     }
 
     /// Marks all places, because the scope has begun or ceased to use them.
@@ -111,7 +119,7 @@ impl Roster {
 
     /// Returns a member as a placement candidate, before conflicts between places are resolved.
     pub(super) fn candidate_of(&self, record: &MemberRecord) -> Candidate {
-        let taken = taken_place(record).filter(|_| self.uses_places());
+        let taken = if self.uses_places() { taken_place(record) } else { None };
         Candidate::new(taken.unwrap_or_else(|| record.name.clone()), record.weight)
     }
 
@@ -119,16 +127,19 @@ impl Roster {
     pub(super) fn resolve_places(&mut self, cx: &mut Context) {
         let uses_places = self.uses_places();
         while let Some(place) = self.succession.dirty.pop_first() {
-            let has_own = |instance: &InstanceId| self.get(*instance).is_some_and(|it| it.record.place().is_none());
+            let has_own =
+                |instance: &InstanceId| self.get(*instance).is_some_and(|member| member.record.place().is_none());
             let named = self.names.get(&place).into_iter().flatten().copied().filter(has_own);
             let contenders = self.succession.takers(&place).chain(named);
-            let ranked: Vec<_> = contenders.map(|it| (self.get(it).and_then(Member::holds_since), it)).collect();
+            let ranked: Vec<_> =
+                contenders.map(|instance| (self.get(instance).and_then(Member::holds_since), instance)).collect();
             let first = ranked.iter().filter(|(since, _)| since.is_some()).min().map(|(_, first)| *first);
             for (since, instance) in ranked {
                 let is_later = since.is_some() && first != Some(instance);
                 self.set_reserve(instance, uses_places && (is_later || place.is_empty()));
             }
         }
+
         if !self.is_me_reserve() {
             self.succession.displaced_until = None;
         } else if self.succession.waits_until.is_none() && self.succession.displaced_until.is_none() {
@@ -140,7 +151,7 @@ impl Roster {
     fn set_reserve(&mut self, instance: InstanceId, is_reserve: bool) {
         let Some(candidate) = self.get(instance).map(|member| self.candidate_of(&member.record)) else { return };
         let Some(member) = self.members.get_mut(&instance) else { return };
-        if (member.is_reserve, &member.candidate) != (is_reserve, &candidate) {
+        if member.is_reserve != is_reserve || member.candidate != candidate {
             member.is_reserve = is_reserve;
             member.candidate = candidate;
             self.member_changed(instance, true);
@@ -165,7 +176,7 @@ impl Roster {
         let mut place = name.clone();
         for _ in 0..self.members.len() {
             let mut takers = self.succession.takers(&place).filter(|instance| *instance != self.me);
-            let holder = takers.find_map(|instance| self.get(instance).filter(|it| it.holds_since().is_some()));
+            let holder = takers.find_map(|instance| self.get(instance).filter(|member| member.holds_since().is_some()));
             let Some(holder) = holder else { break };
             place = holder.record.name.clone();
         }
@@ -201,6 +212,7 @@ impl Roster {
             self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             self.succession.has_waited_again = true;
         }
+
         let waits = self.succession.waits_until.is_some_and(|until| {
             cx.now() < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
         });
@@ -230,7 +242,9 @@ impl Roster {
 
     fn take_place(&mut self, cx: &mut Context, table: &mut Table, place: Option<Arc<str>>) {
         self.succession.waits_until = None;
-        self.change_me(cx, table, |record| _ = record.set_place(place.as_deref()));
+        self.change_me(cx, table, |record| {
+            record.set_place(place.as_deref());
+        });
     }
 
     /// Handles a leaving member's request that this node take its place.
@@ -272,20 +286,27 @@ impl Roster {
 
     /// Asks a waiting member to take the place of this node, which is about to leave. Returns whether the node should wait for that.
     pub(crate) fn find_successor(&mut self, cx: &mut Context) -> bool {
-        let me = self.get(self.me).filter(|me| self.uses_places() && !me.waits_for_place(cx));
-        let Some(mine) = me.map(Member::place) else { return false };
+        let Some(me) = self.get(self.me) else { return false };
+        if !self.uses_places() || me.waits_for_place(cx) {
+            return false;
+        }
+
+        let mine = me.place();
         // This node's predecessor may name the same place while it drains.
-        let stays = |instance| instance != self.me && self.get(instance).is_some_and(|it| it.holds_since().is_some());
+        let stays =
+            |instance| instance != self.me && self.get(instance).is_some_and(|member| member.holds_since().is_some());
         let has_successor = self.succession.takers(&mine).any(stays);
-        let (began, asked) = *self.succession.search.get_or_insert((cx.now(), None));
+        let began = *self.succession.search_began.get_or_insert(cx.now());
         if has_successor || cx.now().since(began) >= SEARCH_MAX {
             return false;
         }
+
         let Some(next) = self.next_successor(cx) else { return self.expects_successor() };
-        let is_answer_due = asked.is_some_and(|(to, at)| to == next && cx.now().since(at) < ASK_INTERVAL);
+        let is_answer_due =
+            self.succession.last_asked.is_some_and(|(to, at)| to == next && cx.now().since(at) < ASK_INTERVAL);
         if !is_answer_due && let Some(to) = cx.membership().identity_of(next) {
             cx.send_scoped(to, self.scope, ScopeMessage::Succeed);
-            self.succession.search = Some((began, Some((next, cx.now()))));
+            self.succession.last_asked = Some((next, cx.now()));
         }
         true
     }

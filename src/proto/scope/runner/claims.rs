@@ -51,21 +51,26 @@ impl Runner<'_> {
         if had_run && !claim.is_live() {
             self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
         }
-        if !self.writer().claim_changed(cx, key, child, claim)
-            && (self.waiters.is_awaited(child)
-                || self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers)
-                || self.delivery.is_sending(child)
-                || !self.table.is_idle(child)
-                || self.table.is_left_dormant(child)
-                || self.state.has_deferred(self.roster) && self.table.is_owner(child)
-                || self.placement.follows(child)
-                || self.states.contains(child))
-        {
+
+        let is_marked = self.writer().claim_changed(cx, key, child, claim);
+        if !is_marked && self.follows_claims_on(cx, child) {
             self.table.mark(child);
         }
         if claim.state == ClaimState::Running {
             self.kinds().note_running_elsewhere(cx.now(), child);
         }
+    }
+
+    /// Whether the claims of other members on a child can matter to this node.
+    fn follows_claims_on(&self, cx: &Context, child: &ChildKey) -> bool {
+        self.waiters.is_awaited(child)
+            || (self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers))
+            || self.delivery.is_sending(child)
+            || !self.table.is_idle(child)
+            || self.table.is_left_dormant(child)
+            || (self.state.has_deferred(self.roster) && self.table.is_owner(child))
+            || self.placement.follows(child)
+            || self.states.contains(child)
     }
 }
 
@@ -76,15 +81,17 @@ impl Claims<'_> {
         // A start that waits for room or for the store has not failed.
         let state =
             if run.start_wait().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
-        let wait = run.start_wait().and_then(|wait| wait.published.as_ref()).map(|what| match what {
-            WaitingFor::Lock(holder) => Claim::lock_held_by(holder),
-            WaitingFor::Room => Claim::WAITING_FOR_ROOM.to_owned(),
-        });
-        let wait = wait.or_else(|| self.is_waiting_for_save(run.id()).then(|| Claim::WAITING_FOR_SAVE.to_owned()));
+        let wait = match run.start_wait().and_then(|wait| wait.published.as_ref()) {
+            Some(WaitingFor::Lock(holder)) => Some(Claim::lock_held_by(holder)),
+            Some(WaitingFor::Room) => Some(Claim::WAITING_FOR_ROOM.to_owned()),
+            None if self.is_waiting_for_save(run.id()) => Some(Claim::WAITING_FOR_SAVE.to_owned()),
+            None => None,
+        };
         // Other members would take the end of such a claim for the end of a run.
         if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;
         }
+
         let claim = Claim {
             state,
             version: run.version(),
@@ -99,10 +106,14 @@ impl Claims<'_> {
         let is_delayed = self.may_delay(cx, key, state);
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
-        if let Some(waiting) = waiting.filter(|it| !cx.is_small() && it.instance != self.table.me()) {
+        if let Some(waiting) = waiting
+            && !cx.is_small()
+            && waiting.instance != self.table.me()
+        {
             // It waits for this claim, so it should not depend on gossip.
             cx.send_scoped(waiting, scope, ScopeMessage::PutOwned(owned.clone(), record.clone()));
         }
+
         let delayed = &mut self.state.delayed_claims;
         if !is_delayed {
             cx.publish(scope, ScopeMessage::PutOwned(owned, record));
@@ -121,8 +132,10 @@ impl Claims<'_> {
     pub(crate) fn tell_caller(&self, cx: &mut Context, to: Identity, key: &ChildKey) {
         let scope = self.table.scope();
         let me = self.table.me();
-        let record = self.table.live(key).filter(|record| record.value.spec.is_on_demand());
-        if let Some((record, claim)) = record.zip(self.table.claim(key, me)) {
+        if let Some(record) = self.table.live(key)
+            && record.value.spec.is_on_demand()
+            && let Some(claim) = self.table.claim(key, me)
+        {
             cx.send_scoped(to, scope, ScopeMessage::Put(key.clone(), record.clone()));
             cx.send_scoped(to, scope, ScopeMessage::PutOwned(OwnedKey::claim(key, me), claim.clone()));
         }
@@ -132,8 +145,10 @@ impl Claims<'_> {
     /// not learn that it is outdated.
     fn may_delay(&self, cx: &Context, key: &ChildKey, state: ClaimState) -> bool {
         let previous = || self.table.claim(key, self.table.me()).and_then(|record| record.value.claim());
+        if !cx.is_small() {
+            return false;
+        }
         match state {
-            _ if !cx.is_small() => false,
             ClaimState::Starting => previous().is_none(),
             ClaimState::Stopping => {
                 self.table.live(key).is_none()

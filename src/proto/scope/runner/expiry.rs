@@ -85,9 +85,11 @@ impl Runner<'_> {
     /// Handles the timer: takes the next step of the sweep.
     pub(crate) fn expire_dormant(&mut self, cx: &mut Context) {
         let now = cx.now();
-        if self.state.expiry.due.take_if(|due| *due <= now).is_none() {
+        if self.state.expiry.due.is_none_or(|due| due > now) {
             return;
         }
+        self.state.expiry.due = None;
+
         if self.table.dormant_len() == 0 {
             self.state.expiry.end = None;
             self.state.expiry.earliest = None;

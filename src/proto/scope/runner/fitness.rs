@@ -1,8 +1,9 @@
 //! Which kinds this node can run. It takes no children of a kind that is *broken* here, and declines those that have failed.
 //!
 //! A kind is broken if its starts fail here while other members run it, or if it uses the store and only other members reach that
-//! (`store_failures`). Children that run stay where they are in both cases. Deferring a takeover needs no message, because a child is stopped only
-//! when its owner asks. So the node also takes over only a few running children of a kind before it has shown that it can start that kind.
+//! (`store_failures`). Children that run stay where they are in both cases. Deferring a takeover needs no message, because a child is
+//! stopped only when its owner asks. So the node also takes over only a few running children of a kind before it has shown that it can
+//! start that kind.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -148,10 +149,12 @@ impl Runner<'_> {
         // With more failures than restarts, it has never been up here.
         let failures = history.failed_starts;
         let was_up = history.failed_starts <= restarts;
+
         // The members say whether their store fails, so no child has to move to find that out.
         if self.kinds().is_store_failing_for(&spec.kind) {
             return self.decline_if_unfit(cx, key);
         }
+
         let health = self.state.fitness.of(&spec.kind);
         if !health.faulty.contains(key) {
             health.failures = health.failures.saturating_add(1);
@@ -165,6 +168,7 @@ impl Runner<'_> {
         if self.table.run(key).is_none() {
             return true;
         }
+
         // A child that has also failed on another member is probably at fault itself, and would keep moving through the cluster.
         let is_declined = failures >= FAILURES_MAX
             && !was_up
@@ -180,7 +184,8 @@ impl Runner<'_> {
 
     /// Declines the children that back off here only because no other member could take them before.
     pub(crate) fn recheck_broken_kinds(&mut self, cx: &mut Context) {
-        if std::mem::take(&mut self.state.fitness.needs_recheck) && !cx.lacks(Rule::FailingIsDeclined) {
+        let needs_recheck = std::mem::take(&mut self.state.fitness.needs_recheck);
+        if needs_recheck && !cx.lacks(Rule::FailingIsDeclined) {
             for kind in self.state.fitness.kinds_where(|health| health.broken.is_some()) {
                 self.decline_if_broken(cx, &kind, None);
             }
@@ -194,29 +199,41 @@ impl Runner<'_> {
         if !was_broken && !self.kinds().fails_only_here(cx, kind) {
             return;
         }
+
         let mut failing: Vec<ChildKey> = failed.cloned().into_iter().collect();
         // Children of a broken kind that still back off here had nowhere to go. Another failure does not change that.
         if !was_broken || failed.is_none() {
             let unstable = self.table.unstable().into_iter();
             let is_failing =
-                |key: &ChildKey| self.table.run(key).is_some_and(|it| it.spec().kind == *kind && it.is_failing());
+                |key: &ChildKey| self.table.run(key).is_some_and(|run| run.spec().kind == *kind && run.is_failing());
             failing.extend(unstable.filter(is_failing));
         }
         if !was_broken {
             self.report_failing_starts(cx, kind, &failing);
         }
-        failing.iter().for_each(|key| _ = self.decline_of_broken(cx, key));
+        for key in &failing {
+            self.decline_of_broken(cx, key);
+        }
     }
 
     /// Declines a child that has no run at the moment and whose kind is broken, if it has somewhere to go. Returns whether it has.
     fn decline_of_broken(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
-        let Some((spec, version)) = run.map(|run| (run.spec().clone(), run.version())) else { return false };
+        let Some(run) = self.table.run(key) else { return false };
+        if run.spec().restart == Restart::Temporary {
+            return false;
+        }
+        let spec = run.spec().clone();
+        let version = run.version();
         if !self.kinds().has_fitter_owner(key, &spec, version) {
             return false;
         }
+
         let broken = self.state.fitness.kinds.get(&spec.kind).and_then(|health| health.broken.as_ref());
-        self.decline_failing(cx, key, broken.filter(|it| it.cause == Cause::Store).map(|it| it.error.clone()));
+        let error = match broken {
+            Some(Broken { error, cause: Cause::Store }) => Some(error.clone()),
+            _ => None,
+        };
+        self.decline_failing(cx, key, error);
         true
     }
 
@@ -279,6 +296,7 @@ impl Kinds<'_> {
         if health.is_some_and(|health| health.is_proven) && !doubts_store {
             return Course::Take;
         }
+
         let elsewhere = self.state_elsewhere(key);
         if elsewhere != Some(ClaimState::Running) && self.table.foreign_claims(key).nth(1).is_some() {
             // Two members keep starting it. Unlike two runs, neither yields until the owner asks.
@@ -299,12 +317,13 @@ impl Kinds<'_> {
             (None, Some(ClaimState::Running)) => self.take_as_trial(key, &spec.kind),
             (_, Some(_)) => Course::Defer,
         };
+
         if course == Course::Defer {
             self.state.fitness.has_deferred = true;
             self.state.fitness.of(&spec.kind);
         }
         if course == Course::Take
-            && let Some(broken) = self.state.fitness.kinds.get_mut(&spec.kind).and_then(|it| it.broken.as_mut())
+            && let Some(broken) = self.state.fitness.kinds.get_mut(&spec.kind).and_then(|health| health.broken.as_mut())
             && let Cause::Starts { next_trial, pause } = &mut broken.cause
             && cx.now() >= *next_trial
         {
@@ -347,7 +366,8 @@ impl Kinds<'_> {
     /// member is stopping it or leaving.
     fn state_elsewhere(&self, key: &ChildKey) -> Option<ClaimState> {
         let stays = |instance| !self.roster.get(instance).is_some_and(|member| member.is_leaving());
-        let states = self.table.foreign_claims(key).filter(|(instance, _)| stays(*instance)).map(|(_, it)| it.state);
+        let states =
+            self.table.foreign_claims(key).filter(|(instance, _)| stays(*instance)).map(|(_, claim)| claim.state);
         states.filter(|state| *state != ClaimState::Stopping).min_by_key(|state| *state != ClaimState::Running)
     }
 
@@ -366,6 +386,7 @@ impl Kinds<'_> {
             health.failing_since = None;
             return;
         }
+
         let cause = self.state.fitness.cause(kind);
         if cause == Some(Cause::Store) {
             // It may only be about to load.
@@ -383,7 +404,7 @@ impl Kinds<'_> {
     /// Forgets the failures of a kind, and takes its children again. Unless it `is_proven`, the first are taken as a trial.
     fn restore(&mut self, cx: &mut Context, kind: &Kind, is_proven: bool) {
         let before = std::mem::replace(self.state.fitness.of(kind), KindHealth { is_proven, ..KindHealth::default() });
-        for key in before.declined.iter() {
+        for key in &before.declined {
             self.withdraw_decline(cx, key);
         }
         let fitness = &mut self.state.fitness;
@@ -397,7 +418,7 @@ impl Kinds<'_> {
     fn mark_deferred(&mut self, is_marked: impl Fn(&Kind) -> bool) {
         let me = Some(self.table.me());
         let deferred = self.table.iter().filter(|(_, entry)| {
-            entry.child().is_some_and(|it| it.owner() == me && matches!(it.local(), Local::Idle(_)))
+            entry.child().is_some_and(|child| child.owner() == me && matches!(child.local(), Local::Idle(_)))
                 && entry.record().is_some_and(|record| is_marked(&record.value.spec.kind))
         });
         let deferred: Vec<ChildKey> = deferred.map(|(key, _)| key.clone()).collect();
@@ -410,7 +431,12 @@ impl Kinds<'_> {
             return;
         }
         for kind in self.state.fitness.kinds_where(|health| !health.is_proven && health.broken.is_none()) {
-            if self.has_room_for_trial(&kind) && std::mem::take(&mut self.state.fitness.of(&kind).has_deferred) {
+            if !self.has_room_for_trial(&kind) {
+                continue;
+            }
+            let health = self.state.fitness.of(&kind);
+            if health.has_deferred {
+                health.has_deferred = false;
                 self.mark_deferred(|other| *other == kind);
             }
         }
@@ -418,22 +444,28 @@ impl Kinds<'_> {
 
     /// Whether another member has declined a child after trying it. A decline without a try says more about that member.
     fn has_failed_elsewhere(&self, cx: &Context, key: &ChildKey, version: Dot) -> bool {
-        let has_failed = |it: &Claim| it.state == ClaimState::Declined && it.version == version && it.restarts > 0;
+        let has_failed =
+            |claim: &Claim| claim.state == ClaimState::Declined && claim.version == version && claim.restarts > 0;
         !cx.lacks(Rule::TroubleStays)
             && self.table.claims(key).any(|(instance, claim)| instance != self.table.me() && has_failed(claim))
     }
 
     /// Whether another member runs a child of this kind.
     fn others_run(&mut self, now: Time, kind: &Kind) -> bool {
-        let cached = self.state.fitness.of(kind).runs_elsewhere.filter(|(at, _)| now.since(*at) < CACHED_FOR);
-        let (at, runs) = cached.unwrap_or_else(|| (now, self.runs_any(kind, false)));
-        self.state.fitness.of(kind).runs_elsewhere = Some((at, runs));
+        if let Some((at, runs)) = self.state.fitness.of(kind).runs_elsewhere
+            && now.since(at) < CACHED_FOR
+        {
+            return runs;
+        }
+        let runs = self.runs_any(kind, false);
+        self.state.fitness.of(kind).runs_elsewhere = Some((now, runs));
         runs
     }
 
     /// Whether this node, or else another one, claims to run a child of this kind. Walks the whole table.
     fn runs_any(&self, kind: &Kind, here: bool) -> bool {
-        let mut claims = self.table.iter().filter(|(_, entry)| is_of_kind(entry, kind)).flat_map(|(_, it)| it.claims());
+        let mut claims =
+            self.table.iter().filter(|(_, entry)| is_of_kind(entry, kind)).flat_map(|(_, entry)| entry.claims());
         claims.any(|(instance, claim)| claim.state == ClaimState::Running && (instance == self.table.me()) == here)
     }
 
@@ -457,7 +489,8 @@ impl Kinds<'_> {
         let health = self.state.fitness.of(kind);
         let lasted = health.failing_since.map_or(Duration::ZERO, |since| cx.now().since(since));
         let is_proven = health.is_proven;
-        if health.failures < FAILURES_MAX || is_proven && lasted < PROVEN_GRACE || !self.others_run(cx.now(), kind) {
+        let is_in_grace = is_proven && lasted < PROVEN_GRACE;
+        if health.failures < FAILURES_MAX || is_in_grace || !self.others_run(cx.now(), kind) {
             return false;
         }
         let runs_here = is_proven && self.runs_any(kind, true);

@@ -120,7 +120,8 @@ impl Runner<'_> {
     }
 
     fn set_offers_timer(&mut self, cx: &mut Context) {
-        if !std::mem::replace(&mut self.state.offers.has_timer, true) {
+        if !self.state.offers.has_timer {
+            self.state.offers.has_timer = true;
             cx.set_scope_timer(self.table.scope(), RETRY.min, Wakeup::Ask, ScopeTimer::Offers);
         }
     }

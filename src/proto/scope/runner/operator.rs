@@ -27,29 +27,38 @@ impl UnplacedSince {
     }
 }
 
+/// What this node knows about the wait of a child that has no run.
+#[derive(Debug)]
+pub(crate) struct LocalWait {
+    /// What it waits for, as a clause that follows the name of this node.
+    pub(crate) detail: Option<String>,
+    /// Since when, in milliseconds since the Unix epoch.
+    pub(crate) since_ms: Option<u64>,
+}
+
 impl RunnerState {
-    /// Returns what a child without a run waits for on this node, and since when, in milliseconds since the Unix epoch.
-    pub(crate) fn wait_of(
-        &self,
-        cx: &Context,
-        (table, roster): (&Table, &Roster),
-        key: &ChildKey,
-    ) -> Option<(Option<String>, Option<u64>)> {
+    /// Returns what a child without a run waits for on this node, and since when.
+    pub(crate) fn wait_of(&self, cx: &Context, table: &Table, roster: &Roster, key: &ChildKey) -> LocalWait {
         let wall = |since: Time| cx.wall_ms().saturating_sub(cx.now().since(since).as_millis() as u64);
         let Some(round) = table.round(key) else {
-            return self.unplaced_since.0.get(key).map(|since| (None, Some(wall(*since))));
+            let since = self.unplaced_since.0.get(key).copied();
+            return LocalWait { detail: None, since_ms: since.map(wall) };
         };
+
         let is_missing = |instance: &_| round.free_until(*instance).is_none_or(|until| until <= cx.now());
-        let missing: Vec<_> = cx.membership().active().values().map(|it| it.instance).filter(is_missing).collect();
+        let missing: Vec<_> =
+            cx.membership().active().values().map(|member| member.instance).filter(is_missing).collect();
         let detail = if round.slot == Slot::Awaited || round.is_queued() || missing.is_empty() {
             "which starts other children first".into()
         } else {
-            let names: Vec<_> = missing.iter().take(NAMED_MAX).map(|it| roster.display_name(*it)).collect();
-            let more = missing.len().checked_sub(NAMED_MAX).filter(|more| *more > 0);
-            let more = more.map_or_else(String::new, |more| format!(" and {more} more"));
+            let names: Vec<_> = missing.iter().take(NAMED_MAX).map(|member| roster.display_name(*member)).collect();
+            let more = match missing.len().saturating_sub(NAMED_MAX) {
+                0 => String::new(),
+                more => format!(" and {more} more"),
+            };
             format!("which needs the permission of {}{more}", names.join(", "))
         };
-        Some((Some(detail), round.downtime.since().map(wall)))
+        LocalWait { detail: Some(detail), since_ms: round.downtime.since().map(wall) }
     }
 }
 

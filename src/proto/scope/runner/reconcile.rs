@@ -117,16 +117,22 @@ impl Runner<'_> {
         self.permissions().update_parking(cx, key);
         self.placement.update_hold(cx, self.table, self.roster, key);
         self.update_offer(cx, key);
-        let Some((child, record)) = self.table.entry(key).and_then(|it| Some((it.child()?, it.record()))) else {
-            return;
-        };
+
+        let Some(entry) = self.table.entry(key) else { return };
+        let Some(child) = entry.child() else { return };
+        let record = entry.record();
         let action = self.decide(cx, key, child, record);
         let is_idle = matches!(child.local(), Local::Idle(_));
         let was_dormant = child.dormant_since().is_some();
-        if let Some(version) = record.map(|record| record.dot).filter(|_| is_idle && self.sync.is_settled()) {
+        if let Some(record) = record
+            && is_idle
+            && self.sync.is_settled()
+        {
+            let version = record.dot;
             self.kinds().withdraw_stale_decline(cx, key, Some(version));
             self.permissions().drop_prepared_unless_for(cx, key, version);
         }
+
         self.state.unplaced_since.set(cx.now(), key, matches!(action, Action::Yield(Yield::Unplaced)));
         let is_dormant = matches!(action, Action::Yield(Yield::NotWanted)) && !self.table.is_claimed_elsewhere(key);
         match (was_dormant, is_dormant) {
@@ -134,6 +140,7 @@ impl Runner<'_> {
             (true, false) => self.end_dormancy(cx, key),
             (false, false) | (true, true) => {}
         }
+
         match action {
             Action::Wait => {}
             Action::Forget if is_idle => {
@@ -163,7 +170,7 @@ impl Runner<'_> {
             Action::TakeOver => self.take_over_or_decline(cx, key),
             Action::RestartRound => {
                 let suspended = self.table.round_mut(key).and_then(|round| round.suspended.take());
-                for run in suspended.iter() {
+                if let Some(run) = &suspended {
                     self.release_run(cx, key, run);
                 }
                 self.begin_round(cx, key);
@@ -186,7 +193,9 @@ impl Runner<'_> {
     }
 
     fn take_over_or_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some((version, spec)) = self.table.record(key).map(|it| (it.dot, it.value.spec.clone())) else { return };
+        let Some(record) = self.table.record(key) else { return };
+        let version = record.dot;
+        let spec = record.value.spec.clone();
         match self.kinds().course(cx, key, &spec, version) {
             Course::Take => self.prepare(cx, key, version, &spec),
             Course::Defer => {}
@@ -206,13 +215,17 @@ impl Runner<'_> {
             }
             return;
         };
+
         let is_owner = self.table.is_owner(key);
         let Some(run) = self.table.run_mut(key) else { return };
         if run.duplicate_since().is_none() {
-            cx.count().claim_conflicts += u64::from(is_owner);
+            if is_owner {
+                cx.count().claim_conflicts += 1;
+            }
             let ago = Duration::from_millis(cx.wall_ms().saturating_sub(since_ms));
             run.history().duplicate_since = Some((cx.now() - ago).max(run.started()));
         }
+
         // A temporary child is not challenged, so its lock stays with the node that runs it.
         let waits_in_vain = run.spec().restart == Restart::Temporary && run.start_wait().is_some();
         let phase = run.phase();
@@ -221,7 +234,10 @@ impl Runner<'_> {
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
         let later = running().find(is_later).map(|(instance, _)| instance);
-        if let Some(later) = later.filter(|_| !phase.is_waiting() && !cx.lacks(Rule::YieldToLaterRun)) {
+        if let Some(later) = later
+            && !phase.is_waiting()
+            && !cx.lacks(Rule::YieldToLaterRun)
+        {
             // The epoch of this run may be fenced off already, so the later run stays until the owner starts a still later one. Even a
             // temporary child yields to a run that exists, or both would stay.
             cx.count().yields += 1;
@@ -251,6 +267,7 @@ impl Runner<'_> {
         self.state.audited = if checked < count { 0 } else { self.state.audited + count };
         cx.count().audited += checked as u64;
         wrong.extend(self.placement.audit_group(self.table, self.roster));
+
         for key in &wrong {
             cx.count().audit_repairs += 1;
             line!(
@@ -270,16 +287,19 @@ impl Runner<'_> {
             let owners = self.owners();
             owners.is_spread(key, spec) || child.owner() == owners.find(key, spec, record.dot)
         });
-        is_placed
-            && match self.decide(cx, key, child, record) {
-                Action::Wait | Action::Run => true,
-                Action::Yield(_) => matches!(child.local(), Local::Idle(_)),
-                Action::Stop(_) => matches!(child.local(), Local::Active(run) if run.phase() == Phase::Stopping),
-                Action::TakeOver => {
-                    let may_defer = record.is_some_and(|record| self.may_defer(&record.value.spec));
-                    self.state.preparations.contains(key) || may_defer && self.table.is_claimed_elsewhere(key)
-                }
-                Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,
+        if !is_placed {
+            return false;
+        }
+
+        match self.decide(cx, key, child, record) {
+            Action::Wait | Action::Run => true,
+            Action::Yield(_) => matches!(child.local(), Local::Idle(_)),
+            Action::Stop(_) => matches!(child.local(), Local::Active(run) if run.phase() == Phase::Stopping),
+            Action::TakeOver => {
+                let may_defer = record.is_some_and(|record| self.may_defer(&record.value.spec));
+                self.state.preparations.contains(key) || may_defer && self.table.is_claimed_elsewhere(key)
             }
+            Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,
+        }
     }
 }

@@ -32,11 +32,13 @@ impl Runner<'_> {
         if cx.now().since(started) > window {
             history.backoffs = 0;
         }
+
         // After a backoff, a child gets one try per backoff until a run has outlasted the window.
         let is_too_often = history.backoffs > 0 || history.recent.len() >= max_restarts as usize;
         // After a rejoin, another member may have taken the child over, so it must not restart before the states are compared.
         if self.sync.is_resyncing() || (is_too_often && !cx.lacks(Rule::IntensityIsLimited)) {
-            return self.back_off(cx, key);
+            self.back_off(cx, key);
+            return;
         }
         history.recent.push_back(cx.now());
         run.set_attempt(Attempt::First);
@@ -73,12 +75,15 @@ impl Runner<'_> {
                 }
                 return;
             }
+
             run.count_restart();
             cx.count().restarts += 1;
             let last_exit = run.past().and_then(|history| history.last_exit.clone());
             let reason = last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after });
-            return self.launch(cx, key, reason, None);
+            self.launch(cx, key, reason, None);
+            return;
         }
+
         if !run.phase().is_waiting() {
             self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
             self.claims().write_claim(cx, key, ClaimState::Backoff);
@@ -96,6 +101,7 @@ impl Runner<'_> {
         *backoffs = backoffs.saturating_add(1);
         // Retries get only a share of the start slots, so that new children do not wait behind ones that keep failing.
         run.set_attempt(if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry });
+
         let timer = ScopeTimer::Backoff(key.clone(), run.id());
         cx.count().backoffs += 1;
         self.table.set_phase(key, Phase::Waiting(Wait::Backoff), cx.budget_mut());
@@ -114,8 +120,14 @@ impl Runner<'_> {
         if self.sync.is_resyncing() {
             self.table.set_phase(key, Phase::Waiting(Wait::Resync), cx.budget_mut());
             cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));
-        } else if !self.decline_if_unfit(cx, key) && !self.remove_if_failing(cx, key) {
-            self.launch_again(cx, key);
+            return;
         }
+        if self.decline_if_unfit(cx, key) {
+            return;
+        }
+        if self.remove_if_failing(cx, key) {
+            return;
+        }
+        self.launch_again(cx, key);
     }
 }

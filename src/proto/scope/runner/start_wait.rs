@@ -49,8 +49,11 @@ impl Runner<'_> {
 
     /// Continues a start that has waited.
     pub(crate) fn resume(&mut self, cx: &mut Context, key: &ChildKey) {
-        let run = self.table.run(key).filter(|run| run.start_wait().is_some());
-        let Some(run) = run.filter(|run| run.phase() != Phase::Waiting(Wait::Slot)) else { return };
+        let Some(run) = self.table.run(key) else { return };
+        if run.start_wait().is_none() || run.phase() == Phase::Waiting(Wait::Slot) {
+            return;
+        }
+
         let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(run.spec()));
         if is_wanted && !self.has_inherited_room(cx, key, run) && (self.table.is_owner(key) || self.may_be_runner(key))
         {

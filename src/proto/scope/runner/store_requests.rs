@@ -26,10 +26,17 @@ impl Runner<'_> {
         let version = record.dot;
         // Only the store can keep a temporary child from running a second time after a full stop.
         let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
+
         // The lock comes first, because a temporary child that is recorded can start nowhere else.
-        let may_start = (!spec.is_exclusive()
-            || store.locks.acquire(cx.now(), key, version) && store.lease.is_valid(cx.now()))
-            && (!needs_record || store.journal.record_runner(key, version));
+        let mut may_start = true;
+        if spec.is_exclusive() {
+            let has_lock = store.locks.acquire(cx.now(), key, version);
+            may_start = has_lock && store.lease.is_valid(cx.now());
+        }
+        if may_start && needs_record {
+            may_start = store.journal.record_runner(key, version);
+        }
+
         if may_start {
             store.journal.forget_runner(key);
         } else {
@@ -62,7 +69,7 @@ impl Runner<'_> {
         }
     }
 
-    /// L6: stops an exclusive child within the time that is left of the lease.
+    /// Stops an exclusive child within the time that is left of the lease (L6).
     pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
         // One that is stopping keeps waiting for its save. It is aborted if the lease does end.
         let is_stopping = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
@@ -73,7 +80,8 @@ impl Runner<'_> {
             // It is asking for permission again, and its grant is about to be void.
             None => {
                 self.stop_waiting(cx, key);
-                return self.table.mark(key);
+                self.table.mark(key);
+                return;
             }
             Some(Shutdown::Brutal) => Shutdown::Brutal,
             Some(Shutdown::Timeout(timeout)) => Shutdown::Timeout(timeout.min(left)),
@@ -82,7 +90,7 @@ impl Runner<'_> {
         self.stop_run_within(cx, key, StopReason::LeaseEnding, Some(shutdown));
     }
 
-    /// S3: stops a run whose token is outdated.
+    /// Stops a run whose token is outdated (S3).
     fn supersede(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run_mut(key).filter(|run| run.phase() != Phase::Stopping) else { return };
         run.history().is_superseded = true;
@@ -94,7 +102,10 @@ impl Runner<'_> {
     /// Whether a run that has stopped was superseded, and its child is to restart here. It then backs off, or the two sides of a partition
     /// would take the state from each other as fast as they can.
     pub(super) fn restarts_after_superseded(&mut self, cx: &Context, key: &ChildKey) -> bool {
-        let spec = self.table.live(key).map(|record| record.value.spec.clone()).filter(|_| self.table.is_owner(key));
+        let spec = match self.table.live(key) {
+            Some(record) if self.table.is_owner(key) => Some(record.value.spec.clone()),
+            _ => None,
+        };
         let Some(run) = self.table.run_mut(key) else { return false };
         let has_lasted = cx.now().since(run.started()) > run.spec().max_restart_window;
         let Some(history) = run.past_mut().filter(|history| history.is_superseded) else { return false };
@@ -111,17 +122,19 @@ impl Runner<'_> {
         let active = self.table.run(key).filter(|active| active.id() == run);
         // An early `init` overlaps the previous run, and a load would take the token from that run before it has saved.
         let active = active.filter(|run| !run.spec().inits_first() || run.phase() != Phase::Starting);
-        let Some((store, spec)) = self.store.as_mut().zip(active.map(Run::spec)) else {
+        let (Some(store), Some(spec)) = (&mut self.store, active.map(Run::spec)) else {
             let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
-            return cx.output(Output::Loaded { run, result: Err(error) });
+            cx.output(Output::Loaded { run, result: Err(error) });
+            return;
         };
+
         if !store.loading_kinds.contains(&spec.kind) {
             store.loading_kinds.insert(spec.kind.clone());
         }
         // The first load checks which kind has saved the state, so that a child of another type does not overwrite it.
         let is_checked =
             spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
-        let other_kinds = self.roster.kinds().others().get(&spec.kind).filter(|_| is_checked).cloned();
+        let other_kinds = if is_checked { self.roster.kinds().others().get(&spec.kind).cloned() } else { None };
         let load = Action::Load(other_kinds.unwrap_or_default());
         store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), load);
         if self.state.is_unfit_for_store() {
@@ -133,7 +146,7 @@ impl Runner<'_> {
     pub(crate) fn handle_findings(&mut self, cx: &mut Context, findings: Findings) {
         if let Some(store) = &mut self.store {
             store.lease.note_token(findings.highest_token);
-            for key in findings.over.iter() {
+            for key in &findings.over {
                 store.journal.mark(key, None);
             }
         }
@@ -141,10 +154,10 @@ impl Runner<'_> {
             self.stops().save_ended(cx, run, is_committed);
         }
         self.report_lost_commits(cx, &findings.lost, &findings.maybe_lost);
-        for key in findings.superseded.iter() {
+        for key in &findings.superseded {
             self.supersede(cx, key);
         }
-        for key in findings.other_kind.iter() {
+        for key in &findings.other_kind {
             self.remove_other_kind(cx, key);
         }
         self.review_store(cx);
@@ -167,7 +180,8 @@ impl Runner<'_> {
         }
     }
 
-    /// S6: removes an on-demand child whose id has the state of another kind. Its callers try to start it again, and learn why they can't.
+    /// Removes an on-demand child whose id has the state of another kind (S6). Its callers try to start it again, and learn why they
+    /// can't.
     fn remove_other_kind(&mut self, cx: &mut Context, key: &ChildKey) {
         self.stop_run(cx, key, StopReason::Superseded { by: None });
         if self.table.live(key).map(|record| record.dot) == self.table.run(key).map(|run| run.version()) {
@@ -180,9 +194,15 @@ impl Runner<'_> {
 impl Stops<'_> {
     /// Passes a save or commit of a run to the store.
     pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
-        let Some(store) = &mut self.store else { return cx.output(action.answer(run, Err(SaveError::NoStore))) };
-        if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal).filter(|_| action.needs_messages()) {
-            return cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
+        let Some(store) = &mut self.store else {
+            cx.output(action.answer(run, Err(SaveError::NoStore)));
+            return;
+        };
+        if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal)
+            && action.needs_messages()
+        {
+            cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
+            return;
         }
         let bytes = (!action.is_bookkeeping()).then(|| action.bytes());
         if store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), action) {

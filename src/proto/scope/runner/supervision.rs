@@ -41,10 +41,13 @@ impl Runner<'_> {
         let epoch = Epoch { birth: record.birth, run: record.value.run };
         if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
             cx.count().temporaries_ended += 1;
-            cx.note_loss(self.table.scope(), key.id(), Loss::Child(end_of_temporary(&self.start_reason(key)).into()));
+            let why = end_of_temporary(&self.start_reason(key));
+            cx.note_loss(self.table.scope(), key.id(), Loss::Child(why.into()));
             self.stop_waiting(cx, key);
-            return self.writer().remove(cx, key, None);
+            self.writer().remove(cx, key, None);
+            return;
         }
+
         let spec = record.value.spec.clone();
         let version = record.dot;
         self.permissions().end_round(cx, key);
@@ -56,7 +59,9 @@ impl Runner<'_> {
         run.take_over(round, self.states.source(key), !silent.is_empty());
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
-        self.launch(cx, key, self.reason_after_wait(key).unwrap_or(reason), Some(Permission { until, silent }));
+
+        let reason = self.reason_after_wait(key).unwrap_or(reason);
+        self.launch(cx, key, reason, Some(Permission { until, silent }));
     }
 
     /// Returns the start reason: what this node knows about the previous run of a child.
@@ -90,6 +95,7 @@ impl Runner<'_> {
             }
             return;
         }
+
         let Some(record) = self.table.record(key) else { return };
         let version = record.dot;
         let last = Epoch { birth: record.birth, run: record.value.run };
@@ -106,6 +112,7 @@ impl Runner<'_> {
         let spec = run.spec().clone();
         let epoch = run.epoch();
         let run = run.id();
+
         let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
         self.table.raise_run(key, epoch.run);
         self.state.runs.insert(run, key.clone());
@@ -115,13 +122,14 @@ impl Runner<'_> {
             let now = cx.now();
             cx.budget_mut().started(now, run);
         }
+
         cx.count().starts += 1;
         let token = self.store.as_mut().and_then(|store| store.locks.assign(cx.now(), key, run));
         let scope = self.table.scope();
         let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.claims().write_claim(cx, key, ClaimState::Starting);
-        for permission in permission.iter() {
+        if let Some(permission) = &permission {
             self.permissions().report_unconfirmed(cx, key, &permission.silent);
         }
     }
@@ -175,6 +183,7 @@ impl Runner<'_> {
         let Some(mut run) = self.table.take_run(key, cx.budget_mut()) else { return };
         self.claims().release_claim(cx, key);
         self.release_in_store(cx, key);
+
         if was_stopped {
             let previous = PreviousRun { node: self.table.me(), end: RunEnd::Stopped };
             self.table.set_previous_run(key, run.version(), previous);
@@ -184,13 +193,17 @@ impl Runner<'_> {
             cx.count().duplicate_nanos += nanos(lasted);
             cx.event(self.table.scope(), Event::DuplicateResolved { id: key.id().clone(), lasted });
         }
+
         self.end_downtime(cx, key, run.downtime_mut());
         self.release_room(cx, key, &run);
         self.offer_after(cx, key, &run);
         self.reconcile(cx, key);
-        if let Some(asker) = run.take_asker().filter(|_| self.table.is_idle(key)) {
+        if let Some(asker) = run.take_asker()
+            && self.table.is_idle(key)
+        {
             self.answer(cx, key, &asker, Verdict::Free);
-            if self.transfers().note_stopped(key, &run.spec().kind, asker.instance) {
+            let is_paced = self.transfers().note_stopped(key, &run.spec().kind, asker.instance);
+            if is_paced {
                 self.resume_stops(cx, asker.instance);
             }
         }
@@ -212,11 +225,13 @@ impl Runner<'_> {
             || self.state.is_overdue_actor(run);
         if matches!(event, ChildEvent::Declined(_) | ChildEvent::Exited(_)) {
             self.state.graces.remove(run);
+            if let Some(store) = &mut self.store {
+                store.saves.end_run(self.table, run, key);
+                let is_aborted = matches!(event, ChildEvent::Exited(Outcome::Aborted));
+                self.stops().end_paced_stop(cx, run, key, is_aborted);
+            }
         }
-        if let (Some(store), ChildEvent::Declined(_) | ChildEvent::Exited(_)) = (&mut self.store, &event) {
-            store.saves.end_run(self.table, run, key);
-            self.stops().end_paced_stop(cx, run, key, matches!(event, ChildEvent::Exited(Outcome::Aborted)));
-        }
+
         match event {
             ChildEvent::Load => self.request_load(cx, key, run),
             ChildEvent::Save(state) => self.stops().request_save(cx, key, run, Action::Save(state, None)),
@@ -240,7 +255,11 @@ impl Runner<'_> {
             ChildEvent::StateUnsaved => self.transfers().hold_missing_state(cx, key, Missing::Unsaved),
             ChildEvent::UsesState => self.transfers().note_stateful(key),
             ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
-            ChildEvent::MayIdle => self.table.run_mut(key).into_iter().for_each(Run::note_idle_timeout),
+            ChildEvent::MayIdle => {
+                if let Some(run) = self.table.run_mut(key) {
+                    run.note_idle_timeout();
+                }
+            }
             ChildEvent::Idle(timeout) => self.stops().handle_idle(cx, key, timeout),
             ChildEvent::Started => self.run_started(cx, key),
             ChildEvent::Declined(error) => {
@@ -263,7 +282,9 @@ impl Runner<'_> {
         if run.phase() != Phase::Starting {
             return;
         }
-        cx.count().orphan_nanos += nanos(self.state.downtimes.end(run.downtime_mut(), cx.now()));
+
+        let downtime = self.state.downtimes.end(run.downtime_mut(), cx.now());
+        cx.count().orphan_nanos += nanos(downtime);
         let epoch = run.epoch();
         let spec = run.spec().clone();
         if let Some(history) = run.past_mut() {
@@ -297,7 +318,11 @@ impl Runner<'_> {
         if let Some(error) = outcome.error() {
             run.history().last_error = Some(error.clone());
         }
-        let has_dropped_state = run.past_mut().is_some_and(|it| std::mem::take(&mut it.has_dropped_state));
+        let has_dropped_state = match run.past_mut() {
+            Some(history) => std::mem::take(&mut history.has_dropped_state),
+            None => false,
+        };
+
         let is_done = match restart {
             _ if cx.lacks(Rule::CompletedIsDone) => false,
             Restart::Permanent => false,
@@ -310,6 +335,7 @@ impl Runner<'_> {
                 run.history().last_exit = Some(outcome.clone());
             }
         }
+
         if phase == Phase::Starting {
             cx.event(scope, Event::ChildStartFailed { id: id.clone(), epoch, error: start_error(run.last_error()) });
         } else {
@@ -319,10 +345,12 @@ impl Runner<'_> {
             // A permanent child that keeps returning `Ok` is probably meant to be transient.
             let history = run.history();
             history.successes = if outcome == Outcome::Success { history.successes.saturating_add(1) } else { 0 };
-            if history.successes >= RETURNS_REPORTED && !std::mem::replace(&mut history.is_return_reported, true) {
+            if history.successes >= RETURNS_REPORTED && !history.is_return_reported {
+                history.is_return_reported = true;
                 cx.event(scope, Event::PermanentReturned { id: id.clone() });
             }
         }
+
         // A run that returns after its stop signal reports `Stopped`.
         let has_finished = is_done && outcome == Outcome::Success;
         // A superseded job that has already succeeded must not restart, or its work would be done twice.

@@ -66,10 +66,9 @@ impl Senders {
 
     /// Removes the round of a child. Returns whether it was parked.
     pub(crate) fn remove(&mut self, key: &ChildKey, member: InstanceId) -> bool {
-        self.0.get_mut(&member).is_some_and(|sender| {
-            sender.asking.remove(key);
-            sender.parked.remove(key)
-        })
+        let Some(sender) = self.0.get_mut(&member) else { return false };
+        sender.asking.remove(key);
+        sender.parked.remove(key)
     }
 
     /// Admits the next parked round for a member, if there is room.

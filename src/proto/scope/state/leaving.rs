@@ -29,7 +29,7 @@ impl Transfers<'_> {
     }
 
     fn is_staying(&self, member: InstanceId) -> bool {
-        self.roster.get(member).is_some_and(|it| is_staying(&it.record))
+        self.roster.get(member).is_some_and(|member| is_staying(&member.record))
     }
 
     /// How far the transfer of a child's state to a member is. On a stalled route it counts as abandoned, unless the member is
@@ -55,6 +55,7 @@ impl Transfers<'_> {
         if cx.lacks(Rule::LeaveWaitsForStates) {
             return false;
         }
+
         self.drop_outdated_states(cx);
         let mut waits = false;
         for key in self.awaiting_state(cx) {
@@ -86,6 +87,7 @@ impl Transfers<'_> {
         if cx.lacks(Rule::LeaveWaitsForStates) {
             return false;
         }
+
         // Every node picks the same one, which counts each loss once.
         let mut members = self.roster.iter().map(|(member, _)| member);
         let witness = members.find(|member| self.is_staying(*member) && self.takes_chunks(*member));
@@ -99,10 +101,13 @@ impl Transfers<'_> {
                 waits = true;
                 continue;
             }
-            if let Some(witness) = witness.filter(|_| owner.is_none() && !self.is_safe_elsewhere(&key)) {
+            if let Some(witness) = witness
+                && owner.is_none()
+                && !self.is_safe_elsewhere(&key)
+            {
                 let held = &self.states.held[&key];
-                if let (Content::State(_), epoch, source) = (&held.content, held.epoch, held.source) {
-                    self.states.hold(&key, epoch, Content::Missing(Missing::Lost), source);
+                if let Content::State(_) = held.content {
+                    self.states.hold(&key, held.epoch, Content::Missing(Missing::Lost), held.source);
                     lost.push(key.id().clone());
                 }
                 self.offer_state(cx, &key, witness);
@@ -114,12 +119,13 @@ impl Transfers<'_> {
         waits
     }
 
-    /// Counts and logs the states that are lost as the node exits. Returns the children whose states are lost only because it has no more time.
+    /// Counts and logs the states that are lost as the node exits. Returns the children whose states are lost only because it has no more
+    /// time.
     pub(crate) fn abandon_states(&mut self, cx: &mut Context) -> Vec<ChildId> {
         self.drop_outdated_states(cx);
         let mut lost = Vec::new();
         let mut interrupted = Vec::new();
-        for (key, held) in self.states.held.iter() {
+        for (key, held) in &self.states.held {
             if self.is_safe_elsewhere(key) || self.runs_elsewhere(cx, key) {
                 continue;
             }
@@ -129,8 +135,11 @@ impl Transfers<'_> {
             }
             if matches!(held.content, Content::State(_)) {
                 lost.push(key.id().clone());
-                let is_sending = |owner| self.stage_to(cx, key, owner) == Some(Stage::Sending);
-                interrupted.extend(self.table.owner(key).is_some_and(is_sending).then(|| key.id().clone()));
+                if let Some(owner) = self.table.owner(key)
+                    && self.stage_to(cx, key, owner) == Some(Stage::Sending)
+                {
+                    interrupted.push(key.id().clone());
+                }
             }
         }
         self.warn_of_lost(lost);

@@ -63,7 +63,9 @@ impl Stops {
 
     /// Returns whether the child had reserved room.
     pub(super) fn release(&mut self, key: &ChildKey) -> bool {
-        self.reserved.remove(key).map(|(_, bytes)| self.reserved_bytes -= bytes).is_some()
+        let Some((_, bytes)) = self.reserved.remove(key) else { return false };
+        self.reserved_bytes -= bytes;
+        true
     }
 
     pub(super) fn expire(&mut self, now: Time) {
@@ -89,8 +91,12 @@ impl Transfers<'_> {
 
     /// Whether a child that is to move to a member keeps running for now. If not, room is reserved for its state.
     pub(crate) fn defers_stop(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
-        let expected = self.table.run(key).and_then(|run| self.states.sizes.expected(&run.spec().kind));
-        let Some(bytes) = expected.filter(|_| !cx.lacks(Rule::StopsArePaced)) else { return false };
+        let Some(run) = self.table.run(key) else { return false };
+        let Some(bytes) = self.states.sizes.expected(&run.spec().kind) else { return false };
+        if cx.lacks(Rule::StopsArePaced) {
+            return false;
+        }
+
         let route = self.states.routes.to(cx, to);
         // If all children stopped at once, the last one would be down until every state has been sent.
         let has_room = route.has_room(cx);
@@ -117,8 +123,12 @@ impl Transfers<'_> {
         while route.has_room(cx) {
             let (key, asked) = route.stops.deferred.pop_first()?;
             let is_wanted = cx.now().since(asked) < cx.config().profile.ask_ttl() && self.table.owner(&key) == Some(to);
-            let run = self.table.run(&key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
-            if let Some(asker) = run.and_then(|run| run.asker()).filter(|it| is_wanted && it.instance == to) {
+            if is_wanted
+                && let Some(run) = self.table.run(&key)
+                && matches!(run.phase(), Phase::Starting | Phase::Running)
+                && let Some(asker) = run.asker()
+                && asker.instance == to
+            {
                 return Some((key, asker.clone()));
             }
         }

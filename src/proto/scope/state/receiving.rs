@@ -38,7 +38,9 @@ impl Transfers<'_> {
         &mut self,
         cx: &mut Context,
         from: Identity,
-        (key, version, epoch): (ChildKey, Dot, Epoch),
+        key: ChildKey,
+        version: Dot,
+        epoch: Epoch,
         chunk: Chunk,
     ) {
         if !chunk.is_valid() {
@@ -59,6 +61,7 @@ impl Transfers<'_> {
         if !self.is_better(key, epoch, matches!(chunk, Chunk::Bytes { .. })) {
             return Receipt::Complete;
         }
+
         self.count_run(key, epoch);
         // A state from before a pause of this node is replaced by that of a later run, which has not had it.
         self.drop_outdated_state(cx, key);
@@ -69,6 +72,7 @@ impl Transfers<'_> {
         }
         partial.heard = cx.now();
         let Some(mut content) = partial.incoming.add(chunk) else { return partial.incoming.receipt() };
+
         // No run will start that could count it.
         if content == Content::Missing(Missing::Lost) && self.table.owner(key).is_none() {
             content = Content::Missing(Missing::Counted);
@@ -91,7 +95,8 @@ impl Transfers<'_> {
         &mut self,
         cx: &mut Context,
         from: Identity,
-        (key, epoch): (ChildKey, Epoch),
+        key: ChildKey,
+        epoch: Epoch,
         state: Bytes,
     ) {
         let is_same_birth = self.table.live(&key).is_some_and(|record| record.birth == epoch.birth);

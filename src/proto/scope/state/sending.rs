@@ -66,7 +66,8 @@ impl Route {
             waiting.asked = progress;
             waiting.waited = Duration::ZERO;
         }
-        let gap = cx.now().since(std::mem::replace(&mut waiting.asked, cx.now()));
+        let gap = cx.now().since(waiting.asked);
+        waiting.asked = cx.now();
         // A long gap means that a node was paused or that the owner waited for something else, not that the transfer has stalled.
         waiting.waited += if cx.lacks(Rule::StateTimeoutNeedsAsks) { gap } else { gap.min(GAP_MAX) };
         waiting.asker = asker.clone();
@@ -94,9 +95,10 @@ impl Routes {
     pub(super) fn to(&mut self, cx: &Context, member: InstanceId) -> &mut Route {
         let route = self.routes.entry(member).or_insert_with(|| {
             // Without a window, heartbeats would be queued behind the states on the link.
-            let window = match cx.lacks(Rule::StateHasWindow) {
-                true => Window::unlimited(),
-                false => Window::new(cx.config().profile, cx.config().limits.stream_backlog_bytes_max),
+            let window = if cx.lacks(Rule::StateHasWindow) {
+                Window::unlimited()
+            } else {
+                Window::new(cx.config().profile, cx.config().limits.stream_backlog_bytes_max)
             };
             Route { outgoing: Outgoing::new(window), waiting: OrdMap::new(), stops: Stops::default(), used: cx.now() }
         });
@@ -114,7 +116,12 @@ impl Routes {
 
     /// Frees the room that was reserved for a child's state. Returns whether there was any.
     pub(super) fn release(&mut self, key: &ChildKey) -> bool {
-        self.routes.values_mut().any(|route| route.stops.release(key))
+        for route in self.routes.values_mut() {
+            if route.stops.release(key) {
+                return true;
+            }
+        }
+        false
     }
 
     pub(super) fn remove(&mut self, member: InstanceId) {
@@ -139,7 +146,8 @@ pub(super) enum Format {
 impl Transfers<'_> {
     /// Whether both this node and a member have announced that they transfer state in chunks.
     pub(super) fn takes_chunks(&self, member: InstanceId) -> bool {
-        [member, self.table.me()].into_iter().all(|it| self.roster.supports(it, Capability::StateTransfer))
+        self.roster.supports(member, Capability::StateTransfer)
+            && self.roster.supports(self.table.me(), Capability::StateTransfer)
     }
 
     fn format_of(&self, member: InstanceId) -> Option<Format> {
@@ -167,8 +175,10 @@ impl Transfers<'_> {
         if self.offer_state(cx, key, asker.instance) != Some(Stage::Sending) {
             return false;
         }
+
         let route = self.states.routes.to(cx, asker.instance);
-        if !route.note_ask(cx, key, asker) {
+        let has_timed_out = route.note_ask(cx, key, asker);
+        if !has_timed_out {
             return !cx.lacks(Rule::StateGoesFirst);
         }
         route.outgoing.abandon(key);
@@ -193,10 +203,13 @@ impl Transfers<'_> {
             }
             self.send_chunks(cx, to);
         }
+
         let outgoing = &mut self.states.routes.to(cx, to).outgoing;
         let stage = outgoing.stage(key);
         // A receiver that knows of the state can report its loss. Otherwise the next run would see no state at all.
-        if let Some(announcement) = outgoing.announcement(cx.now(), key).filter(|_| !cx.lacks(Rule::StateIsAnnounced)) {
+        if let Some(announcement) = outgoing.announcement(cx.now(), key)
+            && !cx.lacks(Rule::StateIsAnnounced)
+        {
             self.send_chunk(cx, to, key, announcement);
         }
         stage
@@ -210,23 +223,25 @@ impl Transfers<'_> {
         self.set_transfer_timer(cx);
     }
 
-    fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) -> Option<()> {
-        let format = self.format_of(to)?;
-        let to = cx.membership().identity_of(to)?;
-        let epoch = self.epoch_in_transit(key, format)?;
-        let version = self.table.live(key)?.dot;
+    fn send_chunk(&self, cx: &mut Context, to: InstanceId, key: &ChildKey, chunk: Chunk) {
+        let Some(format) = self.format_of(to) else { return };
+        let Some(to) = cx.membership().identity_of(to) else { return };
+        let Some(epoch) = self.epoch_in_transit(key, format) else { return };
+        let Some(record) = self.table.live(key) else { return };
+
+        let version = record.dot;
         let key = key.clone();
         let needs_order = chunk.needs_order();
         let message = match (format, chunk) {
             (Format::Chunks, chunk) => ScopeMessage::StateChunk { key, version, epoch, chunk },
             (Format::Whole, Chunk::Bytes { bytes, .. }) => ScopeMessage::State(key, epoch, to_plain(bytes)),
-            (Format::Whole, Chunk::Missing(_)) => return None,
+            (Format::Whole, Chunk::Missing(_)) => return,
         };
-        match needs_order {
-            true => cx.send_on_stream(to, self.table.scope(), message),
-            false => cx.send_scoped(to, self.table.scope(), message),
+        if needs_order {
+            cx.send_on_stream(to, self.table.scope(), message);
+        } else {
+            cx.send_scoped(to, self.table.scope(), message);
         }
-        Some(())
     }
 
     /// Records how much a member has of a state. Returns `None` if the receipt is not for a current transfer. Otherwise returns the
@@ -235,19 +250,29 @@ impl Transfers<'_> {
         &mut self,
         cx: &mut Context,
         from: InstanceId,
-        (key, epoch): (&ChildKey, Epoch),
+        key: &ChildKey,
+        epoch: Epoch,
         receipt: Receipt,
     ) -> Option<Option<Asker>> {
         let is_sent = self.states.routes.get(from).is_some_and(|route| route.outgoing.stage(key).is_some());
         let sent_as = self.format_of(from).and_then(|format| self.epoch_in_transit(key, format));
-        let held = self.states.held.get_mut(key).filter(|_| is_sent && sent_as == Some(epoch))?;
+        if !is_sent || sent_as != Some(epoch) {
+            return None;
+        }
+        let held = self.states.held.get_mut(key)?;
         held.is_known_elsewhere = true;
+
         let route = self.states.routes.to(cx, from);
         if !route.outgoing.acknowledge(cx.now(), key, receipt) {
             return Some(None);
         }
-        cx.count().states_handed_over += u64::from(matches!(held.content, Content::State(_)));
-        Some(route.waiting.remove(key).filter(|_| self.table.is_idle(key)).map(|waiting| waiting.asker))
+        if matches!(held.content, Content::State(_)) {
+            cx.count().states_handed_over += 1;
+        }
+        match route.waiting.remove(key) {
+            Some(waiting) if self.table.is_idle(key) => Some(Some(waiting.asker)),
+            _ => Some(None),
+        }
     }
 
     pub(super) fn set_transfer_timer(&mut self, cx: &mut Context) {

@@ -11,16 +11,23 @@ use crate::proto::scope::table::Replicas;
 use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Opening, Snap, Step, Turn};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time};
 
-/// The open pull of this node. Pairs hold the values for the children's records and for the members' records.
+/// One value for the children's records, and one for the member records and claims.
+#[derive(Debug, Default)]
+struct PerReplica<T> {
+    desired: T,
+    owned: T,
+}
+
+/// The open pull of this node.
 #[derive(Debug)]
 pub(super) struct Pull {
     pub(super) from: InstanceId,
     pub(super) session: u32,
     pub(super) progress: Time,
     /// The top-level sums that were sent with the request, until the snapshot has arrived.
-    first_sums: Option<(Sums, Sums)>,
+    first_sums: Option<PerReplica<Sums>>,
     /// The levels at which this node asks for listings.
-    depths: (u8, u8),
+    depths: PerReplica<u8>,
     /// Whether the comparison of seen dots is complete.
     is_compared: bool,
     /// Whether the peer had settled when it took the snapshot.
@@ -41,7 +48,8 @@ fn begin<K: Key, V: Value>(replica: &mut Replica<K, V>, store: &impl RecordStore
 
 /// Takes the peer's snapshot of one replica, and returns the next turn.
 fn take_snapshot<K: Key, V: Value>(
-    (replica, store): (&mut Replica<K, V>, &impl RecordStore<K, V>),
+    replica: &mut Replica<K, V>,
+    store: &impl RecordStore<K, V>,
     mut first: Sums,
     depth: u8,
     snap: Snap,
@@ -56,8 +64,9 @@ fn take_snapshot<K: Key, V: Value>(
         }
         first.0[index as usize] = replica.sums_below(store, 0, 0).0[index as usize];
     }
+
     let again = descend(replica, store, depth, &[(0, 0, first)])?;
-    let mut turn = take_turn((replica, store), depth, snap.turn, bytes_max)?;
+    let mut turn = take_turn(replica, store, depth, snap.turn, bytes_max)?;
     turn.records.nodes.extend(again.nodes);
     turn.records.list.extend(again.list);
     Some(turn)
@@ -65,7 +74,8 @@ fn take_snapshot<K: Key, V: Value>(
 
 /// Answers the peer's turn for one replica.
 fn take_turn<K: Key, V: Value>(
-    (replica, store): (&mut Replica<K, V>, &impl RecordStore<K, V>),
+    replica: &mut Replica<K, V>,
+    store: &impl RecordStore<K, V>,
     depth: u8,
     theirs: Turn,
     bytes_max: usize,
@@ -92,14 +102,15 @@ impl Syncer<'_> {
             let Replicas { desired, owned, storage } = self.table.replicas();
             let desired = Box::new(begin(desired, storage));
             let owned = Box::new(begin(owned, storage));
+
             self.state.last_pull = Some(cx.now());
             self.state.differing.remove(&from);
             self.state.pull = Some(Pull {
                 from,
                 session,
                 progress: cx.now(),
-                first_sums: Some((desired.records, owned.records)),
-                depths: (0, 0),
+                first_sums: Some(PerReplica { desired: desired.records, owned: owned.records }),
+                depths: PerReplica::default(),
                 is_compared: false,
                 is_settled: false,
             });
@@ -121,30 +132,33 @@ impl Syncer<'_> {
         let Some(mut first) = pull.first_sums.take() else { return false };
         let replicas = self.table.replicas();
         if cx.lacks(Rule::CompareAgain) {
-            first.0 = replicas.desired.sums_below(replicas.storage, 0, 0);
+            first.desired = replicas.desired.sums_below(replicas.storage, 0, 0);
         }
         pull.progress = cx.now();
         pull.is_settled = is_settled;
-        pull.depths = (listing_depth(desired.depth), listing_depth(owned.depth));
+        pull.depths = PerReplica { desired: listing_depth(desired.depth), owned: listing_depth(owned.depth) };
+
+        let storage = replicas.storage;
         let desired =
-            take_snapshot((replicas.desired, replicas.storage), first.0, pull.depths.0, desired, seen_bytes_max(cx));
-        let owned =
-            take_snapshot((replicas.owned, replicas.storage), first.1, pull.depths.1, owned, seen_bytes_max(cx));
-        self.send_turns(cx, from, desired.zip(owned))
+            take_snapshot(replicas.desired, storage, first.desired, pull.depths.desired, desired, seen_bytes_max(cx));
+        let owned = take_snapshot(replicas.owned, storage, first.owned, pull.depths.owned, owned, seen_bytes_max(cx));
+        let (Some(desired), Some(owned)) = (desired, owned) else { return false };
+        self.send_turns(cx, from, desired, owned);
+        true
     }
 
     pub(super) fn pull_deeper(&mut self, cx: &mut Context, from: Identity, desired: Turn, owned: Turn) -> bool {
         let Some(pull) = self.state.pull.as_mut().filter(|pull| pull.has_snapshot()) else { return false };
         pull.progress = cx.now();
         let replicas = self.table.replicas();
-        let desired = take_turn((replicas.desired, replicas.storage), pull.depths.0, desired, seen_bytes_max(cx));
-        let owned = take_turn((replicas.owned, replicas.storage), pull.depths.1, owned, seen_bytes_max(cx));
-        self.send_turns(cx, from, desired.zip(owned))
+        let desired = take_turn(replicas.desired, replicas.storage, pull.depths.desired, desired, seen_bytes_max(cx));
+        let owned = take_turn(replicas.owned, replicas.storage, pull.depths.owned, owned, seen_bytes_max(cx));
+        let (Some(desired), Some(owned)) = (desired, owned) else { return false };
+        self.send_turns(cx, from, desired, owned);
+        true
     }
 
-    /// Returns `false` if there are no turns because the peer's step was invalid.
-    fn send_turns(&mut self, cx: &mut Context, to: Identity, turns: Option<(Turn, Turn)>) -> bool {
-        let Some((mut desired, mut owned)) = turns else { return false };
+    fn send_turns(&mut self, cx: &mut Context, to: Identity, mut desired: Turn, mut owned: Turn) {
         if cx.fires(Site::FullExchange) {
             desired.records = Step::everything();
             owned.records = Step::everything();
@@ -155,16 +169,23 @@ impl Syncer<'_> {
             let owned = Box::new(owned);
             cx.send_exchange(to, self.table.scope(), Exchange::Descend { session, desired, owned });
         }
-        true
     }
 
     /// Takes the last step of the comparison of seen dots. Returns whether it is complete, so that the listing can be merged.
-    pub(super) fn end_comparison(&mut self, cx: &mut Context, down: &[InstanceId], seen: (SeenStep, SeenStep)) -> bool {
+    pub(super) fn end_comparison(
+        &mut self,
+        cx: &mut Context,
+        down: &[InstanceId],
+        desired: SeenStep,
+        owned: SeenStep,
+    ) -> bool {
         let replicas = self.table.replicas();
         // These members went down on the peer after its snapshot. Their records here must stay.
         replicas.owned.forget_in_pull(down);
-        let is_valid = replicas.desired.compare_seen(seen.0, FRAME_BYTES_TARGET).is_some()
-            && replicas.owned.compare_seen(seen.1, FRAME_BYTES_TARGET).is_some();
+        let mut is_valid = replicas.desired.compare_seen(desired, FRAME_BYTES_TARGET).is_some();
+        if is_valid {
+            is_valid = replicas.owned.compare_seen(owned, FRAME_BYTES_TARGET).is_some();
+        }
         self.filter_comparison(cx);
         is_valid && self.state.pull.as_ref().is_some_and(|pull| pull.is_compared)
     }
@@ -179,12 +200,14 @@ impl Syncer<'_> {
         if !desired.is_complete() || !owned.is_complete() {
             return;
         }
+
         pull.is_compared = true;
         let is_inactive = |writer: &InstanceId| *writer != me && cx.membership().identity_of(*writer).is_none();
         for writer in owned.theirs().writers().into_iter().filter(is_inactive) {
             owned.forget(writer);
         }
-        // R7: a peer that has seen more of this instance's writes than it has made must not make the next ones look deleted.
+
+        // A peer that has seen more of this instance's writes than it has made must not make the next ones look deleted (R7).
         let mut forged = Vec::new();
         for (seen, next) in [desired, owned].into_iter().zip(next_dots) {
             if seen.theirs().last(me) >= next.n {

@@ -51,7 +51,8 @@ struct Listing {
 impl Listing {
     /// Takes the snapshot, and queues the spans that are known to differ. Returns `None` if the request is invalid.
     fn begin<K: Key, V: Value>(
-        (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
+        replica: &Replica<K, V>,
+        store: &impl RecordStore<K, V>,
         theirs: &Opening,
         bytes_max: usize,
     ) -> Option<(Listing, Snap)> {
@@ -66,7 +67,8 @@ impl Listing {
     /// Answers the peer's turn. Returns `None` if it is invalid.
     fn take_turn<K: Key, V: Value>(
         &mut self,
-        (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
+        replica: &Replica<K, V>,
+        store: &impl RecordStore<K, V>,
         theirs: Turn,
         bytes_max: usize,
     ) -> Option<Turn> {
@@ -90,7 +92,8 @@ impl Listing {
     /// Lists queued spans until `room` bytes are used up.
     fn next_spans<K: Key, V: Value>(
         &mut self,
-        (replica, store): (&Replica<K, V>, &impl RecordStore<K, V>),
+        replica: &Replica<K, V>,
+        store: &impl RecordStore<K, V>,
         room: &mut usize,
         bytes_of: impl Fn(&V) -> usize,
     ) -> Vec<Span<K, V>> {
@@ -105,8 +108,9 @@ impl Listing {
                 *room = room.saturating_sub(RECORD_BYTES + body.map_or(0, &bytes_of));
                 *room > 0
             });
-            if let Some(next) = span.positions.1.checked_add(1).filter(|next| *next <= last) {
-                self.spans.push_front((next, last));
+            let (_, last_listed) = span.positions;
+            if last_listed < last {
+                self.spans.push_front((last_listed + 1, last));
             }
             *room = room.saturating_sub(16);
             listed.push(span);
@@ -135,13 +139,15 @@ impl Syncer<'_> {
         from: Identity,
         session: u32,
         members: u64,
-        theirs: (&Opening, &Opening),
+        their_desired: &Opening,
+        their_owned: &Opening,
     ) -> bool {
         let scope = self.table.scope();
         // A node that has missed a death would otherwise detect it only by its own probes.
         if members != cx.membership().hash() && !cx.lacks(Rule::ExchangeTable) {
             cx.send(from, &Message::Table(cx.membership().table()));
         }
+
         // A peer has only one pull open, so it has abandoned any earlier one.
         self.state.served.retain(|(puller, _), _| *puller != from.instance);
         if self.state.served.len() >= SERVED_MAX || cx.fires(Site::BusyExchange) {
@@ -149,17 +155,22 @@ impl Syncer<'_> {
             cx.send_exchange(from, scope, Exchange::Busy { session });
             return true;
         }
+
         let Replicas { desired, owned, storage } = self.table.replicas();
         let everything = desired.sums_below(storage, 0, 0).present();
-        let desired = Listing::begin((desired, storage), theirs.0, seen_bytes_max(cx));
-        let owned = Listing::begin((owned, storage), theirs.1, seen_bytes_max(cx));
-        let Some((desired, owned)) = desired.zip(owned) else { return false };
-        cx.count().pulls_full += u64::from(everything > 0 && desired.0.spans.len() == everything);
-        let serve = Serve { used: cx.now(), desired: desired.0, owned: owned.0, down: OrdSet::new() };
+        let desired = Listing::begin(desired, storage, their_desired, seen_bytes_max(cx));
+        let owned = Listing::begin(owned, storage, their_owned, seen_bytes_max(cx));
+        let Some((desired, desired_snap)) = desired else { return false };
+        let Some((owned, owned_snap)) = owned else { return false };
+        if everything > 0 && desired.spans.len() == everything {
+            cx.count().pulls_full += 1;
+        }
+
+        let serve = Serve { used: cx.now(), desired, owned, down: OrdSet::new() };
         self.state.served.insert((from.instance, session), serve);
         let settled = self.state.is_settled();
-        let desired = Box::new(desired.1);
-        let owned = Box::new(owned.1);
+        let desired = Box::new(desired_snap);
+        let owned = Box::new(owned_snap);
         cx.send_exchange(from, scope, Exchange::Snap { session, settled, desired, owned });
         true
     }
@@ -175,9 +186,10 @@ impl Syncer<'_> {
         let Some(serve) = self.state.served.get_mut(&(from.instance, session)) else { return true };
         serve.used = cx.now();
         let replicas = self.table.replicas();
-        let desired = serve.desired.take_turn((replicas.desired, replicas.storage), desired, seen_bytes_max(cx));
-        let owned = serve.owned.take_turn((replicas.owned, replicas.storage), owned, seen_bytes_max(cx));
-        let Some((desired, owned)) = desired.zip(owned) else { return false };
+        let desired = serve.desired.take_turn(replicas.desired, replicas.storage, desired, seen_bytes_max(cx));
+        let owned = serve.owned.take_turn(replicas.owned, replicas.storage, owned, seen_bytes_max(cx));
+        let (Some(desired), Some(owned)) = (desired, owned) else { return false };
+
         if serve.is_compared() && desired.records.nodes.is_empty() && owned.records.nodes.is_empty() {
             return self.serve_more(cx, from, session, (desired.seen, owned.seen));
         }
@@ -199,12 +211,14 @@ impl Syncer<'_> {
         if !serve.is_compared() {
             return false;
         }
+
         serve.used = cx.now();
         let gone = std::mem::take(&mut serve.down).into_iter().collect();
         let mut room = if cx.fires(Site::SmallChunk) { 1 } else { 4 * FRAME_BYTES_TARGET };
         let replicas = self.table.replicas();
-        let desired = serve.desired.next_spans((replicas.desired, replicas.storage), &mut room, desired_bytes);
-        let owned = serve.owned.next_spans((replicas.owned, replicas.storage), &mut room, owned_bytes);
+        let desired = serve.desired.next_spans(replicas.desired, replicas.storage, &mut room, desired_bytes);
+        let owned = serve.owned.next_spans(replicas.owned, replicas.storage, &mut room, owned_bytes);
+
         let last = serve.desired.spans.is_empty() && serve.owned.spans.is_empty();
         if last {
             cx.count().pulls_served += 1;

@@ -71,8 +71,10 @@ impl Settling {
     fn has_waited(&self, cx: &Context) -> bool {
         let active = cx.membership().active();
         // A name lookup that took long restarts the wait.
-        let since =
-            cx.admission().found_since().filter(|found| *found > self.since + CHECK_INTERVAL).unwrap_or(self.since);
+        let since = match cx.admission().found_since() {
+            Some(found) if found > self.since + CHECK_INTERVAL => found,
+            _ => self.since,
+        };
         let has_waited = cx.admission().is_unknown() && active.is_empty()
             || cx.config().settle_timeout.is_some_and(|timeout| cx.now() >= since + timeout);
         let may_hear = cx.now() < since + cx.config().settle_timeout.unwrap_or_default() + JOIN_GRACE;
@@ -127,11 +129,12 @@ impl Syncer<'_> {
         // Members that have not answered come first, because no node can settle alone without all answers.
         let has_answered = |member: &Identity| settling.has_answered(member.instance);
         let unanswered: Vec<Identity> =
-            cx.membership().active().values().filter(|it| !has_answered(it)).copied().collect();
+            cx.membership().active().values().filter(|member| !has_answered(member)).copied().collect();
         let asked_max = asked_max * if settling.confirming.is_some() { CONFIRMATION_FACTOR } else { 1 };
         let first = (cx.fraction() * unanswered.len() as f64) as usize;
         asked.retain(has_answered);
         asked.extend(unanswered.iter().cycle().skip(first).take(asked_max.min(unanswered.len())));
+
         cx.outbox().push_to_all(asked.into_iter(), self.table.scope(), ScopeMessage::StatusRequest);
         cx.set_scope_timer(self.table.scope(), check_after, Wakeup::Settle, ScopeTimer::Settle);
     }
@@ -149,16 +152,23 @@ impl Syncer<'_> {
     /// Handles a member record that says that its member has settled.
     pub(crate) fn member_settled(&mut self, cx: &mut Context, instance: InstanceId) {
         let Some(settling) = &mut self.state.settling else { return };
-        if !cx.is_small() && settling.note(cx.now(), instance, Status::Settled) {
+        if cx.is_small() {
+            return;
+        }
+        let is_new = settling.note(cx.now(), instance, Status::Settled);
+        if is_new {
             self.pull_soon(cx, instance);
         }
     }
 
     /// Records a member's status, and pulls from it if it has settled. Returns whether this node settles now.
     pub(crate) fn handle_status(&mut self, cx: &mut Context, from: InstanceId, status: Status) -> bool {
+        let Some(settling) = &mut self.state.settling else { return false };
         // The same packet may have declared it down.
-        let settling = self.state.settling.as_mut().filter(|_| cx.membership().identity_of(from).is_some());
-        let Some(settling) = settling else { return false };
+        if cx.membership().identity_of(from).is_none() {
+            return false;
+        }
+
         settling.note(cx.now(), from, status);
         // This node settles only after the pull, or it could accept an id that is already in use.
         if status == Status::Settled {
@@ -176,7 +186,7 @@ impl Syncer<'_> {
     /// Returns whether this node settles now, without the state of another member. Otherwise it asks again.
     pub(crate) fn check_settling(&mut self, cx: &mut Context) -> bool {
         let Some(settling) = &mut self.state.settling else { return false };
-        if let Some((&settled, _)) = settling.answers.iter().find(|(_, answer)| answer.0 == Status::Settled) {
+        if let Some((&settled, _)) = settling.answers.iter().find(|(_, (status, _))| *status == Status::Settled) {
             self.pull_soon(cx, settled);
         } else if settling.has_waited(cx) {
             // The first node of a cold start would otherwise run all children, and most of them would move a moment later.
@@ -201,9 +211,9 @@ impl Syncer<'_> {
     pub(crate) fn postpone_settling(&mut self, cx: &mut Context) {
         // A node that has no member to ask checks often, so that its start is not delayed.
         let is_alone = cx.membership().active().is_empty()
-            && self.state.settling_since().is_some_and(|it| cx.now().since(it) < CHECK_INTERVAL);
+            && self.state.settling_since().is_some_and(|since| cx.now().since(since) < CHECK_INTERVAL);
         // The members are asked again, because one of them may settle meanwhile.
-        for settling in self.state.settling.iter_mut() {
+        if let Some(settling) = &mut self.state.settling {
             settling.confirming = None;
         }
         self.ask_for_status(cx, if is_alone { CHECK_INTERVAL / 50 } else { CHECK_INTERVAL });
@@ -211,14 +221,15 @@ impl Syncer<'_> {
 
     /// Ends the wait. Returns `false` if this node had settled before.
     pub(crate) fn end_settling(&mut self, cx: &Context) -> bool {
-        let was_settling = self.state.settling.take().is_some();
-        if was_settling {
-            self.state.settled = cx.now();
+        if self.state.is_settled() {
+            return false;
         }
-        if was_settling && !cx.is_small() {
+        self.state.settling = None;
+        self.state.settled = cx.now();
+        if !cx.is_small() {
             // The other settled members need not be pulled from any more.
             self.state.queue.clear();
         }
-        was_settling
+        true
     }
 }

@@ -29,7 +29,9 @@ fn nodes_converge_after_many_restarts() {
     let mut nodes = Nodes::settled(2);
     for (node, writers) in [(0, 1_000..36_000), (1, 36_000..71_000)] {
         let mut seen = Seen::default();
-        writers.for_each(|writer| _ = seen.insert(dot(writer, 1)));
+        for writer in writers {
+            seen.insert(dot(writer, 1));
+        }
         nodes.scope(node).table.replicas().desired.adopt_seen(seen);
     }
     nodes.run_for(Duration::from_secs(40));

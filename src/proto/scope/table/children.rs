@@ -116,17 +116,18 @@ impl Table {
 
     /// Adds an idle child without an owner, unless the child exists.
     pub(crate) fn insert_child(&mut self, key: &ChildKey) {
-        self.storage.entries.get_or_insert_with(key, Entry::default).child.get_or_insert_with(|| {
+        let entry = self.storage.entries.get_or_insert_with(key, Entry::default);
+        if entry.child.is_none() {
             self.counts.by_activity[Activity::Idle as usize] += 1;
-            Child {
+            entry.child = Some(Child {
                 owner: None,
                 local: Local::Idle(None),
                 counted: Activity::Idle,
                 is_listed: false,
                 is_replicated: false,
                 dormant_since: None,
-            }
-        });
+            });
+        }
     }
 
     /// Removes the owner and the local state of a child.
@@ -134,7 +135,9 @@ impl Table {
         self.set_owner(key, None);
         if let Some(child) = self.storage.entries.get_mut(key).and_then(|entry| entry.child.take()) {
             self.counts.by_activity[child.counted as usize] -= 1;
-            self.counts.dormant -= usize::from(child.dormant_since.is_some());
+            if child.dormant_since.is_some() {
+                self.counts.dormant -= 1;
+            }
             self.storage.drop_if_empty(key);
         }
     }
@@ -157,7 +160,11 @@ impl Table {
     pub(crate) fn set_owner(&mut self, key: &ChildKey, owner: Option<InstanceId>) {
         let Some(child) = self.child_mut(key) else { return };
         let before = std::mem::replace(&mut child.owner, owner);
-        self.counts.placed = self.counts.placed + usize::from(owner.is_some()) - usize::from(before.is_some());
+        match (before, owner) {
+            (None, Some(_)) => self.counts.placed += 1,
+            (Some(_), None) => self.counts.placed -= 1,
+            _ => {}
+        }
     }
 
     /// Records whether every settled member has the current record of a child.
@@ -173,7 +180,11 @@ impl Table {
         let seconds = since.map(|since| u32::try_from(since.since(Time::ZERO).as_secs()).unwrap_or(u32::MAX));
         let was_dormant = child.dormant_since.is_some();
         child.dormant_since = seconds.map(|seconds| NonZeroU32::MIN.saturating_add(seconds));
-        self.counts.dormant = self.counts.dormant + usize::from(since.is_some()) - usize::from(was_dormant);
+        match (was_dormant, since) {
+            (false, Some(_)) => self.counts.dormant += 1,
+            (true, None) => self.counts.dormant -= 1,
+            _ => {}
+        }
     }
 
     /// Whether this node owns a child and leaves it dormant.
@@ -301,7 +312,11 @@ impl Table {
         match &mut child.local {
             Local::Idle(previous) => *previous = Some(ended),
             Local::Waiting(round) => round.previous = Some(ended),
-            Local::Active(run) => run.start_wait_mut().into_iter().for_each(|wait| wait.previous = Some(ended)),
+            Local::Active(run) => {
+                if let Some(wait) = run.start_wait_mut() {
+                    wait.previous = Some(ended);
+                }
+            }
         }
     }
 
@@ -316,9 +331,12 @@ impl Table {
         let child = self.storage.entries.get_mut(key)?.child.as_mut()?;
         let changed = change(&mut child.local);
         let activity = child.activity();
-        self.counts.by_activity[std::mem::replace(&mut child.counted, activity) as usize] -= 1;
+        self.counts.by_activity[child.counted as usize] -= 1;
         self.counts.by_activity[activity as usize] += 1;
-        if !activity.is_stable() && !std::mem::replace(&mut child.is_listed, true) {
+        child.counted = activity;
+
+        if !activity.is_stable() && !child.is_listed {
+            child.is_listed = true;
             self.counts.listed.push(key.clone());
             // Otherwise a batch would leave all its children on the list.
             if self.counts.listed.len() > STABLE_LISTED_MAX + 4 * self.unstable_len() {
@@ -333,18 +351,18 @@ impl Table {
         self.counts.by_activity[activity as usize]
     }
 
-    fn count_except(&self, [one, other]: [Activity; 2]) -> usize {
+    fn count_except(&self, one: Activity, other: Activity) -> usize {
         self.counts.by_activity.iter().sum::<usize>() - self.count(one) - self.count(other)
     }
 
     /// The number of runs on this node.
     pub(crate) fn runs_len(&self) -> usize {
-        self.count_except([Activity::Idle, Activity::Waiting])
+        self.count_except(Activity::Idle, Activity::Waiting)
     }
 
     /// The number of children that are neither idle nor simply running.
     pub(crate) fn unstable_len(&self) -> usize {
-        self.count_except([Activity::Idle, Activity::Running])
+        self.count_except(Activity::Idle, Activity::Running)
     }
 
     /// The number of live children without an owner.
@@ -354,7 +372,7 @@ impl Table {
 
     /// Whether this run has been told to stop and has not ended.
     pub(crate) fn is_stopping(&self, key: &ChildKey, run: RunId) -> bool {
-        self.run(key).is_some_and(|it| it.id() == run && it.phase() == Phase::Stopping)
+        self.run(key).is_some_and(|active| active.id() == run && active.phase() == Phase::Stopping)
     }
 
     /// Returns the stopping run that has been unstable for longest.
@@ -367,13 +385,17 @@ impl Table {
     pub(crate) fn unstable(&mut self) -> Vec<ChildKey> {
         let mut listed = std::mem::take(&mut self.counts.listed);
         listed.retain(|key| {
-            self.child_mut(key).is_some_and(|child| {
-                child.is_listed = false;
-                !child.counted.is_stable()
-            })
+            let Some(child) = self.child_mut(key) else { return false };
+            child.is_listed = false;
+            !child.counted.is_stable()
         });
         // A child that was removed and added again may be listed twice.
-        listed.retain(|key| self.child_mut(key).is_some_and(|child| !std::mem::replace(&mut child.is_listed, true)));
+        listed.retain(|key| {
+            let Some(child) = self.child_mut(key) else { return false };
+            let is_first = !child.is_listed;
+            child.is_listed = true;
+            is_first
+        });
         self.counts.listed = listed.clone();
         listed
     }
@@ -395,7 +417,9 @@ impl Table {
         let unplaced = children().filter(|(entry, child)| entry.live().is_some() && child.owner.is_none()).count();
         let downtimes = children().filter_map(|(_, child)| child.downtime()?.since());
         let dormant = children().filter(|(_, child)| child.dormant_since.is_some()).count();
-        (counts, unplaced, downtimes.min()) == (self.counts.by_activity, self.unplaced_len(), longest_downtime)
+        counts == self.counts.by_activity
+            && unplaced == self.unplaced_len()
+            && downtimes.min() == longest_downtime
             && dormant == self.counts.dormant
     }
 }

@@ -276,7 +276,8 @@ impl Run {
         if phase == Phase::Stopping {
             self.set_challenge(None);
         }
-        let was_starting = std::mem::replace(&mut self.phase, phase) == Phase::Starting;
+        let was_starting = self.phase == Phase::Starting;
+        self.phase = phase;
         match (was_starting, phase == Phase::Starting) {
             (false, true) => budget.start(self.started, self.id, self.attempt),
             (true, false) => budget.started(self.started, self.id),
@@ -343,13 +344,14 @@ impl Run {
         self.version = version;
         self.started = now;
         self.is_replaced_without_work = false;
-        for history in self.history.iter_mut() {
+        if let Some(history) = &mut self.history {
             history.outlived_run = None;
             history.start_wait = None;
         }
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let run = if self.epoch.birth == last.birth { last.run.max(self.epoch.run) } else { last.run };
-        self.epoch = Epoch { run: run.saturating_add(u32::from(may_rise || self.restarts == 0)), ..last };
+        let run = if may_rise || self.restarts == 0 { run.saturating_add(1) } else { run };
+        self.epoch = Epoch { run, ..last };
     }
 
     pub(crate) fn count_restart(&mut self) {

@@ -78,7 +78,11 @@ impl Table {
     pub(crate) fn prefetch<'a>(&self, like: &ScopeMessage, keys: impl Iterator<Item = &'a ChildKey>) {
         match like {
             ScopeMessage::Put(..) | ScopeMessage::Ask(Ask { spec: Some(_), .. }) => self.prefetch_desired(keys),
-            ScopeMessage::Answer(_) | ScopeMessage::PutOwned(..) => keys.for_each(|key| self.owned.warm(key.hash())),
+            ScopeMessage::Answer(_) | ScopeMessage::PutOwned(..) => {
+                for key in keys {
+                    self.owned.warm(key.hash());
+                }
+            }
             _ => {}
         }
     }
@@ -100,18 +104,19 @@ impl Table {
     /// Logs that this node is about to change the record of a child.
     fn log_change(&mut self, key: &ChildKey) {
         if let Some(changes) = &mut self.changes {
-            changes.push((key.clone(), self.storage.entries.get(key).and_then(|it| Some(it.record()?.dot))));
+            let replaced = self.storage.entries.get(key).and_then(|entry| entry.record());
+            changes.push((key.clone(), replaced.map(|record| record.dot)));
         }
     }
 
     /// Logs that this node has removed a version, which it may never have held.
     pub(crate) fn log_removal(&mut self, key: &ChildKey, version: Dot) {
-        for changes in self.changes.iter_mut() {
+        if let Some(changes) = &mut self.changes {
             changes.push((key.clone(), Some(version)));
         }
     }
 
-    /// R1: writes a new version of a child.
+    /// Writes a new version of a child (R1).
     pub(crate) fn write_desired(&mut self, key: &ChildKey, value: Desired) {
         self.log_change(key);
         self.desired.write(&mut self.storage, key.clone(), value);
@@ -135,23 +140,23 @@ impl Table {
         self.desired.write_fixed(&mut self.storage, key.clone(), dot, value)
     }
 
-    /// R2: removes the record of a child.
+    /// Removes the record of a child (R2).
     pub(crate) fn remove_desired(&mut self, key: &ChildKey) -> Option<Record<Desired>> {
         self.log_change(key);
         self.desired.remove(&mut self.storage, key)
     }
 
-    /// R3: merges the record of a child.
+    /// Merges the record of a child (R3).
     pub(crate) fn merge_desired(&mut self, key: &ChildKey, record: Record<Desired>) -> Merge<Desired> {
         self.desired.put(&mut self.storage, key.clone(), record)
     }
 
-    /// R4: merges the removal of a version. Returns its record if this node held it.
+    /// Merges the removal of a version (R4). Returns its record if this node held it.
     pub(crate) fn merge_removal(&mut self, key: &ChildKey, dot: Dot, birth: u64) -> Option<Record<Desired>> {
         self.desired.delete(&mut self.storage, key, dot, birth)
     }
 
-    /// R5: merges a span of children's records from a pull. Returns `None` if the span is invalid.
+    /// Merges a span of children's records from a pull (R5). Returns `None` if the span is invalid.
     pub(crate) fn merge_desired_span(
         &mut self,
         span: Span<ChildKey, Desired>,
@@ -211,7 +216,7 @@ impl Table {
         self.owned.delete(&mut self.storage, key, dot, 0)
     }
 
-    /// R5: merges a span of claims and member records from a pull, except those of members that are not active here. Returns `None`
+    /// Merges a span of claims and member records from a pull, except those of members that are not active here (R5). Returns `None`
     /// if the span is invalid.
     pub(crate) fn merge_owned_span(
         &mut self,
@@ -226,7 +231,8 @@ impl Table {
             span.listed.retain(|(key, ..)| !seen.has_forgotten(key.instance()));
         }
         // The peer may still list records of this node that it has replaced since. Those need no body.
-        span.listed.retain(|(key, dot, _)| key.instance() != me || self.owned(key).is_some_and(|it| it.dot == *dot));
+        span.listed
+            .retain(|(key, dot, _)| key.instance() != me || self.owned(key).is_some_and(|record| record.dot == *dot));
         self.owned.take_span(&mut self.storage, span)
     }
 
@@ -240,7 +246,7 @@ impl Table {
         self.owned.forget_writers(&mut self.storage, is_void)
     }
 
-    /// R7: counts and reports a write under this node's instance id that this node has not made.
+    /// Counts and reports a write under this node's instance id that this node has not made (R7).
     pub(crate) fn refuse_forged(&mut self, cx: &mut Context, dot: Dot) {
         cx.count().refused_serial += 1;
         self.forged += 1;

@@ -113,7 +113,8 @@ impl Round {
     /// Returns when a member's Free expires.
     pub(crate) fn free_until(&self, instance: InstanceId) -> Option<Time> {
         let found = self.frees.binary_search_by_key(&instance, |(member, _)| *member).ok()?;
-        Some(self.frees[found].1)
+        let (_, until) = self.frees[found];
+        Some(until)
     }
 
     /// Returns when the first Free expires.
@@ -129,7 +130,10 @@ impl Round {
     /// Records a Free that expires at `until`.
     pub(crate) fn add_free(&mut self, instance: InstanceId, until: Time) {
         match self.frees.binary_search_by_key(&instance, |(member, _)| *member) {
-            Ok(found) => self.frees[found].1 = self.frees[found].1.max(until),
+            Ok(found) => {
+                let (_, known) = &mut self.frees[found];
+                *known = until.max(*known);
+            }
             Err(missing) => self.frees.insert(missing, (instance, until)),
         }
     }

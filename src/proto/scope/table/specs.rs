@@ -51,7 +51,7 @@ mod tests {
             Arc::new(spec.spec().clone())
         };
         let mut all = ["a", "b", "a", "b"].map(spec);
-        for spec in all.iter_mut() {
+        for spec in &mut all {
             specs.share(spec);
         }
         assert!(Arc::ptr_eq(&all[0], &all[2]) && Arc::ptr_eq(&all[1], &all[3]));

@@ -79,7 +79,8 @@ impl Storage {
         }
     }
 
-    fn members_within(&self, (first, last): (u64, u64)) -> impl Iterator<Item = (&OwnedKey, &Record<Owned>)> {
+    fn members_within(&self, span: (u64, u64)) -> impl Iterator<Item = (&OwnedKey, &Record<Owned>)> {
+        let (first, last) = span;
         self.members.range(OwnedKey::first_at(first)..).take_while(move |(key, _)| key.position() <= last)
     }
 }
@@ -100,7 +101,9 @@ impl RecordStore<ChildKey, Desired> for Storage {
     fn put(&mut self, key: ChildKey, mut record: Record<Desired>) -> &Record<Desired> {
         self.specs.share(&mut record.value.spec);
         let entry = self.entries.get_or_insert_with(&key, Entry::default);
-        self.records += usize::from(entry.record.is_none());
+        if entry.record.is_none() {
+            self.records += 1;
+        }
         entry.record.insert(record)
     }
 
@@ -147,7 +150,9 @@ impl RecordStore<OwnedKey, Owned> for Storage {
         debug_assert_eq!(record.dot.writer, key.instance(), "only its member writes a claim");
         let entry = self.entries.get_or_insert_with(child, Entry::default);
         let (stored, is_new) = entry.claims.put(record);
-        self.claims += usize::from(is_new);
+        if is_new {
+            self.claims += 1;
+        }
         stored
     }
 
@@ -175,12 +180,12 @@ impl RecordStore<OwnedKey, Owned> for Storage {
 
     fn dots_within(&self, span: (u64, u64)) -> impl Iterator<Item = (u64, Dot)> {
         let members = self.members_within(span).map(|(key, record)| (key.position(), record.dot));
-        members.chain(self.entries.within(span).flat_map(claimed))
+        members.chain(self.entries.within(span).flat_map(|(key, entry)| claimed(key, entry)))
     }
 
     fn dots(&self) -> impl Iterator<Item = (u64, Dot)> {
         let members = self.members.iter().map(|(key, record)| (key.position(), record.dot));
-        members.chain(self.entries.entries().flat_map(claimed))
+        members.chain(self.entries.entries().flat_map(|(key, entry)| claimed(key, entry)))
     }
 
     fn written_by(&self, is_one: impl Fn(InstanceId) -> bool) -> Vec<OwnedKey> {
@@ -196,6 +201,6 @@ impl RecordStore<OwnedKey, Owned> for Storage {
 }
 
 /// Returns the position and the dot of each claim on a child.
-fn claimed<'a>((key, entry): (&'a ChildKey, &'a Entry)) -> impl Iterator<Item = (u64, Dot)> + use<'a> {
+fn claimed<'a>(key: &'a ChildKey, entry: &'a Entry) -> impl Iterator<Item = (u64, Dot)> + use<'a> {
     entry.claim_records().map(|(_, record)| (key.position(), record.dot))
 }

@@ -43,6 +43,15 @@ struct Level {
     until: Time,
 }
 
+/// A call that a child on this node makes to another.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChildCall {
+    /// The level of the child that is called.
+    pub(crate) level: u8,
+    /// Whether the caller is in its `init`.
+    pub(crate) in_init: bool,
+}
+
 /// The next reminder about a child that callers on this node wait for.
 #[derive(Clone, Copy, Debug)]
 struct Reminder {
@@ -79,7 +88,7 @@ impl Demand {
 
     /// Drops what has expired. An actor that has not started meanwhile is dormant again.
     pub(crate) fn expire(&mut self, now: Time, table: &mut Table) {
-        for (key, (wanted, _)) in self.wanted.iter() {
+        for (key, (wanted, _)) in &self.wanted {
             if wanted.until <= now && table.is_owner(key) && table.is_idle(key) {
                 table.mark(key);
             }
@@ -92,7 +101,9 @@ impl Demand {
     /// Returns the level of the children that this one calls.
     pub(crate) fn level_below(&self, table: &Table, key: &ChildKey) -> u8 {
         let for_room = table.run(key).and_then(|run| run.room()).unwrap_or(1);
-        (self.admitted.get(key).map_or(1, |admitted| admitted.level).max(for_room).max(1) + 1).min(LEVELS)
+        let for_reserve = self.admitted.get(key).map_or(1, |admitted| admitted.level);
+        let own = for_reserve.max(for_room).max(1);
+        (own + 1).min(LEVELS)
     }
 
     /// Returns the level at which calls wait for a child.
@@ -134,6 +145,7 @@ impl Demand {
         if level == 0 && woken.count() >= WOKEN_MAX {
             return None;
         }
+
         cx.budget_mut().take_reserve();
         cx.count().starts_from_reserve += 1;
         cx.set_scope_timer(table.scope(), SLOW_START, Wakeup::Ask, ScopeTimer::Reserve(key.clone()));
@@ -153,22 +165,19 @@ impl Demand {
 impl Waiters {
     /// Records that a child on this node calls another. An `init` reports every call, because the other may be running now and be lost
     /// before it replies. Later calls are reported when they have to wait.
-    pub(crate) fn add_dependency(
-        &mut self,
-        cx: &mut Context,
-        table: &Table,
-        key: &ChildKey,
-        (level, in_init): (u8, bool),
-    ) {
+    pub(crate) fn add_dependency(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, call: ChildCall) {
         let known = self.demand.dependencies.get(key).filter(|(known, _)| known.until > cx.now());
-        let (known, in_init) = (known.map(|(known, _)| known.level), in_init || known.is_some_and(|known| known.1));
+        let in_init = call.in_init || known.is_some_and(|(_, in_init)| *in_init);
+        let known = known.map(|(known, _)| known.level);
         if known.is_none() && self.demand.dependencies.len() >= DEPENDENCIES_MAX {
             cx.count().refused_limit += 1;
             return;
         }
-        let dependency = Level { level: level.max(known.unwrap_or(0)), until: cx.now() + cx.config().start_timeout };
+
+        let level = call.level.max(known.unwrap_or(0));
+        let dependency = Level { level, until: cx.now() + cx.config().start_timeout };
         self.demand.dependencies.insert(key.clone(), (dependency, in_init));
-        if known.is_none_or(|known| known < level) {
+        if known.is_none_or(|known| known < call.level) {
             self.begin_reminders(cx, table, key);
         }
     }
@@ -213,7 +222,10 @@ impl Waiters {
 
     /// Tells the owner of a child, and any node that holds it between two runs, that a call still waits.
     pub(crate) fn remind(&mut self, cx: &mut Context, table: &mut Table, roster: &Roster, key: &ChildKey) {
-        let Some(reminder) = self.demand.reminders.get(key).copied().filter(|it| it.due <= cx.now()) else { return };
+        let Some(reminder) = self.demand.reminders.get(key).copied() else { return };
+        if reminder.due > cx.now() {
+            return;
+        }
         self.demand.reminders.remove(key);
         let Some(level) = self.level_of(cx, table, key) else {
             if self.demand.dependencies.get(key).is_some_and(|(_, in_init)| !in_init) {
@@ -221,16 +233,18 @@ impl Waiters {
             }
             return;
         };
+
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
         let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
         for host in hosts.iter() {
             let has_reserve = roster.supports(host, Capability::StartReserve);
             if host == table.me() {
                 self.demand.add_wanted(cx.now(), table, key, level);
-            } else if let Some(to) = cx.membership().identity_of(host).filter(|_| has_reserve) {
+            } else if has_reserve && let Some(to) = cx.membership().identity_of(host) {
                 cx.send_scoped(to, table.scope(), ScopeMessage::Wanted(key.clone(), level));
             }
         }
+
         // A long wait may mean that this node has missed the idle end of the version that it waits for.
         if reminder.pause >= DOUBT_PAUSE && !cx.lacks(Rule::CallersCheckTheirVersion) {
             send_version(cx, table, key);
@@ -246,9 +260,11 @@ impl Waiters {
         if !self.demand.follows(key) {
             return;
         }
+
         let is_asking = table.round(key).is_some_and(|round| round.slot == Slot::Reserved);
         let is_starting = table.run(key).is_some_and(|run| run.phase() == Phase::Starting);
-        if !is_asking && !is_starting && self.demand.admitted.remove(key).is_some() {
+        if !is_asking && !is_starting && self.demand.is_admitted(key) {
+            self.demand.admitted.remove(key);
             cx.budget_mut().give_reserve_back();
         }
         if let Some((level, since)) = self.demand.needs_reserve(cx.now(), table, key) {
@@ -260,10 +276,10 @@ impl Waiters {
 /// Sends the owner the version of an on-demand child that a call waits for, unless it is known to be starting. The owner either lacks it
 /// and starts it, or has removed it and says so.
 fn send_version(cx: &mut Context, table: &Table, key: &ChildKey) {
-    let record = table.live(key).filter(|record| record.value.spec.is_on_demand());
-    let owner = table.owner(key).filter(|owner| *owner != table.me()).and_then(|it| cx.membership().identity_of(it));
+    let Some(record) = table.live(key).filter(|record| record.value.spec.is_on_demand()) else { return };
+    let Some(owner) = table.owner(key).filter(|owner| *owner != table.me()) else { return };
     let is_starting = table.claims(key).any(|(_, claim)| claim.state == ClaimState::Starting);
-    if let Some((record, owner)) = record.zip(owner).filter(|_| !is_starting) {
+    if !is_starting && let Some(owner) = cx.membership().identity_of(owner) {
         cx.send_scoped(owner, table.scope(), ScopeMessage::PutDirect(key.clone(), record.clone()));
     }
 }

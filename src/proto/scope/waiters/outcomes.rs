@@ -8,11 +8,18 @@ use crate::status::Outcome;
 /// How many outcomes are kept, the latest ones. That is a few megabytes, and what a node can complete in half a second.
 const OUTCOMES_MAX: usize = 16_384;
 
+#[derive(Debug)]
+struct Kept {
+    /// Its key in [`Outcomes::order`].
+    number: u64,
+    epoch: Epoch,
+    outcome: Outcome,
+}
+
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
-    /// Each with its number in `order`.
-    kept: OrdMap<ChildKey, (u64, Epoch, Outcome)>,
+    kept: OrdMap<ChildKey, Kept>,
     order: OrdMap<u64, ChildKey>,
 }
 
@@ -20,8 +27,8 @@ impl Outcomes {
     pub(crate) fn note(&mut self, key: &ChildKey, epoch: Epoch, outcome: Outcome) {
         let number = self.order.last_key_value().map_or(0, |(last, _)| last + 1);
         self.order.insert(number, key.clone());
-        if let Some((earlier, ..)) = self.kept.insert(key.clone(), (number, epoch, outcome)) {
-            self.order.remove(&earlier);
+        if let Some(earlier) = self.kept.insert(key.clone(), Kept { number, epoch, outcome }) {
+            self.order.remove(&earlier.number);
         }
         if self.order.len() > OUTCOMES_MAX
             && let Some((_, oldest)) = self.order.pop_first()
@@ -33,15 +40,16 @@ impl Outcomes {
     /// Drops the outcome of a child that has a newer version.
     pub(crate) fn forget(&mut self, rules: Rules, key: &ChildKey) {
         // If the newer version is terminated, a watcher would otherwise get the outcome of the earlier one.
-        if !rules.lacks(Rule::NewLifeEndsOutcome)
-            && let Some((number, ..)) = self.kept.remove(key)
-        {
-            self.order.remove(&number);
+        if rules.lacks(Rule::NewLifeEndsOutcome) {
+            return;
+        }
+        if let Some(kept) = self.kept.remove(key) {
+            self.order.remove(&kept.number);
         }
     }
 
     pub(crate) fn of(&self, key: &ChildKey) -> Option<(Epoch, Outcome)> {
-        self.kept.get(key).map(|(_, epoch, outcome)| (*epoch, outcome.clone()))
+        self.kept.get(key).map(|kept| (kept.epoch, kept.outcome.clone()))
     }
 }
 

@@ -37,7 +37,8 @@ impl Runner<'_> {
             warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't run here, so another node is tried; see its error")
         );
         if self.table.run(key).is_some() {
-            return self.decline_run(cx, key, error);
+            self.decline_run(cx, key, error);
+            return;
         }
         self.kinds().decline_idle(cx, key, &error);
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
@@ -79,7 +80,7 @@ impl Runner<'_> {
         }
         self.claims().write_claim(cx, key, ClaimState::Declined);
         if let Some(mut run) = self.table.take_run(key, cx.budget_mut()) {
-            let _ = self.state.downtimes.end(run.downtime_mut(), cx.now());
+            self.state.downtimes.end(run.downtime_mut(), cx.now());
             self.release_in_store(cx, key);
             self.release_room(cx, key, &run);
             self.offer_after(cx, key, &run);
@@ -99,6 +100,7 @@ impl Kinds<'_> {
             // Members learn of a new child from its owner's asks, and there have been none.
             cx.publish(self.table.scope(), ScopeMessage::Put(key.clone(), record.clone()));
         }
+
         let state = ClaimState::Declined;
         let last_error = Some(Arc::new(error.to_owned()));
         let claim = Claim { state, version, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error };
@@ -115,9 +117,13 @@ impl Kinds<'_> {
         self.place(key);
         self.placement.place_groups(self.table, self.roster);
         self.table.mark(key);
-        let next =
-            self.table.owner(key).and_then(|owner| cx.membership().identity_of(owner)).filter(|_| !cx.is_small());
-        if let (Some(next), Some(claim), Some(record)) = (next, self.table.owned(&owned), self.table.record(key)) {
+
+        if !cx.is_small()
+            && let Some(owner) = self.table.owner(key)
+            && let Some(next) = cx.membership().identity_of(owner)
+            && let Some(claim) = self.table.owned(&owned)
+            && let Some(record) = self.table.record(key)
+        {
             cx.send_scoped(next, self.table.scope(), ScopeMessage::Put(key.clone(), record.clone()));
             cx.send_scoped(next, self.table.scope(), ScopeMessage::PutOwned(owned, claim.clone()));
         }
@@ -129,8 +135,11 @@ impl Kinds<'_> {
         let has_declined = self.state.fitness.kinds.values().any(|health| health.declined.contains(key));
         // The opposite of the condition for declining, or the two would alternate forever within one input. A missing owner is not
         // enough: a child in a group has none until a reserve has taken a place.
-        let is_last =
-            || self.table.record(key).is_none_or(|it| !self.owners().has_other_owner(key, &it.value.spec, it.dot));
+        let is_last = || {
+            self.table
+                .record(key)
+                .is_none_or(|record| !self.owners().has_other_owner(key, &record.value.spec, record.dot))
+        };
         if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && !cx.lacks(Rule::LastTakesBack) {
             self.withdraw_decline(cx, key);
         }
@@ -153,8 +162,11 @@ impl Kinds<'_> {
     }
 
     pub(super) fn withdraw_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        self.state.fitness.kinds.values_mut().for_each(|health| _ = health.declined.remove(key));
-        if self.table.set_declined(&OwnedKey::claim(key, self.table.me()), false) {
+        for health in self.state.fitness.kinds.values_mut() {
+            health.declined.remove(key);
+        }
+        let was_declined = self.table.set_declined(&OwnedKey::claim(key, self.table.me()), false);
+        if was_declined {
             self.claims().release_claim(cx, key);
             self.place(key);
         }

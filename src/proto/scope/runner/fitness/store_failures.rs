@@ -58,9 +58,14 @@ impl RunnerState {
 impl Runner<'_> {
     /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
     pub(in super::super) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        self.state.is_unfit_for_store()
-            && self.table.run(key).is_some_and(|run| self.state.fitness.cause(&run.spec().kind) == Some(Cause::Store))
-            && self.decline_of_broken(cx, key)
+        if !self.state.is_unfit_for_store() {
+            return false;
+        }
+        let Some(run) = self.table.run(key) else { return false };
+        if self.state.fitness.cause(&run.spec().kind) != Some(Cause::Store) {
+            return false;
+        }
+        self.decline_of_broken(cx, key)
     }
 
     /// Acts on a change of this node's requests, or of what the members say about theirs.
@@ -69,6 +74,7 @@ impl Runner<'_> {
             self.kinds().update_standing(cx);
         }
         self.review_work(cx);
+
         if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
             let error = error.clone();
             let is_failing = healthy_since.is_none();
@@ -76,11 +82,11 @@ impl Runner<'_> {
             if is_failing {
                 self.give_up_loads(cx, &error);
             }
-            for store in self.store.iter_mut() {
+            if let Some(store) = &mut self.store {
                 store.saves.health.probe_at(cx.now() + PROBE_INTERVAL);
             }
         } else if self.state.fitness.store.has_deferred
-            && self.kinds().health().is_some_and(|it| it.is_confirmed(cx.now()))
+            && self.kinds().health().is_some_and(|health| health.is_confirmed(cx.now()))
         {
             self.state.fitness.store.has_deferred = false;
             let roster = self.roster;
@@ -132,8 +138,10 @@ impl Runner<'_> {
         if new.is_empty() {
             return;
         }
+
         let mut error = format!("its node can't load or save: {error}");
-        error.truncate((0..=error.len().min(256)).rfind(|end| error.is_char_boundary(*end)).unwrap_or(0));
+        let end = (0..=error.len().min(256)).rfind(|end| error.is_char_boundary(*end)).unwrap_or(0);
+        error.truncate(end);
         let error = Arc::<str>::from(error);
         for kind in new {
             self.mark_broken(cx, kind, Broken { error: error.clone(), cause: Cause::Store });
@@ -149,13 +157,21 @@ impl Runner<'_> {
     fn give_up_loads(&mut self, cx: &mut Context, error: &StoreError) {
         let mut given_up = self.store.as_ref().map(|store| store.saves.first_loads()).unwrap_or_default();
         given_up.retain(|(_, key)| {
-            let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
-            let next = run.and_then(|run| self.owners().next_with_store(key, run.spec(), run.version()));
-            next.map(|next| self.stop_run(cx, key, StopReason::Moved { to: self.roster.display_name(next) })).is_some()
+            let Some(run) = self.table.run(key) else { return false };
+            if run.spec().restart == Restart::Temporary {
+                return false;
+            }
+            let Some(next) = self.owners().next_with_store(key, run.spec(), run.version()) else { return false };
+            self.stop_run(cx, key, StopReason::Moved { to: self.roster.display_name(next) });
+            true
         });
+
         sort_by(&mut given_up, Ord::cmp);
-        if let Some(store) = self.store.as_mut().filter(|_| !given_up.is_empty()) {
-            store.saves.fail_loads(cx, |run| given_up.binary_search_by_key(&run, |(run, _)| *run).is_ok(), error);
+        if let Some(store) = &mut self.store
+            && !given_up.is_empty()
+        {
+            let is_given_up = |run| given_up.binary_search_by_key(&run, |(run, _)| *run).is_ok();
+            store.saves.fail_loads(cx, is_given_up, error);
         }
     }
 }
@@ -180,23 +196,24 @@ impl Kinds<'_> {
     /// Leaves a child where it is until a request to the store has succeeded.
     pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
         self.state.fitness.store.has_deferred = true;
-        if !self.state.is_unfit_for_store() {
-            for store in self.store.iter_mut() {
-                store.saves.health.probe_at(cx.now());
-            }
+        if !self.state.is_unfit_for_store()
+            && let Some(store) = &mut self.store
+        {
+            store.saves.health.probe_at(cx.now());
         }
         Course::Defer
     }
 
     fn update_standing(&mut self, cx: &mut Context) {
         let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
-        let other_works = || self.roster.others().any(|(_, it)| it.is_candidate() && it.is_store_working());
+        let other_works = || self.roster.others().any(|(_, member)| member.is_candidate() && member.is_store_working());
         let now = cx.now();
         let fitness = &mut self.state.fitness.store;
         match (&mut fitness.standing, health.failing()) {
             (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
             (Standing::Unfit { healthy_since, period, .. }, _) => {
-                if now.since(*healthy_since.get_or_insert(now)) >= *period || !other_works() {
+                let healthy_since = *healthy_since.get_or_insert(now);
+                if now.since(healthy_since) >= *period || !other_works() {
                     fitness.recovered = Some((*period, now));
                     fitness.standing = Standing::Fit;
                     self.restore_kinds(cx);
@@ -228,9 +245,10 @@ impl Kinds<'_> {
             [scope = self.table.scope_name()],
             info!(scope = &*scope, "loads and saves work again, so this node takes its share")
         );
-        let is_broken = |health: &super::KindHealth| health.broken.as_ref().is_some_and(|it| it.cause == Cause::Store);
-        for kind in self.state.fitness.kinds_where(is_broken).iter() {
-            self.restore(cx, kind, false);
+        let is_broken =
+            |health: &super::KindHealth| health.broken.as_ref().is_some_and(|broken| broken.cause == Cause::Store);
+        for kind in self.state.fitness.kinds_where(is_broken) {
+            self.restore(cx, &kind, false);
         }
         // The children that have stayed elsewhere without a decline are marked with the next successful request.
         self.state.fitness.store.has_deferred = true;

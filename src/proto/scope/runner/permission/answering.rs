@@ -21,7 +21,7 @@ impl Runner<'_> {
         let wins = |held: &Record<Desired>| (held.birth, held.dot) > (birth, asked) && ask.over != Some(held.dot);
         let is_contested = || {
             !self.table.has_seen(asked)
-                && self.table.live(key).is_some_and(|it| it.value.spec.is_on_demand() && wins(it))
+                && self.table.live(key).is_some_and(|held| held.value.spec.is_on_demand() && wins(held))
         };
         let verdict = match self.table.local(key) {
             _ if is_contested() && !cx.lacks(Rule::UnmergedAsksCount) => Verdict::Busy,
@@ -55,6 +55,7 @@ impl Runner<'_> {
             // It has no claim yet, so its callers remind only the owner.
             self.waiters.demand_mut().add_wanted(cx.now(), self.table, key, 1);
         }
+
         let Some(run) = self.table.run(key) else { return Verdict::Free };
         let is_owner = self.table.owner(key) == Some(asker.instance);
         let is_postponed = run.phase() == Phase::Stopping || is_owner && self.waits_for_stage(cx, key) || is_recorded;
@@ -62,14 +63,21 @@ impl Runner<'_> {
             self.end_run(cx, key);
             return Verdict::Free;
         }
+
         let stops = !is_postponed && is_owner && self.owners().may_move(key, run, cx.is_draining());
-        if let Some(run) = self.table.run_mut(key).filter(|_| is_postponed || stops) {
+        if (is_postponed || stops)
+            && let Some(run) = self.table.run_mut(key)
+        {
             run.set_asker(asker);
         }
-        let runs_there = self.table.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
-        if !stops || !runs_there && self.defers_move(cx, key, asker.instance) {
+        if !stops {
             return Verdict::Busy;
         }
+        let runs_there = self.table.foreign_claims(key).any(|(claimer, _)| claimer == asker.instance);
+        if !runs_there && self.defers_move(cx, key, asker.instance) {
+            return Verdict::Busy;
+        }
+
         cx.count().stops_for_move += 1;
         let to = self.roster.display_name(asker.instance);
         let returns = || self.owners().awaited_after(cx.now(), key, Some(self.table.me())).is_some();
@@ -87,8 +95,8 @@ impl Runner<'_> {
         if cx.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
     }
 
-    /// Whether a child that is to move to a member keeps running for now: for its work or because its state could not be saved, loaded or sent
-    /// at once.
+    /// Whether a child that is to move to a member keeps running for now: for its work or because its state could not be saved, loaded or
+    /// sent at once.
     fn defers_move(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
         let cannot_load = |run: &Run| {
             self.roster.get(to).is_some_and(Member::is_store_failing)
@@ -96,10 +104,19 @@ impl Runner<'_> {
                 // That member is about to decline the child if there is a better one.
                 && (!cx.is_draining() || self.owners().next_with_store(key, run.spec(), run.version()).is_some())
         };
-        self.table.run(key).is_some_and(cannot_load) && !cx.lacks(Rule::MovesAwaitStore)
-            || self.stops().waits_for_work(cx, key, Purpose::Move(cx.now()))
-            || self.stops().waits_for_turn(cx, key, Purpose::Move(cx.now()))
-            || self.transfers().defers_stop(cx, key, to)
+        if self.table.run(key).is_some_and(cannot_load) && !cx.lacks(Rule::MovesAwaitStore) {
+            return true;
+        }
+
+        // The first of these that defers the stop also queues it.
+        let purpose = Purpose::Move(cx.now());
+        if self.stops().waits_for_work(cx, key, purpose) {
+            return true;
+        }
+        if self.stops().waits_for_turn(cx, key, purpose) {
+            return true;
+        }
+        self.transfers().defers_stop(cx, key, to)
     }
 
     /// Continues the move of a child that has waited for its turn.
@@ -112,28 +129,37 @@ impl Runner<'_> {
     /// Sends an answer, with what this node knows of the version that was asked for.
     pub(in super::super) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
         let Some(to) = cx.membership().identity_of(asker.instance) else { return };
-        let must_wait = verdict == Verdict::Free && self.transfers().withholds_for_state(cx, key, asker);
-        let verdict = if must_wait { Verdict::Busy } else { verdict };
+        let verdict = match verdict {
+            Verdict::Free if self.transfers().withholds_for_state(cx, key, asker) => Verdict::Busy,
+            verdict => verdict,
+        };
+
         let held = self.table.record(key);
         let is_same = held.is_some_and(|record| record.dot == asker.asked);
         let is_over = !is_same && self.table.has_seen(asker.asked);
-        let run = held.filter(|_| is_same).map_or(0, |record| record.value.run);
-        let other = held.filter(|_| is_over);
+        let run = match held {
+            Some(record) if is_same => record.value.run,
+            _ => 0,
+        };
+        let other = if is_over { held } else { None };
         let has_won = other.is_some_and(|other| {
             other.over == Some(asker.asked) || (other.birth, other.dot) > (asker.birth, asker.asked)
         });
         // An asker that is told `Gone` drops its version at once. If the winner's node then crashed, both versions would be lost.
-        let fate = match is_over {
-            false => Fate::Fine,
-            true if has_won && !cx.lacks(Rule::ReplacedIsNotGone) => Fate::Replaced,
-            true => Fate::Gone(self.table.desired().top()),
+        let fate = if !is_over {
+            Fate::Fine
+        } else if has_won && !cx.lacks(Rule::ReplacedIsNotGone) {
+            Fate::Replaced
+        } else {
+            Fate::Gone(self.table.desired().top())
         };
+
         match verdict {
             Verdict::Free => cx.count().answers_free += 1,
             Verdict::Busy => cx.count().answers_busy += 1,
         }
         if let Some(other) = other.cloned() {
-            self.send_other_version(cx, to, asker, (key, other));
+            self.send_other_version(cx, to, asker, key, other);
         }
         let Asker { round, attempt, asked, .. } = *asker;
         let answer = Answer { key: key.clone(), to: to.instance, round, attempt, verdict, asked, fate, run };
@@ -150,7 +176,8 @@ impl Runner<'_> {
         cx: &mut Context,
         to: Identity,
         asker: &Asker,
-        (key, other): (&ChildKey, Record<Desired>),
+        key: &ChildKey,
+        other: Record<Desired>,
     ) {
         if other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX {
             self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
@@ -164,12 +191,13 @@ impl Runner<'_> {
         &mut self,
         cx: &mut Context,
         from: InstanceId,
-        run: (&ChildKey, Epoch),
+        key: &ChildKey,
+        epoch: Epoch,
         receipt: Receipt,
     ) {
-        let Some(waiting) = self.transfers().handle_receipt(cx, from, run, receipt) else { return };
+        let Some(waiting) = self.transfers().handle_receipt(cx, from, key, epoch, receipt) else { return };
         if let Some(asker) = waiting {
-            self.answer(cx, run.0, &asker, Verdict::Free);
+            self.answer(cx, key, &asker, Verdict::Free);
         }
         self.transfers().send_chunks(cx, from);
         self.resume_stops(cx, from);

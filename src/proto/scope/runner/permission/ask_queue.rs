@@ -102,6 +102,7 @@ impl Runner<'_> {
         if cx.now().since(self.state.ask_queue.tick_began) >= tick(cx) {
             self.state.ask_queue.begin_tick(cx.now());
         }
+
         let asking_max = asking_max(cx);
         while self.state.ask_queue.asking < asking_max.min(cx.budget().rounds_max()) {
             let asks = &mut self.state.ask_queue;
@@ -112,8 +113,10 @@ impl Runner<'_> {
             if asks.began_in_tick >= per_tick && !cx.is_small() {
                 asks.queue.push_front(key);
                 asks.has_timer = true;
-                return cx.set_scope_timer(self.table.scope(), tick(cx), Wakeup::Ask, ScopeTimer::AskTick);
+                cx.set_scope_timer(self.table.scope(), tick(cx), Wakeup::Ask, ScopeTimer::AskTick);
+                return;
             }
+
             round.is_counted = true;
             round.is_requeued = false;
             asks.asking += 1;
@@ -150,7 +153,10 @@ impl Permissions<'_> {
 
     /// Stops counting a round that has ended, or that waits for something other than an answer in flight.
     pub(in super::super) fn stop_counting(&mut self, key: &ChildKey) {
-        if self.table.round_mut(key).is_some_and(|round| std::mem::take(&mut round.is_counted)) {
+        if let Some(round) = self.table.round_mut(key)
+            && round.is_counted
+        {
+            round.is_counted = false;
             self.state.ask_queue.asking -= 1;
         }
     }
@@ -189,7 +195,8 @@ impl Permissions<'_> {
         if self.table.round(key).is_some() && self.table.up_elsewhere(key) == Some(sender) {
             return;
         }
-        if self.states.senders().remove(key, sender) {
+        let was_parked = self.states.senders().remove(key, sender);
+        if was_parked {
             self.state.ask_queue.queue.push_front(key.clone());
         }
         self.unpark_rounds(cx, sender);

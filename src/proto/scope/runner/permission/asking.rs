@@ -38,6 +38,7 @@ impl Runner<'_> {
             round.predecessor = run.predecessor();
             round.downtime = std::mem::take(run.downtime_mut());
         }
+
         let mut is_queued = false;
         if let Some(void) = self.table.round_mut(key) {
             cx.count().rounds_voided += 1;
@@ -54,6 +55,7 @@ impl Runner<'_> {
         if !self.table.is_claimed_elsewhere(key) {
             self.state.downtimes.begin(&mut round.downtime, cx.now());
         }
+
         // A round that has a slot must not queue behind rounds that wait for one.
         let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Reserved);
         self.table.set_round(key, round);
@@ -95,7 +97,7 @@ impl Runner<'_> {
         self.permissions().end_round(cx, key);
         if let Some(mut round) = self.table.take_round(key) {
             self.end_downtime(cx, key, &mut round.downtime);
-            for run in round.suspended.iter() {
+            if let Some(run) = &round.suspended {
                 self.release_run(cx, key, run);
             }
         }
@@ -129,27 +131,35 @@ impl Runner<'_> {
         // A member that has been silent is still asked once for this child, because it may answer by now.
         let may_excuse = round.attempt > 0;
         let targets = if self.table.round(key).is_some() {
-            if self.try_to_start(cx, key, may_excuse)
-                || self.permissions().waits_for_slot(key)
-                || self.permissions().park_round(cx, key)
-            {
+            if self.try_to_start(cx, key, may_excuse) {
+                return;
+            }
+            if self.permissions().waits_for_slot(key) {
+                return;
+            }
+            if self.permissions().park_round(cx, key) {
                 return;
             }
             self.permissions().choose_targets(cx, key)
         } else if self.table.is_claimed_elsewhere(key) {
             self.permissions().claimers(cx, key)
         } else {
-            return self.table.set_challenge(key, None);
+            self.table.set_challenge(key, None);
+            return;
         };
         if self.permissions().waits_for_slot(key) {
             return;
         }
+
         self.permissions().send_asks(cx, key, &targets);
         let Some(round) = self.table.any_round_mut(key) else { return };
         round.are_claimers_asked = false;
         let attempt = round.attempt;
         // An Ask or its answer may be lost, and without a retry the child would never start.
-        let needs_timer = !cx.lacks(Rule::RetryAsks) && !std::mem::replace(&mut round.has_timer, true);
+        let needs_timer = !cx.lacks(Rule::RetryAsks) && !round.has_timer;
+        if needs_timer {
+            round.has_timer = true;
+        }
         if matches!(round.slot, Slot::Taken { since } if attempt > since + COUNTED_ATTEMPTS_MAX) {
             self.permissions().return_slot(cx, key);
         }
@@ -168,11 +178,13 @@ impl Runner<'_> {
         if round.frees_len() < cx.membership().active().len() && !may_excuse {
             return false;
         }
-        cx.count().frees_expired += round.expire_frees(cx.now()) as u64;
+
+        let expired = round.expire_frees(cx.now());
+        cx.count().frees_expired += expired as u64;
         let has_slot = round.slot.was_granted();
         let active = cx.membership().active();
         // Every active member counts, because even one that drains or runs other kinds may still run the child.
-        let mut silent: Vec<_> = active.keys().copied().filter(|it| round.free_until(*it).is_none()).collect();
+        let mut silent: Vec<_> = active.keys().copied().filter(|member| round.free_until(*member).is_none()).collect();
         if cx.lacks(Rule::AskAll) {
             silent.retain(|instance| self.roster.may_own(self.table, key, *instance));
         }
@@ -185,6 +197,7 @@ impl Runner<'_> {
         if !silent.is_empty() && (!may_excuse || !self.permissions().are_excused(cx, key, silent.iter().copied())) {
             return false;
         }
+
         // Reconciliation holds the child back for its node.
         if self.owners().awaited(cx.now(), key).is_some() {
             self.table.mark(key);
@@ -203,35 +216,46 @@ impl Runner<'_> {
         let key = &answer.key;
         if answer.verdict == Verdict::Busy {
             if let Some(round) = self.table.round_mut(key) {
-                let _ = self.state.downtimes.end(&mut round.downtime, cx.now());
+                self.state.downtimes.end(&mut round.downtime, cx.now());
                 self.state.downtimes.begin(&mut round.downtime, cx.now());
             }
-        } else if self.permissions().add_free(cx, from, answer) {
-            self.void_claim(cx, key, from);
-            let is_claimed = self.table.is_claimed_elsewhere(key);
-            if let Some(round) = self.table.round_mut(key) {
-                if !is_claimed {
-                    self.state.downtimes.begin(&mut round.downtime, cx.now());
-                }
-                if !self.try_to_start(cx, key, false) {
-                    self.permissions().ask_claimers_last(cx, key);
-                }
-            } else if !is_claimed {
-                self.table.set_challenge(key, None);
+            return;
+        }
+        let is_counted = self.permissions().add_free(cx, from, answer);
+        if !is_counted {
+            return;
+        }
+
+        self.void_claim(cx, key, from);
+        let is_claimed = self.table.is_claimed_elsewhere(key);
+        if let Some(round) = self.table.round_mut(key) {
+            if !is_claimed {
+                self.state.downtimes.begin(&mut round.downtime, cx.now());
             }
+            if !self.try_to_start(cx, key, false) {
+                self.permissions().ask_claimers_last(cx, key);
+            }
+        } else if !is_claimed {
+            self.table.set_challenge(key, None);
         }
     }
 
     /// Removes the claim of a member that has answered Free.
     fn void_claim(&mut self, cx: &mut Context, key: &ChildKey, member: InstanceId) {
-        let live = self.table.claim(key, member).filter(|record| record.value.claim().is_some_and(|it| it.is_live()));
+        let Some(record) = self.table.claim(key, member) else { return };
+        let is_live = record.value.claim().is_some_and(|claim| claim.is_live());
         // The release of the claim may have been lost, and a stale claim must not hold up the child.
-        let Some(dot) = live.map(|record| record.dot).filter(|_| !cx.lacks(Rule::ClaimsAreHints)) else { return };
+        if !is_live || cx.lacks(Rule::ClaimsAreHints) {
+            return;
+        }
+
+        let dot = record.dot;
         if let Some(round) = self.table.any_round_mut(key) {
             round.predecessor = Some(member);
         }
         let owned = OwnedKey::claim(key, member);
-        if let Some(claim) = self.table.void_claim(&owned, dot).as_ref().and_then(|record| record.value.claim()) {
+        let Some(removed) = self.table.void_claim(&owned, dot) else { return };
+        if let Some(claim) = removed.value.claim() {
             self.writer().claim_removed(cx, &owned, key, claim);
         }
     }
@@ -267,27 +291,32 @@ impl Permissions<'_> {
         if round.frees_len() == 0 && !round.is_repeated && !self.table.is_claimed_elsewhere(key) {
             return targets;
         }
+
         let claimers: InstanceSet = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
         let last: Vec<_> = targets.extract_if(.., |member| claimers.contains(member.instance)).collect();
         // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted.
         if round.is_repeated {
-            let is_silent =
-                |member: &&Identity| cx.unanswered().of(now, member.instance).is_some_and(|it| it >= cx.ask_retry(1));
+            let is_silent = |member: &&Identity| {
+                cx.unanswered().of(now, member.instance).is_some_and(|silent_for| silent_for >= cx.ask_retry(1))
+            };
             let silent: Vec<Identity> = targets.iter().filter(is_silent).copied().collect();
             if !silent.is_empty() && !self.are_excused(cx, key, silent.iter().map(|member| member.instance)) {
                 return silent;
             }
         }
+
         // Excused members must not keep the claimers from being asked.
         let are_next = !last.is_empty()
             && (targets.is_empty() || self.are_excused(cx, key, targets.iter().map(|member| member.instance)));
         if are_next && self.may_ask_claimers(cx, key) {
             targets.extend(last);
         }
+
         // With packet loss or slow members, the first permission would otherwise expire before the last one arrives.
         let soon = now + cx.config().profile.ask_ttl() / 2;
         if let Some(round) = self.table.round(key) {
-            let expires_soon = |it: &&Identity| round.free_until(it.instance).is_some_and(|at| at > now && at <= soon);
+            let expires_soon =
+                |member: &&Identity| round.free_until(member.instance).is_some_and(|at| at > now && at <= soon);
             targets.extend(cx.membership().active().values().filter(expires_soon));
         }
         targets
@@ -304,21 +333,27 @@ impl Permissions<'_> {
         let birth = record.birth;
         let over = record.over;
         let run = record.value.run;
-        let spec = Some(record.value.spec.clone()).filter(|spec| spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX);
+        let is_inline = record.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX;
+        let spec = is_inline.then(|| record.value.spec.clone());
         // A member that lacks the record would start the child again for its next call. Gossip does not carry one of this size.
-        let is_unspread = spec.is_none() && !cx.is_small() && record.value.spec.is_on_demand();
+        let is_unspread = !is_inline && !cx.is_small() && record.value.spec.is_on_demand();
         let put = is_unspread.then(|| ScopeMessage::Put(key.clone(), record.clone()));
+
         let scope = self.table.scope();
         let Some(round) = self.table.any_round_mut(key) else { return };
-        if let Some(put) = put.filter(|_| round.attempt == 0) {
+        if let Some(put) = put
+            && round.attempt == 0
+        {
             cx.outbox().push_to_all(targets.iter().copied(), scope, put);
         }
         round.begin_attempt(now);
         let permitted = if round.attempt >= RELAY_FROM_ATTEMPT { round.permitted(now) } else { SmallVec::new() };
-        let (round, attempt) = (round.number, round.attempt);
+        let attempt = round.attempt;
+        let round = round.number;
+
         let ask = |target: Identity| {
             // The writer of a version has its spec already.
-            let spec = spec.as_ref().filter(|_| target.instance != version.writer).cloned();
+            let spec = if target.instance == version.writer { None } else { spec.clone() };
             ScopeMessage::Ask(Ask { key: key.clone(), version, birth, over, spec, round, attempt, run })
         };
         for &target in targets {
@@ -329,14 +364,18 @@ impl Permissions<'_> {
             let is_busy = || silent_for < cx.ask_retry(1) && !cx.lacks(Rule::BusyAreAskedOnce);
             let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
             if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.fires(Site::RelayAtOnce)) {
-                cx.count().asks_relayed += self.delivery().relay(cx, target, &[ask(target)]);
+                let relays = self.delivery().relay(cx, target, &[ask(target)]);
+                cx.count().asks_relayed += relays;
             }
         }
     }
 
     /// Reports a start without the permission of silent members, which may run a duplicate.
     pub(in super::super) fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
-        let Some(run) = self.table.run(key).filter(|_| !silent.is_empty()) else { return };
+        if silent.is_empty() {
+            return;
+        }
+        let Some(run) = self.table.run(key) else { return };
         let silent = silent.iter().filter_map(|instance| cx.membership().identity_of(*instance)).map(|member| {
             let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
             SilentMember { name, addr: member.addr, instance: member.instance }
@@ -367,9 +406,16 @@ impl Permissions<'_> {
     fn add_free(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) -> bool {
         // A Free from an earlier round says nothing about a run that has started since.
         let is_bound = !cx.lacks(Rule::AnswersBoundToRound);
-        let round = self.table.any_round_mut(&answer.key).filter(|round| !is_bound || round.number == answer.round);
-        let Some(round) = round else { return false };
-        let Some(sent) = round.sent_at(answer.attempt).or((!is_bound).then_some(cx.now())) else { return false };
+        let Some(round) = self.table.any_round_mut(&answer.key) else { return false };
+        if is_bound && round.number != answer.round {
+            return false;
+        }
+        let sent = match round.sent_at(answer.attempt) {
+            Some(sent) => sent,
+            None if is_bound => return false,
+            None => cx.now(),
+        };
+
         // A Free expires before this node can be declared down, so that it can't permit a child that others have taken over.
         let expires = !cx.lacks(Rule::FreeExpires);
         let until = if expires { sent + cx.config().profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };

@@ -63,13 +63,17 @@ impl Preparations {
 
     fn set(&mut self, key: &ChildKey, version: Dot, stage: Stage) {
         self.remove(key);
-        self.in_init += usize::from(matches!(stage, Stage::Init(_)));
+        if matches!(stage, Stage::Init(_)) {
+            self.in_init += 1;
+        }
         self.children.put(key.clone(), (version, stage));
     }
 
     fn remove(&mut self, key: &ChildKey) -> Option<Stage> {
         let (_, stage) = self.children.remove(key)?;
-        self.in_init -= usize::from(matches!(stage, Stage::Init(_)));
+        if matches!(stage, Stage::Init(_)) {
+            self.in_init -= 1;
+        }
         Some(stage)
     }
 }
@@ -77,14 +81,20 @@ impl Preparations {
 impl Runner<'_> {
     /// Begins to start a child that this node owns, after the preparation that it needs.
     pub(in super::super) fn prepare(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, spec: &Arc<Spec>) {
-        let from = spec.inits_first().then(|| self.table.up_elsewhere(key)).flatten();
+        let from = if spec.inits_first() { self.table.up_elsewhere(key) } else { None };
         match self.state.preparations.get(key) {
             // With no run left to replace, it starts like any other child and need not queue.
-            Some((_, Stage::Queued)) if from.is_none() => _ = self.state.preparations.remove(key),
-            Some((_, Stage::Ready(_))) => return self.begin_round(cx, key),
+            Some((_, Stage::Queued)) if from.is_none() => {
+                self.state.preparations.remove(key);
+            }
+            Some((_, Stage::Ready(_))) => {
+                self.begin_round(cx, key);
+                return;
+            }
             Some(_) => return,
             None => {}
         }
+
         // A child that will wait for its node is only stopped there.
         let replaces_run = from.is_some() && self.owners().awaited_after(cx.now(), key, from).is_none();
         let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
@@ -112,21 +122,25 @@ impl Runner<'_> {
         run: RunId,
         event: &ChildEvent,
     ) -> bool {
-        let Some((version, stage)) = self.state.preparations.get(key).filter(|(_, it)| it.run() == Some(run)) else {
+        let Some((version, stage)) = self.state.preparations.get(key).filter(|(_, stage)| stage.run() == Some(run))
+        else {
             return false;
         };
         let error = match event {
             ChildEvent::Prepared | ChildEvent::Readable => None,
-            ChildEvent::Exited(outcome) => (stage != Stage::Decoding(run)).then(|| start_error(outcome.error())),
+            ChildEvent::Exited(_) if stage == Stage::Decoding(run) => None,
+            ChildEvent::Exited(outcome) => Some(start_error(outcome.error())),
             ChildEvent::Declined(error) => Some(error.clone()),
             other => return !matches!(other, ChildEvent::UsesState),
         };
+
         if let ChildEvent::Prepared = event {
             self.state.preparations.set(key, version, Stage::Ready(run));
         } else {
             self.state.runs.remove(run);
             self.state.preparations.remove(key);
         }
+
         let current = self.table.live(key).filter(|record| record.dot == version);
         let is_due = current.is_some_and(|record| !self.owners().awaits_stage(key, &record.value.spec));
         match error {
@@ -157,11 +171,12 @@ impl Permissions<'_> {
         {
             let Some((version, Stage::Queued)) = self.state.preparations.get(&key) else { continue };
             let record = self.table.record(&key).filter(|record| record.dot == version);
-            let Some((record, from)) = record.zip(self.table.up_elsewhere(&key)) else {
+            let (Some(record), Some(from)) = (record, self.table.up_elsewhere(&key)) else {
                 self.state.preparations.remove(&key);
                 self.table.mark(&key);
                 continue;
             };
+
             let run = cx.next_run();
             self.state.runs.insert(run, key.clone());
             self.state.preparations.set(&key, version, Stage::Init(run));
@@ -182,8 +197,12 @@ impl Permissions<'_> {
 
     /// Returns the run that was prepared for this version of a child, which may now run.
     pub(in super::super) fn take_prepared(&mut self, cx: &mut Context, key: &ChildKey, version: Dot) -> Option<RunId> {
-        if matches!(self.state.preparations.get(key)?, (prepared, Stage::Ready(_)) if prepared == version) {
-            return self.state.preparations.remove(key)?.run();
+        let (prepared, stage) = self.state.preparations.get(key)?;
+        if let Stage::Ready(run) = stage
+            && prepared == version
+        {
+            self.state.preparations.remove(key);
+            return Some(run);
         }
         self.drop_prepared(cx, key);
         None
@@ -191,9 +210,11 @@ impl Permissions<'_> {
 
     /// Aborts the preparation of a child.
     pub(in super::super) fn drop_prepared(&mut self, cx: &mut Context, key: &ChildKey) {
-        let stage = self.state.preparations.remove(key);
-        stage.and_then(Stage::run).into_iter().for_each(|run| _ = self.state.runs.remove(run));
-        if let Some(Stage::Init(run) | Stage::Ready(run)) = stage {
+        let Some(stage) = self.state.preparations.remove(key) else { return };
+        if let Some(run) = stage.run() {
+            self.state.runs.remove(run);
+        }
+        if let Stage::Init(run) | Stage::Ready(run) = stage {
             let reason = StopReason::Superseded { by: None };
             cx.output(Output::StopChild { run, shutdown: Shutdown::Brutal, reason });
             self.prepare_more(cx);

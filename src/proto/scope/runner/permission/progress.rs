@@ -21,7 +21,8 @@ pub(in super::super) struct Progress {
 impl Permissions<'_> {
     /// Sets the timer for a report if starts are queued.
     pub(crate) fn watch_progress(&mut self, cx: &mut Context) {
-        if self.has_queued_starts() && !std::mem::replace(&mut self.state.progress.has_timer, true) {
+        if self.has_queued_starts() && !self.state.progress.has_timer {
+            self.state.progress.has_timer = true;
             cx.set_scope_timer(self.table.scope(), REPORT_INTERVAL, Wakeup::Ask, ScopeTimer::Progress);
         }
     }
@@ -37,7 +38,8 @@ impl Permissions<'_> {
         // In a large cluster each round is queued briefly to be batched. With a steady flow of starts some always are.
         let is_limited = self.state.held_len() > 0 || left > cx.budget().max() as u64;
         let continues = self.has_queued_starts() && is_limited;
-        if std::mem::replace(&mut self.state.progress.is_reported, continues) || continues {
+        let was_reported = std::mem::replace(&mut self.state.progress.is_reported, continues);
+        if was_reported || continues {
             let waited = self.state.longest_downtime_since().map_or(Duration::ZERO, |since| cx.now().since(since));
             let running = count(Activity::Running, Activity::Challenging);
             cx.event(self.table.scope(), Event::StartsUnderWay { left, running, waited });

@@ -106,15 +106,20 @@ impl Permissions<'_> {
 
     /// Queues a round, or a run that is to be restarted, for a slot.
     pub(in super::super) fn wait_for_slot(&mut self, cx: &mut Context, key: &ChildKey) {
-        let (was_queued, attempt) = if let Some(round) = self.table.round_mut(key) {
-            (std::mem::replace(&mut round.slot, Slot::Awaited) == Slot::Awaited, Attempt::First)
+        let was_queued;
+        let attempt;
+        if let Some(round) = self.table.round_mut(key) {
+            was_queued = round.slot == Slot::Awaited;
+            attempt = Attempt::First;
+            round.slot = Slot::Awaited;
         } else if let Some(run) = self.table.run(key) {
-            let before = (run.phase() == Phase::Waiting(Wait::Slot), run.attempt());
+            was_queued = run.phase() == Phase::Waiting(Wait::Slot);
+            attempt = run.attempt();
             self.table.set_phase(key, Phase::Waiting(Wait::Slot), cx.budget_mut());
-            before
         } else {
             return;
-        };
+        }
+
         if !was_queued {
             self.state.slot_queues.0[attempt as usize].push_back((cx.now(), key.clone()));
             cx.budget_mut().queue(attempt);

@@ -102,8 +102,14 @@ impl RunnerState {
 impl Runner<'_> {
     /// Continues the stop of a run whose work has ended, or whose grace period has.
     pub(in super::super) fn end_grace(&mut self, cx: &mut Context, run: RunId) {
-        let wait = self.state.graces.waits.get_mut(&run).and_then(|wait| wait.until.take().map(|_| wait.purpose));
-        if let Some((purpose, key)) = wait.zip(self.state.runs.get(run).cloned()) {
+        let Some(wait) = self.state.graces.waits.get_mut(&run) else { return };
+        if wait.until.is_none() {
+            return;
+        }
+        wait.until = None;
+
+        let purpose = wait.purpose;
+        if let Some(key) = self.state.runs.get(run).cloned() {
             self.continue_stop(cx, &key, purpose);
         }
     }
@@ -112,7 +118,8 @@ impl Runner<'_> {
     pub(crate) fn check_graces(&mut self, cx: &mut Context) {
         self.state.graces.has_timer = false;
         let patience = cx.config().profile.ask_ttl() * ASKS_MISSED_MAX;
-        for (run, wait) in Vec::from_iter(self.state.graces.waits.iter().map(|(run, wait)| (*run, *wait))) {
+        let waits = Vec::from_iter(self.state.graces.waits.iter().map(|(run, wait)| (*run, *wait)));
+        for (run, wait) in waits {
             // A run begins no attempts during its grace period, so its tasks would be stuck if the owner has stopped asking.
             let is_unwanted = match wait.purpose {
                 Purpose::Move(_) if cx.is_draining() && cx.lacks(Rule::AwaitedWorkBegins) => false,
@@ -166,18 +173,24 @@ impl Stops<'_> {
 
     /// Whether a run has to keep running for its work. If so, its stop continues when that has ended.
     pub(in super::super) fn waits_for_work(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
-        let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
-        let run = run.filter(|_| !self.state.paced_stops.is_forced() && !cx.lacks(Rule::StopsAwaitWork));
-        let graces = &mut self.state.graces;
-        let Some((&period, run)) = run.and_then(|run| Some((graces.periods.get(&run.id())?, run.id()))) else {
+        let Some(run) = self.table.run(key) else { return false };
+        let is_up = matches!(run.phase(), Phase::Starting | Phase::Running);
+        if !is_up || self.state.paced_stops.is_forced() || cx.lacks(Rule::StopsAwaitWork) {
             return false;
-        };
+        }
+        let run = run.id();
+        let graces = &mut self.state.graces;
+        let Some(&period) = graces.periods.get(&run) else { return false };
+
         // Otherwise the grace periods of the stages would add up, and outlast the leave.
-        let began = graces.leave_began.filter(|_| !cx.lacks(Rule::LeavesShareDeadline)).unwrap_or(cx.now());
-        let wait = graces.waits.entry(run).or_insert_with(|| {
+        let began = match graces.leave_began {
+            Some(began) if !cx.lacks(Rule::LeavesShareDeadline) => began,
+            _ => cx.now(),
+        };
+        if !graces.waits.contains_key(&run) {
             cx.output(Output::BeginGrace { run });
-            Wait { purpose, until: Some(began + period) }
-        });
+        }
+        let wait = graces.waits.entry(run).or_insert_with(|| Wait { purpose, until: Some(began + period) });
         if wait.purpose != Purpose::Leave {
             wait.purpose = purpose;
         }
@@ -194,14 +207,15 @@ impl Stops<'_> {
         }
         let keys = self.state.graces.periods.keys().filter_map(|run| self.state.runs.get(*run));
         let has_begun =
-            |key: &&ChildKey| self.table.run(key).is_some_and(|it| it.spec().leave_stage() <= cx.leave_stage());
+            |key: &&ChildKey| self.table.run(key).is_some_and(|run| run.spec().leave_stage() <= cx.leave_stage());
         for key in Vec::from_iter(keys.filter(has_begun).cloned()) {
             self.waits_for_work(cx, &key, Purpose::Move(cx.now()));
         }
     }
 
     fn set_grace_timer(&mut self, cx: &mut Context) {
-        if !std::mem::replace(&mut self.state.graces.has_timer, true) {
+        if !self.state.graces.has_timer {
+            self.state.graces.has_timer = true;
             cx.set_scope_timer(self.table.scope(), CHECK_INTERVAL, Wakeup::Ask, ScopeTimer::Grace);
         }
     }

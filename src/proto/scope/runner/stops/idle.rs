@@ -47,15 +47,21 @@ impl Runner<'_> {
             let backoffs = run.past().map_or(0, |history| history.backoffs);
             backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec().is_on_demand()
         });
-        let is_removed = keeps_failing && self.remove_unused(cx, key, "started on demand, and kept failing");
-        cx.count().removed_failing += u64::from(is_removed);
+        if !keeps_failing {
+            return false;
+        }
+
+        let is_removed = self.remove_unused(cx, key, "started on demand, and kept failing");
+        if is_removed {
+            cx.count().removed_failing += 1;
+        }
         is_removed
     }
 
     /// Removes a child that has no run at the moment, unless that is unsafe or the store is failing. Returns whether it has.
     pub(in super::super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
         let is_removed =
-            self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|it| it.lease.is_fresh(cx.now()));
+            self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|store| store.lease.is_fresh(cx.now()));
         if is_removed {
             cx.note_loss(self.table.scope(), key.id(), Loss::Child(reason.into()));
             self.writer().remove(cx, key, Some(Notice::Idle));
@@ -82,10 +88,13 @@ impl Stops<'_> {
 
     /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.
     pub(in super::super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
-        let run = self.table.run(key).filter(|run| run.phase() == Phase::Running && self.may_remove(cx, key));
-        if let Some(epoch) = run.map(|run| run.epoch())
-            && !self.waits_for_turn(cx, key, Purpose::Idle(timeout))
-        {
+        let Some(run) = self.table.run(key) else { return };
+        if run.phase() != Phase::Running || !self.may_remove(cx, key) {
+            return;
+        }
+
+        let epoch = run.epoch();
+        if !self.waits_for_turn(cx, key, Purpose::Idle(timeout)) {
             self.reserve_window(cx, key);
             cx.output(Output::CloseIfIdle { scope: self.table.scope(), id: key.id().clone(), epoch, timeout });
         }

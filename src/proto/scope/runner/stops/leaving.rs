@@ -74,6 +74,7 @@ impl Runner<'_> {
                 keys.push((run.spec().leave_stage(), key.clone()));
             }
         }
+
         sort_by(&mut keys, |(one, _), (other, _)| one.cmp(other));
         for (_, key) in keys {
             if !self.queue_in_late_leave(cx, &key) {

@@ -63,7 +63,9 @@ struct Limit {
 impl Limit {
     /// Whether a child that is wanted at this level may start.
     fn has_room(&self, level: u8) -> bool {
-        self.count < self.max.saturating_add(usize::from(level.saturating_sub(1)) * self.max.div_ceil(STEP_DIVISOR))
+        let steps = usize::from(level.saturating_sub(1));
+        let extra = steps * self.max.div_ceil(STEP_DIVISOR);
+        self.count < self.max.saturating_add(extra)
     }
 
     /// Takes the child that starts next, if there is room for it, with its level.
@@ -78,7 +80,11 @@ impl Limit {
                 return Some((key, level));
             }
         }
-        let (_, key) = self.has_room(1).then(|| self.waiting.pop_first())??;
+
+        if !self.has_room(1) {
+            return None;
+        }
+        let (_, key) = self.waiting.pop_first()?;
         self.overtakes = 0;
         Some((key, 1))
     }
@@ -96,8 +102,10 @@ impl Limits {
 
     /// Records that a run is being stopped as idle.
     pub(in super::super) fn note_stopping(&mut self, run: &Run) {
-        if let Some(limit) = self.0.get_mut(&run.spec().kind).filter(|_| run.room().is_some()) {
-            limit.stopping = limit.stopping + 1;
+        if let Some(limit) = self.0.get_mut(&run.spec().kind)
+            && run.room().is_some()
+        {
+            limit.stopping += 1;
             limit.retry = Duration::ZERO;
         }
     }
@@ -123,34 +131,48 @@ impl Runner<'_> {
     pub(in super::super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
         let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return };
         if run.room().is_none() {
-            if limit.waiting.remove(&(run.started(), key.clone())) {
-                (1..=LEVELS).for_each(|level| _ = limit.awaited.remove(&(Reverse(level), run.started(), key.clone())));
+            let was_waiting = limit.waiting.remove(&(run.started(), key.clone()));
+            if was_waiting {
+                for level in 1..=LEVELS {
+                    limit.awaited.remove(&(Reverse(level), run.started(), key.clone()));
+                }
             }
             return;
         }
         limit.count -= 1;
-        limit.stopping -= usize::from(run.is_stopped_as_idle());
+        if run.is_stopped_as_idle() {
+            limit.stopping -= 1;
+        }
         self.admit_waiting(cx, &run.spec().kind);
     }
 
     /// Frees the room of a child that has begun to back off.
     pub(in super::super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
-        let run = self.table.run_mut(key).filter(|run| run.room().is_some());
+        let Some(run) = self.table.run_mut(key) else { return };
         // Children that back off could otherwise fill the limit, and calls to healthy ones would time out.
-        let Some(run) = run.filter(|_| !cx.lacks(Rule::FailedChildrenTakeNoRoom)) else { return };
+        if run.room().is_none() || cx.lacks(Rule::FailedChildrenTakeNoRoom) {
+            return;
+        }
+
         let kind = run.spec().kind.clone();
         run.set_room(None);
-        self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.count -= 1);
+        if let Some(limit) = self.state.limits.0.get_mut(&kind) {
+            limit.count -= 1;
+        }
         self.admit_waiting(cx, &kind);
     }
 
     /// Lets a child that waits for room go ahead, if a caller waits for it.
     pub(in super::super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run(key).filter(|run| run.lacks_room()) else { return };
-        let level = self.waiters.demand().wanted_level(cx.now(), key).filter(|level| *level > 0);
+        let Some(level) = self.waiters.demand().wanted_level(cx.now(), key) else { return };
+        if level == 0 {
+            return;
+        }
+
         // Higher levels may exceed the limit, or children that call each other could take all room and never become idle.
-        let level = level.map(|level| if cx.lacks(Rule::AwaitedStartsExceedLimit) { 1 } else { level });
-        if let Some((level, limit)) = level.zip(self.state.limits.0.get_mut(&run.spec().kind)) {
+        let level = if cx.lacks(Rule::AwaitedStartsExceedLimit) { 1 } else { level };
+        if let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) {
             limit.awaited.insert((Reverse(level), run.started(), key.clone()));
             self.admit_waiting(cx, &run.spec().kind.clone());
         }
@@ -171,10 +193,12 @@ impl Runner<'_> {
     /// Handles the timer of a kind that was at its limit.
     pub(crate) fn check_limit(&mut self, cx: &mut Context, kind: &Kind) {
         let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
-        if limit.timer.take_if(|due| *due <= cx.now()).is_none() {
+        if limit.timer.is_none_or(|due| due > cx.now()) {
             return;
         }
+        limit.timer = None;
         limit.retry = RETRY.after(limit.retry);
+
         let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
         for (since, key) in slow.cloned().collect::<Vec<_>>() {
             if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key, "no room within on_demand_max") {
@@ -197,7 +221,11 @@ impl Stops<'_> {
         let Some(run) = self.table.run_mut(key).filter(|run| run.spec().is_on_demand()) else { return false };
         let is_new = is_new || run.past().is_some_and(|history| history.backoffs > 0);
         let kind = run.spec().kind.clone();
-        let Some(limit) = self.state.limits.0.get_mut(&kind).filter(|_| run.room().is_none()) else { return false };
+        let Some(limit) = self.state.limits.0.get_mut(&kind) else { return false };
+        if run.room().is_some() {
+            return false;
+        }
+
         // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
         let must_wait = is_new && limit.count >= limit.max;
         let may_search = limit.retry <= RETRY.nth(2) || limit.timer.is_none();
@@ -223,8 +251,11 @@ impl Stops<'_> {
         let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
         if limit.excess() == 0 && limit.waiting.is_empty() {
             limit.awaited.clear();
-            return (limit.retry, limit.is_held) = (Duration::ZERO, false);
+            limit.retry = Duration::ZERO;
+            limit.is_held = false;
+            return;
         }
+
         let scope = self.table.scope();
         let delay = limit.retry.max(RETRY.min);
         let count = limit.excess();
@@ -236,12 +267,15 @@ impl Stops<'_> {
         if count == 0 || !self.is_up_to_date(cx) {
             return;
         }
+
         let may_stop = self.can_save(cx, Rule::IdleStopsAwaitStore);
         if may_stop && self.state.excess(kind) > 0 {
             cx.output(Output::Evict { scope, kind: kind.clone() });
         }
         let is_held = !may_stop || self.state.excess(kind) < count;
-        self.state.limits.0.entry(kind.clone()).and_modify(|limit| limit.is_held = is_held);
+        if let Some(limit) = self.state.limits.0.get_mut(kind) {
+            limit.is_held = is_held;
+        }
     }
 
     /// Continues the evictions that have waited for the store, or for other stops.
@@ -254,8 +288,11 @@ impl Stops<'_> {
 
     fn report_full(&mut self, cx: &mut Context, kind: &Kind) {
         cx.count().starts_without_room += 1;
-        let is_due = |limit: &&mut Limit| limit.warned.is_none_or(|at| cx.now().since(at) >= WARN_INTERVAL);
-        let Some(limit) = self.state.limits.0.get_mut(kind).filter(is_due) else { return };
+        let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
+        if limit.warned.is_some_and(|at| cx.now().since(at) < WARN_INTERVAL) {
+            return;
+        }
+
         limit.warned = Some(cx.now());
         line!(
             SCOPE,

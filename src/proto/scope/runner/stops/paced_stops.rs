@@ -77,7 +77,9 @@ impl Window {
     }
 
     fn remove(&mut self, run: RunId) {
-        self.bytes -= self.runs.remove(&run).map_or(0, |(bytes, _)| bytes);
+        if let Some((bytes, _)) = self.runs.remove(&run) {
+            self.bytes -= bytes;
+        }
     }
 
     fn expire(&mut self, now: Time) {
@@ -105,11 +107,12 @@ impl PacedStops {
     /// Returns how many runs of a kind may be stopped now to make room. Callers wait for those, so they get a window of their own.
     pub(in super::super) fn evictions_max(&self, kind: &Kind) -> usize {
         let Window { runs, bytes } = &self.window;
-        match self.sizes.get(kind) {
+        let by_bytes = match self.sizes.get(kind) {
             Some(size) => (2 * WINDOW_BYTES).saturating_sub(*bytes).div_ceil((*size).max(1)),
             None => usize::MAX,
-        }
-        .min((2 * WINDOW_RUNS).saturating_sub(runs.len()))
+        };
+        let by_count = (2 * WINDOW_RUNS).saturating_sub(runs.len());
+        by_bytes.min(by_count)
     }
 }
 
@@ -119,13 +122,18 @@ impl Runner<'_> {
         self.stops().continue_evictions(cx);
         while let Some(&run) = self.state.paced_stops.order.front() {
             let queued = self.state.paced_stops.queued.get(&run).copied();
-            if queued.is_some_and(|purpose| !self.stops().is_turn(cx, purpose)) {
+            if let Some(purpose) = queued
+                && !self.stops().is_turn(cx, purpose)
+            {
                 return;
             }
             self.state.paced_stops.order.pop_front();
             self.state.paced_stops.queued.remove(&run);
-            let Some((purpose, key)) = queued.zip(self.state.runs.get(run).cloned()) else { continue };
-            self.continue_stop(cx, &key, purpose);
+            if let Some(purpose) = queued
+                && let Some(key) = self.state.runs.get(run).cloned()
+            {
+                self.continue_stop(cx, &key, purpose);
+            }
         }
         self.stop_unused(cx);
     }
@@ -145,11 +153,13 @@ impl Runner<'_> {
 
     /// Stops a child of this leaving node for which no member will ask, when its turn has come.
     pub(in super::super) fn stop_for_leave(&mut self, cx: &mut Context, key: &ChildKey) {
-        if !self.stops().waits_for_work(cx, key, Purpose::Leave)
-            && !self.stops().waits_for_turn(cx, key, Purpose::Leave)
-        {
-            self.stop_to_save(cx, key, StopReason::Leaving { to: None });
+        if self.stops().waits_for_work(cx, key, Purpose::Leave) {
+            return;
         }
+        if self.stops().waits_for_turn(cx, key, Purpose::Leave) {
+            return;
+        }
+        self.stop_to_save(cx, key, StopReason::Leaving { to: None });
     }
 
     /// Handles the timer: ends old reservations, and reports long waits and losses.
@@ -169,7 +179,10 @@ impl Stops<'_> {
     /// Whether a save would be committed now, as far as this node can know. If it does not know, it probes, and
     /// [`continue_stops`](Self::continue_stops) follows.
     pub(in super::super) fn can_save(&mut self, cx: &Context, rule: Rule) -> bool {
-        let Some(store) = self.store.as_mut().filter(|_| !cx.lacks(rule)) else { return true };
+        let Some(store) = &mut self.store else { return true };
+        if cx.lacks(rule) {
+            return true;
+        }
         let can_save = store.saves.health.can_save(cx.now());
         if !can_save {
             store.saves.health.probe_at(cx.now());
@@ -188,8 +201,12 @@ impl Stops<'_> {
 
     /// Whether a run has to keep running for now. If so, it is queued, and its stop continues when its turn has come.
     pub(in super::super) fn waits_for_turn(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
-        let run = self.table.run(key).filter(|run| matches!(run.phase(), Phase::Starting | Phase::Running));
-        let Some(run) = run.filter(|_| self.store.is_some() && !self.state.paced_stops.is_forced) else { return false };
+        let Some(run) = self.table.run(key) else { return false };
+        let is_up = matches!(run.phase(), Phase::Starting | Phase::Running);
+        if !is_up || self.store.is_none() || self.state.paced_stops.is_forced {
+            return false;
+        }
+
         // An idle child also needs the store to start again.
         let is_exempt = self.state_bytes(run).is_none() || cx.is_draining() && run.spec().shutdown == Shutdown::Brutal;
         if is_exempt && !matches!(purpose, Purpose::Idle(_)) {
@@ -200,13 +217,15 @@ impl Stops<'_> {
             self.state.paced_stops.queued.remove(&run);
             return false;
         }
+
         let stops = &mut self.state.paced_stops;
-        let queued = stops.queued.entry(run).or_insert_with(|| {
-            stops.order.push_back(run);
-            purpose
-        });
-        if *queued != Purpose::Leave {
-            *queued = purpose;
+        match stops.queued.get_mut(&run) {
+            Some(Purpose::Leave) => {}
+            Some(queued) => *queued = purpose,
+            None => {
+                stops.order.push_back(run);
+                stops.queued.insert(run, purpose);
+            }
         }
         true
     }
@@ -214,19 +233,30 @@ impl Stops<'_> {
     fn is_turn(&mut self, cx: &Context, purpose: Purpose) -> bool {
         let rule = if let Purpose::Idle(_) = purpose { Rule::IdleStopsAwaitStore } else { Rule::MovesAwaitStore };
         // Without the window, thousands of children could be down while their saves queue.
-        (!self.state.paced_stops.window.is_full() || cx.lacks(Rule::SavingStopsArePaced)) && self.can_save(cx, rule)
+        if self.state.paced_stops.window.is_full() && !cx.lacks(Rule::SavingStopsArePaced) {
+            return false;
+        }
+        self.can_save(cx, rule)
     }
 
     /// Whether a stop may begin that nothing waits for. Such stops leave half of the window to the others.
     pub(super) fn has_spare_turn(&mut self, cx: &Context) -> bool {
         let Window { runs, bytes } = &self.state.paced_stops.window;
         let has_room = runs.len() < WINDOW_RUNS / 2 && *bytes < WINDOW_BYTES / 2;
-        has_room && (self.state.paced_stops.is_forced || self.can_save(cx, Rule::IdleStopsAwaitStore))
+        if !has_room {
+            return false;
+        }
+        if self.state.paced_stops.is_forced {
+            return true;
+        }
+        self.can_save(cx, Rule::IdleStopsAwaitStore)
     }
 
     /// Counts a run that is about to be stopped, or has been.
     pub(in super::super) fn reserve_window(&mut self, cx: &mut Context, key: &ChildKey) {
-        if let Some((run, bytes)) = self.table.run(key).and_then(|run| Some((run, self.state_bytes(run)?))) {
+        if let Some(run) = self.table.run(key)
+            && let Some(bytes) = self.state_bytes(run)
+        {
             self.state.paced_stops.sizes.entry(run.spec().kind.clone()).or_insert(bytes);
             self.state.paced_stops.window.insert(run.id(), bytes, Some(cx.now() + RESERVED_FOR));
             self.set_stops_timer(cx);
@@ -251,7 +281,8 @@ impl Stops<'_> {
     }
 
     fn set_stops_timer(&mut self, cx: &mut Context) {
-        if !std::mem::replace(&mut self.state.paced_stops.has_timer, true) {
+        if !self.state.paced_stops.has_timer {
+            self.state.paced_stops.has_timer = true;
             cx.set_scope_timer(self.table.scope(), RESERVED_FOR, Wakeup::Store, ScopeTimer::Stops);
         }
     }

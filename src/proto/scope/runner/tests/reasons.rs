@@ -110,7 +110,7 @@ fn a_takeover_from_a_silent_node_is_reported() {
     nodes.stopped.clear();
     nodes.cut_off.clear();
     nodes.run_until(|nodes| {
-        ids.iter().all(|id| nodes.runs_of(id).len() == 1) && nodes.nodes.iter().all(|it| it.is_quiet())
+        ids.iter().all(|id| nodes.runs_of(id).len() == 1) && nodes.nodes.iter().all(|node| node.is_quiet())
     });
     for id in &ids {
         let first = nodes.stopped.iter().find(|(_, child, _)| child.as_bytes() == id.as_bytes());

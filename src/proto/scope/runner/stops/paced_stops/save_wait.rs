@@ -57,37 +57,51 @@ impl Runner<'_> {
         reason: StopReason,
     ) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() != Phase::Stopping) else { return };
-        let (run, shutdown, is_up) = (run.id(), run.spec().shutdown, !run.phase().is_waiting());
+        let shutdown = run.spec().shutdown;
+        let is_up = !run.phase().is_waiting();
+        let run = run.id();
         self.stop_run(cx, key, reason);
-        let Some(store) = self.store.as_mut().filter(|_| is_up && shutdown != Shutdown::Brutal) else { return };
+        let Some(store) = &mut self.store else { return };
+        if !is_up || shutdown == Shutdown::Brutal {
+            return;
+        }
+
         // If the database fails just after the stop signal, the state would be lost when the shutdown timeout expires.
         let is_patient = !self.state.paced_stops.is_forced && !cx.lacks(Rule::StopsAwaitSaves);
         let timeout = if let Shutdown::Timeout(timeout) = shutdown { Some((timeout, timeout)) } else { None };
-        let since = cx.now();
-        let is_saving = false;
-        let is_unsaved = false;
-        let is_published = false;
-        let wait = SaveWait { is_patient, timeout, since, is_saving, is_unsaved, saved_bytes: 0, is_published };
+        let wait = SaveWait {
+            is_patient,
+            timeout,
+            since: cx.now(),
+            is_saving: false,
+            is_unsaved: false,
+            saved_bytes: 0,
+            is_published: false,
+        };
         store.saves.set_patient(run, is_patient);
-        let earlier_save = store.saves.state_bytes(run).filter(|_| store.saves.is_saving(run));
         self.state.paced_stops.waits.insert(run, wait);
-        match earlier_save {
-            Some(bytes) => self.stops().suspend_timeout(cx, run, bytes),
-            None => self.stops().reserve_window(cx, key),
+        match store.saves.state_bytes(run) {
+            Some(bytes) if store.saves.is_saving(run) => self.stops().suspend_timeout(cx, run, bytes),
+            _ => self.stops().reserve_window(cx, key),
         }
     }
 
     /// Whether a stop waits for a save although a later run is up elsewhere, which is about to make that save fail.
     pub(in crate::proto::scope::runner) fn is_save_outdated(&self, key: &ChildKey, run: &Run) -> bool {
         self.state.paced_stops.waits.get(&run.id()).is_some_and(|wait| wait.is_patient)
-            && self.table.foreign_claims(key).any(|(_, it)| it.state == ClaimState::Running && it.epoch > run.epoch())
+            && self
+                .table
+                .foreign_claims(key)
+                .any(|(_, claim)| claim.state == ClaimState::Running && claim.epoch > run.epoch())
     }
 }
 
 impl Stops<'_> {
     /// Notes that a run has begun to save a state of this size. `None` is a fetch, behind which a save may have to wait.
     pub(in crate::proto::scope::runner) fn save_began(&mut self, cx: &mut Context, run: RunId, bytes: Option<usize>) {
-        if let Some((wait, bytes)) = self.state.paced_stops.waits.get_mut(&run).zip(bytes) {
+        if let Some(wait) = self.state.paced_stops.waits.get_mut(&run)
+            && let Some(bytes) = bytes
+        {
             wait.is_unsaved = true;
             wait.saved_bytes = bytes;
         }
@@ -96,7 +110,9 @@ impl Stops<'_> {
 
     fn suspend_timeout(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
         let Some(wait) = self.state.paced_stops.waits.get_mut(&run) else { return };
-        if let Some((_, left)) = wait.timeout.as_mut().filter(|_| wait.is_patient) {
+        if wait.is_patient
+            && let Some((_, left)) = &mut wait.timeout
+        {
             *left = left.saturating_sub(cx.now().since(wait.since));
             cx.output(Output::SetShutdownTimeout { run, timeout: None });
         }
@@ -115,7 +131,10 @@ impl Stops<'_> {
         if wait.is_suspended() {
             wait.resume(cx, run);
         }
-        (wait.is_saving, wait.is_unsaved) = (false, is_committed.map_or(wait.is_unsaved, |it| !it));
+        wait.is_saving = false;
+        if let Some(is_committed) = is_committed {
+            wait.is_unsaved = !is_committed;
+        }
         self.state.paced_stops.window.remove(run);
     }
 
@@ -126,7 +145,7 @@ impl Stops<'_> {
             wait.resume(cx, run);
         }
         wait.is_patient = false;
-        for store in self.store.iter_mut() {
+        if let Some(store) = &mut self.store {
             store.saves.set_patient(run, false);
         }
     }
@@ -138,9 +157,12 @@ impl Stops<'_> {
             let wait = self.state.paced_stops.waits.get_mut(&run);
             let Some(wait) = wait.filter(|wait| wait.is_suspended() && !wait.is_published) else { continue };
             wait.is_published = cx.now().since(wait.since) >= PUBLISH_AFTER;
-            match self.state.runs.get(run).filter(|_| wait.is_published).cloned() {
-                Some(key) => self.claims().reassert_claim(cx, &key),
-                None => has_others = true,
+            if wait.is_published
+                && let Some(key) = self.state.runs.get(run).cloned()
+            {
+                self.claims().reassert_claim(cx, &key);
+            } else {
+                has_others = true;
             }
         }
         has_others
@@ -165,7 +187,9 @@ impl Stops<'_> {
             cx.count().stops_unsaved += 1;
             cx.note_loss(self.table.scope(), key.id(), Loss::State("stopped before the store confirmed the last save"));
             stops.unlogged.push(key.id().clone());
-            stops.lost_in_leave.extend(cx.is_draining().then(|| key.id().clone()));
+            if cx.is_draining() {
+                stops.lost_in_leave.push(key.id().clone());
+            }
             self.set_stops_timer(cx);
         }
     }
