@@ -56,12 +56,15 @@ fn cycles(count: usize, nodes: usize) -> ExitCode {
         println!("| {from} {measured}");
         last = measured.state_bytes as f64;
         // Unlike later instances, the first one of a node has not yet grown its tables or done a full exchange.
-        base = base.or((row >= nodes).then_some(last));
+        if base.is_none() && row >= nodes {
+            base = Some(last);
+        }
         let to = if row < ROWS { count * (row + 1) / ROWS } else { from };
         for first in (from..to).step_by(AT_ONCE) {
             cycle(&mut cluster, first..(first + AT_ONCE).min(to), nodes);
         }
     }
+
     let base = base.unwrap_or(last);
     let off = (last - base) / base;
     println!("state of a node: {base:.0} B after {nodes} rows, {last:.0} B at the end: {:+.1} %", off * 100.0);
@@ -161,11 +164,13 @@ fn measure(cluster: &mut Cluster, node: NodeIdx) -> Measured {
     cluster.run_for(Duration::from_secs(15));
     let equal_bytes = bytes_per_pull(cluster, |cluster| cluster.run_for(Duration::from_secs(120)));
     let one_more_bytes = differ(cluster);
+
     let sizes = cluster.node(node).map(|node| node.sizes()).unwrap_or_default();
     let size = |name: &str| sizes.iter().find(|size| size.name == name).map_or(0, |size| size.len);
     let before = ALLOCATOR.current_usage();
     cluster.crash(node);
     let state_bytes = before.saturating_sub(ALLOCATOR.current_usage());
+
     cluster.run_for(Duration::from_secs(5));
     cluster.restart(node);
     cluster.converge(TIMEOUT);
@@ -193,6 +198,7 @@ fn differ(cluster: &mut Cluster) -> f64 {
     for (from, to) in pairs() {
         cluster.mend_class(from, to, PacketClass::Datagrams);
     }
+
     let scope = cluster.scope();
     let bytes = bytes_per_pull(cluster, |cluster| {
         let root = |cluster: &Cluster, node: NodeIdx| cluster.node(node).and_then(|node| node.root(scope));

@@ -217,10 +217,10 @@ impl Children {
     /// Sets whether a host lacks something that children need. While it does, every start on it fails.
     pub fn lack(&mut self, node: NodeIdx, lacks: bool) {
         if lacks {
-            self.lacking.insert(node)
+            self.lacking.insert(node);
         } else {
-            self.lacking.remove(&node)
-        };
+            self.lacking.remove(&node);
+        }
     }
 
     /// Makes these arguments undecodable on a node, as if its version of the service did not know them.
@@ -246,15 +246,29 @@ impl Children {
         }
     }
 
-    pub(crate) fn begin(&mut self, node: NodeIdx, start: &StartChild, now: Time, timeout: Duration) -> SimulatedRun {
-        let lacking = self.lacking.contains(&node).then(|| Plan::failing("the host lacks something"));
-        let lacking = lacking.or_else(|| self.is_misread(node, &start.spec).then(|| Plan::declining(MISREAD)));
+    /// Returns the plan of a run that an injected fault or a word in its arguments makes fail.
+    fn forced_failure(&self, node: NodeIdx, start: &StartChild) -> Option<Plan> {
+        if self.lacking.contains(&node) {
+            return Some(Plan::failing("the host lacks something"));
+        }
+        if self.is_misread(node, &start.spec) {
+            return Some(Plan::declining(MISREAD));
+        }
         let misreads_state = start.inherited.is_some()
             && (self.misreading_states.contains(&node) || word(&start.spec, "state:") == Some("unreadable"));
-        let lacking = lacking.or_else(|| misreads_state.then(|| Plan::failing(MISREAD_STATE)));
-        let lacking = lacking.or_else(|| failure(&start.spec));
-        let planned =
-            lacking.or_else(|| self.planner.as_mut().and_then(|planner| planner(node, start, &mut self.random)));
+        if misreads_state {
+            return Some(Plan::failing(MISREAD_STATE));
+        }
+        failure(&start.spec)
+    }
+
+    pub(crate) fn begin(&mut self, node: NodeIdx, start: &StartChild, now: Time, timeout: Duration) -> SimulatedRun {
+        let mut planned = self.forced_failure(node, start);
+        if planned.is_none()
+            && let Some(planner) = &mut self.planner
+        {
+            planned = planner(node, start, &mut self.random);
+        }
         let plan = planned.as_ref().unwrap_or_else(|| {
             let by_args = self.by_args.get(&start.spec.args[..]);
             let by_kind = || draw(&mut self.random, self.by_kind.get(start.spec.kind.as_str())?);
@@ -271,14 +285,13 @@ fn draw<'a>(random: &mut Random, plans: &'a [(u32, Plan)]) -> Option<&'a Plan> {
         return Some(only);
     }
     let mut left = random.below(plans.iter().map(|(odds, _)| *odds as usize).sum());
-    let drawn = plans.iter().find(|(odds, _)| match left.checked_sub(*odds as usize) {
-        Some(rest) => {
-            left = rest;
-            false
+    for (odds, plan) in plans {
+        if left < *odds as usize {
+            return Some(plan);
         }
-        None => true,
-    });
-    drawn.map(|(_, plan)| plan)
+        left -= *odds as usize;
+    }
+    None
 }
 
 /// A run in progress: a plan whose times have been sampled.
@@ -327,6 +340,7 @@ impl SimulatedRun {
             start_delay = timeout;
             first = ChildEvent::Exited(Outcome::Error(Arc::from("init took longer than start_timeout")));
         }
+
         let due = Some(now + start_delay);
         SimulatedRun {
             phase: Phase::Starting(first),
@@ -346,7 +360,8 @@ impl SimulatedRun {
     /// Makes an `init` that would succeed wait for a call first, and fail after `within`. Returns whether it waits.
     pub(crate) fn block(&mut self, now: Time, within: Duration) -> bool {
         if matches!(self.phase, Phase::Starting(ChildEvent::Started)) {
-            self.blocked = self.due.replace(now + within).map(|due| due.since(now));
+            self.blocked = self.due.map(|due| due.since(now));
+            self.due = Some(now + within);
             self.phase = Phase::Starting(ChildEvent::Exited(Outcome::Error("a call timed out".into())));
         }
         self.blocked.is_some()
@@ -354,7 +369,10 @@ impl SimulatedRun {
 
     /// Ends the wait for the call. Returns when `init` finishes, unless the run was stopped or has failed.
     pub(crate) fn unblock(&mut self, now: Time) -> Option<Time> {
-        let rest = self.blocked.take().filter(|_| matches!(self.phase, Phase::Starting(_)) && self.due.is_some())?;
+        let rest = self.blocked.take()?;
+        if !matches!(self.phase, Phase::Starting(_)) || self.due.is_none() {
+            return None;
+        }
         self.phase = Phase::Starting(ChildEvent::Started);
         self.due = Some(now + rest);
         self.due
@@ -375,8 +393,11 @@ impl SimulatedRun {
                 Shutdown::Infinity => None,
             };
             let left = save.abort.map(|abort| abort.since(now));
-            return self.set_shutdown_timeout(now, left.into_iter().chain(timeout).min());
+            let shortest = left.into_iter().chain(timeout).min();
+            self.set_shutdown_timeout(now, shortest);
+            return;
         }
+
         let (after, outcome) = match shutdown {
             Shutdown::Brutal => (self.abort_delay, Outcome::Aborted),
             Shutdown::Timeout(timeout) if timeout < self.stop_delay => (timeout + self.abort_delay, Outcome::Aborted),
@@ -404,7 +425,8 @@ impl SimulatedRun {
     /// Lets the run end, because its last save has.
     pub(crate) fn end_last_save(&mut self, now: Time) {
         if let Some(save) = self.last_save.as_mut().filter(|save| save.abort.is_none_or(|abort| abort > now)) {
-            (save.is_pending, save.done) = (false, save.done.max(now));
+            save.is_pending = false;
+            save.done = save.done.max(now);
             self.schedule_end();
         }
     }
@@ -419,10 +441,15 @@ impl SimulatedRun {
 
     fn schedule_end(&mut self) {
         let Some(LastSave { is_pending, done, abort }) = self.last_save else { return };
-        (self.phase, self.due) = match abort.filter(|abort| is_pending || *abort <= done) {
-            Some(abort) => (Phase::Stopping(Outcome::Aborted), Some(abort + self.abort_delay)),
-            None => (Phase::Stopping(Outcome::Stopped), (!is_pending).then_some(done)),
-        };
+        if let Some(abort) = abort
+            && (is_pending || abort <= done)
+        {
+            self.phase = Phase::Stopping(Outcome::Aborted);
+            self.due = Some(abort + self.abort_delay);
+        } else {
+            self.phase = Phase::Stopping(Outcome::Stopped);
+            self.due = if is_pending { None } else { Some(done) };
+        }
     }
 
     /// Takes the due step of a run that is only being prepared. It pauses where it would have started.
@@ -430,7 +457,8 @@ impl SimulatedRun {
         if !matches!(self.phase, Phase::Starting(ChildEvent::Started)) {
             return self.step(now);
         }
-        self.due.take_if(|due| *due <= now).map(|_| ChildEvent::Prepared)
+        self.due.take_if(|due| *due <= now)?;
+        Some(ChildEvent::Prepared)
     }
 
     /// Resumes a prepared run.

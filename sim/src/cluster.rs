@@ -271,6 +271,7 @@ impl Cluster {
             replies_of_the_down: Vec::new(),
             options,
         };
+
         cluster.note_weather();
         if let Security::Keyring { keys, .. } = cluster.options.config.security.clone() {
             cluster.note_keys(&keys);
@@ -452,7 +453,8 @@ impl Cluster {
             if self.now == deadline {
                 return false;
             }
-            self.run_for(next.since(self.now).max(Duration::from_millis(1)).min(deadline.since(self.now)));
+            let step = next.since(self.now).max(Duration::from_millis(1));
+            self.run_for(step.min(deadline.since(self.now)));
         }
     }
 
@@ -463,12 +465,8 @@ impl Cluster {
     #[track_caller]
     pub fn expect(&mut self, within: Duration, what: &str, condition: impl FnMut(&mut Cluster) -> bool) {
         let from = self.now;
-        assert!(
-            self.run_until(within, condition),
-            "seed {}: not within {within:?} from {}: {what}",
-            self.options.seed,
-            At(from)
-        );
+        let holds = self.run_until(within, condition);
+        assert!(holds, "seed {}: not within {within:?} from {}: {what}", self.options.seed, At(from));
     }
 
     /// Passes an input to this boot of a node: at once, or later if the process is paused or has a backlog.
@@ -495,6 +493,7 @@ impl Cluster {
         let Some(process) = slot.process.as_mut() else { return };
         process.guard(now, at, &slot.name, self.options.inputs_per_ms_max);
         let local = process.local(now);
+
         match input {
             Input::Timer => {
                 self.trace.bytes(now, at, "timer", &[]);
@@ -523,7 +522,8 @@ impl Cluster {
             }
             Input::Child(run) => {
                 let Some(event) = self.child_steps(at, boot, run) else { return };
-                return self.take(at, boot, Input::Report(run, event));
+                self.take(at, boot, Input::Report(run, event));
+                return;
             }
             Input::Report(run, event) => {
                 self.trace.show(now, at, "child", &(run, &event));
@@ -593,6 +593,7 @@ impl Cluster {
                 datagrams.push((transmit.to, transmit.bytes.to_vec()));
             }
             let output = process.node.poll_output();
+
             for (to, bytes) in datagrams {
                 idle = false;
                 self.transmit(at, to, bytes);
@@ -606,8 +607,11 @@ impl Cluster {
                 break;
             }
         }
+
         let renewed = self.slots[at.0].process.as_mut().and_then(Process::take_renewal);
-        self.history.renewals.extend(renewed.map(|instance| (self.now, instance)));
+        if let Some(instance) = renewed {
+            self.history.renewals.push((self.now, instance));
+        }
         if left {
             self.ends_calls(at);
             self.process_left(at);
@@ -627,8 +631,12 @@ impl Cluster {
                 self.with_streams(|streams, world| streams.dial(world, end(conn), source, target));
             }
             Output::Frame { conn, bytes } => self.send_frame(end(conn), bytes),
-            Output::Close { conn } if self.drain_if_for_calls(end(conn)) => {}
-            Output::Close { conn } => self.close_stream(end(conn)),
+            Output::Close { conn } => {
+                let is_draining = self.drain_if_for_calls(end(conn));
+                if !is_draining {
+                    self.close_stream(end(conn));
+                }
+            }
             Output::ResolveSeeds => {
                 let delay = self.timing.duration(self.options.resolve_delay) + self.slots[at.0].host_network.names.late;
                 self.queue.push(now + delay, Scheduled::Seeds(at, boot));
@@ -664,13 +672,7 @@ impl Cluster {
                 self.follow_grace(at, boot, &output)
             }
             Output::Reply { request: LOOK, reply } => self.seen = Some(reply),
-            Output::Reply { request, reply } if self.answered_init(request, &reply) => {}
-            Output::Reply { request, reply } if self.answered_watch(request, &reply) => {}
-            Output::Reply { request, reply } if self.found_child(at, request, &reply) => {}
-            Output::Reply { request, reply } => {
-                self.trace.show(now, at, "reply", &(request, &reply));
-                self.answered(at, request, reply);
-            }
+            Output::Reply { request, reply } => self.route_reply(at, request, reply),
             Output::Event { scope, event } => {
                 self.trace.show(now, at, "event", &(scope, &event));
                 self.note_entered(at, &event);
@@ -688,16 +690,30 @@ impl Cluster {
         }
     }
 
+    /// Passes a reply to whatever has made the request: an `init`, a watch, a search for a child, or a user's command.
+    fn route_reply(&mut self, at: NodeIdx, request: RequestId, reply: Reply) {
+        if self.answered_init(request, &reply) {
+            return;
+        }
+        if self.answered_watch(request, &reply) {
+            return;
+        }
+        if self.found_child(at, request, &reply) {
+            return;
+        }
+        self.trace.show(self.now, at, "reply", &(request, &reply));
+        self.answered(at, request, reply);
+    }
+
     /// Sends the stop signal to a run, and schedules its next step.
     fn stop_run(&mut self, at: NodeIdx, boot: u32, run: RunId, shutdown: Shutdown, reason: &StopReason) {
         let now = self.now;
         self.trace.show(now, at, "stop", &(run, shutdown));
         self.stops_replies(at, run, reason);
-        self.note_stop((at, boot, run), shutdown, reason);
-        let process = self.slots[at.0].process.as_mut();
-        let journal = &mut self.journal;
-        let how = (shutdown, reason);
-        if let Some(due) = process.and_then(|process| process.stop_child(now, run, how, journal)) {
+        self.note_stop(at, boot, run, shutdown, reason);
+
+        let Some(process) = &mut self.slots[at.0].process else { return };
+        if let Some(due) = process.stop_child(now, run, shutdown, reason, &mut self.journal) {
             self.queue.push(due, Scheduled::Child(at, boot, run));
         }
     }
@@ -710,19 +726,24 @@ impl Cluster {
             notices.extend(heard);
             later
         });
+
         for (end, heard) in notices {
-            let teller = sender.filter(|_| matches!(heard, Heard::Frame(_)));
+            let is_frame = matches!(heard, Heard::Frame(_));
             if let (Some(sender), Heard::Frame(frame)) = (sender, &heard) {
                 self.note_contact(sender.node, sender.boot, end.node);
                 self.note_asked(sender.node, end.node, frame);
             }
+
             let before = self.pulls_completed(end.node);
             let frame = match &heard {
                 Heard::Frame(frame) if self.options.contacts => frame.clone(),
                 _ => Vec::new(),
             };
             self.feed(end.node, end.boot, Input::Stream(end.conn, heard));
-            if let Some(sender) = teller.filter(|_| self.pulls_completed(end.node) > before) {
+            if let Some(sender) = sender
+                && is_frame
+                && self.pulls_completed(end.node) > before
+            {
                 self.note_pull(sender, end.node, &frame);
             }
         }
@@ -752,6 +773,7 @@ impl Cluster {
         if process.timer.is_some_and(|planned| planned <= deadline.max(now)) {
             return;
         }
+
         let late = match self.options.timer_lateness {
             Range::ZERO => Duration::ZERO,
             range => slot.lateness.duration(range),

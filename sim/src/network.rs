@@ -124,8 +124,17 @@ pub struct Network {
     links: Vec<Vec<State>>,
     /// The machine of each node. Twins share the machine, and so the links, of another node.
     machines: Vec<NodeIdx>,
-    /// The TCP segments that were retransmitted: their ends, when they were first sent, and when they were sent successfully.
-    stalls: Vec<([NodeIdx; 2], Time, Time)>,
+    stalls: Vec<Stall>,
+}
+
+/// A TCP segment that was retransmitted.
+#[derive(Debug)]
+struct Stall {
+    ends: [NodeIdx; 2],
+    /// When it was first sent.
+    sent: Time,
+    /// When it was sent successfully.
+    repeated: Time,
 }
 
 #[derive(Debug)]
@@ -188,15 +197,17 @@ impl Network {
     /// Cuts a class of traffic in this direction, in addition to existing cuts. Returns whether that changed anything.
     pub fn cut(&mut self, from: NodeIdx, to: NodeIdx, class: Class) -> bool {
         let cut = &mut self.state(from, to).cut;
-        let more = *cut | class.bits();
-        std::mem::replace(cut, more) != more
+        let before = *cut;
+        *cut |= class.bits();
+        *cut != before
     }
 
     /// Restores a class of traffic in this direction. Returns whether that changed anything.
     pub fn mend(&mut self, from: NodeIdx, to: NodeIdx, class: Class) -> bool {
         let cut = &mut self.state(from, to).cut;
-        let less = *cut & !class.bits();
-        std::mem::replace(cut, less) != less
+        let before = *cut;
+        *cut &= !class.bits();
+        *cut != before
     }
 
     /// Returns the class that is cut in this direction, if any.
@@ -216,7 +227,8 @@ impl Network {
 
     /// Clogs or unclogs the link in this direction. Returns whether that changed anything.
     pub fn set_clogged(&mut self, from: NodeIdx, to: NodeIdx, clogged: bool) -> bool {
-        std::mem::replace(&mut self.state(from, to).clogged, clogged) != clogged
+        let before = std::mem::replace(&mut self.state(from, to).clogged, clogged);
+        before != clogged
     }
 
     /// Whether the link in this direction is clogged, so that its traffic waits.
@@ -231,7 +243,8 @@ impl Network {
 
     /// Sets whether a firewall refuses connections in this direction. Returns whether that changed anything.
     pub fn set_rejects(&mut self, from: NodeIdx, to: NodeIdx, rejects: bool) -> bool {
-        std::mem::replace(&mut self.state(from, to).rejects, rejects) != rejects
+        let before = std::mem::replace(&mut self.state(from, to).rejects, rejects);
+        before != rejects
     }
 
     /// Whether a firewall refuses connections in this direction.
@@ -257,10 +270,12 @@ impl Network {
         let twice = random.chance(link.duplicate);
         let after = random.duration(link.delay);
         let second = random.duration(link.delay);
-        let plain = match (cut & Class::DATAGRAMS != 0, lost) {
-            (true, _) => Fate::Lost(LostTo::Cut),
-            (_, true) => Fate::Lost(LostTo::Noise),
-            _ => Fate::Arrives(Arrival { after, again: twice.then_some(second), replay: None, damage: None }),
+        let plain = if cut & Class::DATAGRAMS != 0 {
+            Fate::Lost(LostTo::Cut)
+        } else if lost {
+            Fate::Lost(LostTo::Noise)
+        } else {
+            Fate::Arrives(Arrival { after, again: twice.then_some(second), replay: None, damage: None })
         };
         match rare_faults {
             None => plain,
@@ -272,19 +287,23 @@ impl Network {
     pub fn segment(&mut self, now: Time, from: NodeIdx, to: NodeIdx, bytes: usize) -> Duration {
         let Open { random, link, rare_faults, .. } = self.open(from, to);
         let delay = random.duration(link.delay);
-        let repeated = retransmissions().take_while(|_| random.chance(link.loss)).last().unwrap_or_default();
-        let more = rare_faults.map(|rare_faults| rare_faults.segment(link, now, bytes, retransmissions()));
+        let repeated = retransmission_delay(random, link.loss);
+        let more = match rare_faults {
+            Some(rare_faults) => rare_faults.segment(link, now, bytes),
+            None => Duration::ZERO,
+        };
         if !repeated.is_zero() {
-            self.stalls.push(([from, to], now, now + repeated));
+            self.stalls.push(Stall { ends: [from, to], sent: now, repeated: now + repeated });
         }
-        delay + repeated + more.unwrap_or_default()
+        delay + repeated + more
     }
 
     /// Returns the longest total time, from `from` to `to`, for which segments between a node and one peer waited for a retransmission.
     pub(crate) fn stalled(&self, node: NodeIdx, from: Time, to: Time) -> Duration {
         let mut by_peer: std::collections::BTreeMap<NodeIdx, (Duration, Time)> = Default::default();
-        for (ends, sent, repeated) in self.stalls.iter().filter(|(ends, ..)| ends.contains(&node)) {
-            let (total, counted) = by_peer.entry(ends[usize::from(ends[0] == node)]).or_insert((Duration::ZERO, from));
+        for Stall { ends, sent, repeated } in self.stalls.iter().filter(|stall| stall.ends.contains(&node)) {
+            let peer = if ends[0] == node { ends[1] } else { ends[0] };
+            let (total, counted) = by_peer.entry(peer).or_insert((Duration::ZERO, from));
             let until = to.min(*repeated);
             *total += until.since(*sent.max(counted));
             *counted = until.max(*counted);
@@ -323,7 +342,8 @@ impl Network {
         let State { random, cut, own, rare_faults, .. } = state_in(links, *seed, from, to);
         let link = own.as_deref().unwrap_or(default);
         let new_rare_faults = || Box::new(RareFaults::new(*seed, number(from, to)));
-        let rare_faults = (!link.is_plain()).then(|| &mut **rare_faults.get_or_insert_with(new_rare_faults));
+        let rare_faults =
+            if link.is_plain() { None } else { Some(&mut **rare_faults.get_or_insert_with(new_rare_faults)) };
         Open { random, cut: *cut, link, rare_faults }
     }
 }
@@ -351,9 +371,13 @@ fn number(from: NodeIdx, to: NodeIdx) -> u64 {
     (from.0 as u64) << 32 | to.0 as u64
 }
 
-/// Returns the time of each retransmission of a segment, counted from the first attempt.
-fn retransmissions() -> impl Iterator<Item = Duration> {
-    (0..RETRANSMITS_MAX).map(|attempt| RETRANSMIT * (2u32.pow(attempt + 1) - 1))
+/// Returns the time from the first attempt to send a segment to the last, if each attempt is lost with this probability.
+fn retransmission_delay(random: &mut Random, loss: f64) -> Duration {
+    let mut lost = 0;
+    while lost < RETRANSMITS_MAX && random.chance(loss) {
+        lost += 1;
+    }
+    RETRANSMIT * (2u32.pow(lost) - 1)
 }
 
 #[cfg(test)]

@@ -63,7 +63,8 @@ pub struct Ran {
 /// # Panics
 /// If the scenario fails its own [`check`](Scenario::check).
 pub fn run(scenario: &Scenario, settings: Settings) -> Ran {
-    run_with_cases(scenario, settings).0
+    let (ran, _) = run_with_cases(scenario, settings);
+    ran
 }
 
 /// Like [`run`], but also returns how many cases each invariant judged and excused. [`CaseCounts`] has an example.
@@ -81,6 +82,7 @@ pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCoun
     };
     violations.extend(runner.judge());
     violations.sort_by_key(|violation| (violation.class, violation.at));
+
     let verdict = match violations.first() {
         Some(violation) => runner.expected(violation),
         None if runner.core.is_empty() && scenario.end.heal => {
@@ -94,6 +96,7 @@ pub fn run_with_cases(scenario: &Scenario, settings: Settings) -> (Ran, CaseCoun
             None => Verdict::Passed,
         },
     };
+
     let tally = Tally::of(&runner.cluster, &runner.bounds, runner.converged_in, began.elapsed());
     let Runner { healed, cluster, cases, .. } = runner;
     (Ran { scenario: scenario.clone(), verdict, violations, tally, healed, cluster }, cases)
@@ -153,14 +156,14 @@ impl<'a> Runner<'a> {
         }
         let cluster = Cluster::new(steps::options(scenario, settings.trace));
         // Only the start-up children that every deployed version lists must exist at the end.
-        let versions = scenario.events.iter().filter_map(|timed| match timed.act {
-            Act::List { version } => Some(version),
-            _ => None,
-        });
-        let always: Vec<ChildId> = versions.fold(ids_of(scenario, 0), |always, version| {
-            let listed = ids_of(scenario, version);
-            always.into_iter().filter(|id| listed.contains(id)).collect()
-        });
+        let mut always = ids_of(scenario, 0);
+        for timed in &scenario.events {
+            if let Act::List { version } = timed.act {
+                let listed = ids_of(scenario, version);
+                always.retain(|id| listed.contains(id));
+            }
+        }
+
         let mut bounds = Bounds::new(&scenario.config, scenario.nodes().len() + 1, scenario.network);
         // A lock is free only after its lease, and a late request may open a session that has to expire too.
         bounds.healing += scenario.lease_max() * 2;
@@ -193,11 +196,13 @@ impl<'a> Runner<'a> {
             self.cluster.make_kinds_types();
             self.cluster.set_reply_bytes(0);
         }
+
         self.steps.run(&mut self.cluster, self.scenario.duration);
         if !self.scenario.end.heal {
             self.core = self.cluster.up();
             return Ok(());
         }
+
         self.heal();
         self.healed = Some(self.cluster.now());
         // Requests that are still on their way to the store are a fault.
@@ -207,6 +212,7 @@ impl<'a> Runner<'a> {
         if self.core.is_empty() {
             return Ok(());
         }
+
         let from = self.cluster.now();
         if has_demand {
             self.let_demand_end();
@@ -217,10 +223,12 @@ impl<'a> Runner<'a> {
         }
         self.converge()?;
         self.converged_in = Some(self.cluster.now().since(from));
+
         // Jobs may still end and nodes may still leave. Only the lasting state counts.
         self.cluster.run_for(self.bounds.aftermath);
         self.core.retain(|&node| self.cluster.state(node) == NodeState::Up);
         let children = self.converge()?;
+
         let changed = self.cluster.now();
         let mut children = self.planned_change(children)?;
         // The change may have started a Temporary run that another one had blocked, and that ends by itself.
@@ -240,12 +248,12 @@ impl<'a> Runner<'a> {
         /// A dormant actor is kept for at least 5 s, and its removal may be 2 s late.
         const EXPIRY_MARGIN: Duration = Duration::from_secs(7);
         let cluster = &mut self.cluster;
-        let streams = cluster.subscriptions().values().map(|it| it.plan.lifetime).max();
-        let specs =
-            cluster.demands().values().map(|it| &it.spec).chain(cluster.messages.sent.iter().flat_map(|it| &it.spec));
-        let idle = specs.filter_map(|spec| cluster.idle_timeout_of(spec)).max();
+        let streams = cluster.subscriptions().values().map(|subscription| subscription.plan.lifetime).max();
+        let of_calls = cluster.demands().values().map(|demand| &demand.spec);
+        let of_messages = cluster.messages.sent.iter().flat_map(|sent| &sent.spec);
+        let idle = of_calls.chain(of_messages).filter_map(|spec| cluster.idle_timeout_of(spec)).max();
         let calls = cluster.asks().iter().map(|ask| ask.until.since(cluster.now())).max();
-        let failing = cluster.demands().values().any(|it| it.fails).then_some(ENDED_WITHIN);
+        let failing = cluster.demands().values().any(|demand| demand.fails).then_some(ENDED_WITHIN);
         let dormant = cluster.nodes().filter_map(|node| cluster.actor_timeout(node)).max();
         let dormant = dormant.map(|timeout| timeout + EXPIRY_MARGIN);
         cluster.run_for([streams, idle, calls, failing, dormant].into_iter().flatten().sum());
@@ -282,11 +290,13 @@ impl<'a> Runner<'a> {
             self.cluster.correct_store_clock();
             self.cluster.end_older_processes();
         }
+
         self.steps.finish_adding_store(&mut self.cluster);
         self.bring_back();
         self.let_leavers_leave();
         // If all nodes were leaving, as in a rolling restart, none would be left.
         self.bring_back();
+
         let is_cut_off = |node: &NodeIdx| end.cut_off.iter().any(|name| name == self.cluster.name(*node));
         let (alone, core): (Vec<_>, Vec<_>) = self.cluster.up().into_iter().partition(is_cut_off);
         self.cluster.split(&alone);
@@ -337,16 +347,17 @@ impl<'a> Runner<'a> {
             };
             let _ = self.cluster.run_until(invariants::PLACED_WITHIN, |cluster| !waits(cluster));
         }
+
         self.cases.note("converges", Cases::judged(1));
         loop {
             let listings = self.cluster.converge_core(&core, &self.bounds).map_err(|pending| {
                 let waited = self.cluster.now().since(from);
                 Violation::liveness("converges", self.cluster.now(), format!("after {waited:?}: {pending}"))
             })?;
-            let difference = |(scope, children): (&ScopeId, &Vec<_>)| {
-                invariants::store_difference(&self.cluster, *scope, &core, children)
-            };
-            match listings.iter().find_map(difference) {
+            let difference = listings
+                .iter()
+                .find_map(|(scope, children)| invariants::store_difference(&self.cluster, *scope, &core, children));
+            match difference {
                 None => return Ok(listings),
                 Some(detail) if self.cluster.now().since(from) > self.bounds.healing_max => {
                     return Err(Violation::liveness("store-agrees", self.cluster.now(), detail));
@@ -363,15 +374,17 @@ impl<'a> Runner<'a> {
         if self.has_lists() {
             return Ok(children);
         }
+
         let leaver = end.leave.as_ref().and_then(|name| self.cluster.named(name));
         let leaver = leaver.filter(|node| self.core.contains(node) && self.core.len() > 2);
         // A new node can't find the cluster without a seed or a store.
         let is_reachable = self.cluster.has_store()
             || self.cluster.nodes().take(self.scenario.cluster.seeds).any(|seed| self.core.contains(&seed));
-        let newcomer = end.join.as_ref().filter(|_| is_reachable);
+        let newcomer = if is_reachable { end.join.as_ref() } else { None };
         if newcomer.is_none() && leaver.is_none() {
             return Ok(children);
         }
+
         let before = self.snapshots(&children);
         for (scope, snapshot) in &before {
             let judged = snapshot.children.len();
@@ -379,6 +392,7 @@ impl<'a> Runner<'a> {
             self.cases.note("minimum-moves", Cases::judged(judged));
             self.cases.note("minimum-moves", Cases::excused(all - judged));
         }
+
         if let Some(name) = newcomer {
             let node = steps::add(
                 &mut self.cluster,
@@ -396,10 +410,10 @@ impl<'a> Runner<'a> {
         if let Some(node) = leaver {
             let _ = self.cluster.leave(node);
             self.core.retain(|other| *other != node);
-            let _ = self
-                .cluster
-                .run_until(self.scenario.config.leave_timeout * 2, |cluster| cluster.state(node) == NodeState::Down);
+            let within = self.scenario.config.leave_timeout * 2;
+            let _ = self.cluster.run_until(within, |cluster| cluster.state(node) == NodeState::Down);
         }
+
         let children = self.converge()?;
         for ((scope, before), after) in before.iter().zip(self.snapshots(&children).values()) {
             let within = describe::in_scope(&self.cluster, *scope);
@@ -422,7 +436,9 @@ impl<'a> Runner<'a> {
         let Runner { cluster, bounds, startup, core, converged, cases, .. } = self;
         cases.note("no-panic", Cases::judged(cluster.history().lives.len()));
         let mut broken = invariants::check_all(cluster, bounds, startup, core, converged.as_ref(), cases);
-        broken.extend(self.expectations());
+        if let Some(unmet) = self.expectations() {
+            broken.push(unmet);
+        }
         broken
     }
 
@@ -438,6 +454,7 @@ impl<'a> Runner<'a> {
         let duplicate = duplicate_time(&self.cluster);
         let orphan = orphan_time(&self.cluster);
         let longer = |limit: Option<Duration>, is: Duration| limit.is_some_and(|limit| is > limit);
+
         let unmet = if expect.children.as_ref().is_some_and(|wanted| ids != wanted.iter().cloned().collect()) {
             format!("{ids:?} run at the end instead of {:?}", expect.children.clone().unwrap_or_default())
         } else if expect.count.is_some_and(|count| count != ids.len()) {

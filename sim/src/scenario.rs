@@ -410,8 +410,11 @@ impl Scenario {
         self.beside(if is_later { FIRST_RELEASE } else { Rules::default() })
     }
 
-    fn beside(&self, rules: Rules) -> Rules {
-        self.rules().fold(rules, |sabotage, rule| rule.map_or(sabotage, |rule| sabotage.and(rule)))
+    fn beside(&self, mut rules: Rules) -> Rules {
+        for rule in self.rules().flatten() {
+            rules = rules.and(rule);
+        }
+        rules
     }
 
     /// Returns the fault sites inside nodes, with their probabilities.
@@ -432,30 +435,38 @@ impl Scenario {
         if nodes.is_empty() {
             return Err(ScenarioError("a cluster needs a node".into()));
         }
+
         let mut names = BTreeSet::new();
-        if let Some(twice) = nodes.iter().find(|node| !names.insert(&node.name)) {
-            return Err(ScenarioError(format!("duplicate node {}", twice.name)));
+        for node in &nodes {
+            if !names.insert(&node.name) {
+                return Err(ScenarioError(format!("duplicate node {}", node.name)));
+            }
         }
+
         let known = |name: &str| match nodes.iter().chain(self.store_host()).any(|node| node.name == name) {
             true => Ok(()),
             false => Err(ScenarioError(format!("there is no node {name}"))),
         };
-        for (name, at) in nodes.iter().chain(self.store_host()).map(|node| (&node.name, node.at)) {
-            if at > self.duration {
-                return Err(ScenarioError(format!("{name} starts after the end of the scenario")));
+        for node in nodes.iter().chain(self.store_host()) {
+            if node.at > self.duration {
+                return Err(ScenarioError(format!("{} starts after the end of the scenario", node.name)));
             }
         }
+
         self.check_scopes(&nodes)?;
         self.check_kinds(&nodes)?;
         check_seeds(&nodes)?;
         self.check_store()?;
         self.check_on_demand(&nodes)?;
+
         let is_keyed = matches!(self.config.security, Security::Keyring { .. });
         for timed in &self.events {
             if matches!(timed.act, Act::Rotate { .. } | Act::Stranger { wrong: Wrong::Key, .. }) && !is_keyed {
                 return Err(ScenarioError("the configuration has no keyring".into()).at(timed));
             }
-            timed.act.nodes().into_iter().try_for_each(known).map_err(|error| error.at(timed))?;
+            for name in timed.act.nodes() {
+                known(name).map_err(|error| error.at(timed))?;
+            }
             timed.act.check().map_err(|error| error.at(timed))?;
             if let Act::Readdress { node, .. } = &timed.act
                 && nodes.iter().take(self.cluster.seeds).any(|seed| seed.name == *node)
@@ -474,15 +485,20 @@ impl Scenario {
                 return Err(ScenarioError("it is after the end of the scenario".into()).at(timed));
             }
         }
-        let ends = [&self.end.stay_down, &self.end.cut_off];
-        ends.into_iter().flatten().chain(&self.end.leave).try_for_each(|name| known(name))?;
-        self.rules().find_map(Result::err).map_or(Ok(()), Err)?;
+
+        for name in self.end.stay_down.iter().chain(&self.end.cut_off).chain(&self.end.leave) {
+            known(name)?;
+        }
+        for rule in self.rules() {
+            rule?;
+        }
         for (name, chance) in &self.cluster.sites {
             site_named(name)?;
             if !(0.0..=1.0).contains(chance) {
                 return Err(ScenarioError(format!("{name} fires with {chance}: a probability is from 0 to 1")));
             }
         }
+
         if let Security::Keyring { keys, .. } = &self.config.security
             && keys.is_empty()
         {
@@ -500,16 +516,23 @@ impl Scenario {
 
     fn check_scopes(&self, nodes: &[NodePlan]) -> Result<(), ScenarioError> {
         let mut names = BTreeSet::from([Options::default().scope]);
-        if let Some(twice) = self.cluster.scopes.iter().find(|name| !names.insert((*name).clone())) {
-            return Err(ScenarioError(format!("duplicate scope {twice}")));
+        for name in &self.cluster.scopes {
+            if !names.insert(name.clone()) {
+                return Err(ScenarioError(format!("duplicate scope {name}")));
+            }
         }
+
         let known = |name: &String| match self.cluster.scopes.contains(name) {
             true => Ok(()),
             false => Err(ScenarioError(format!("there is no scope {name}"))),
         };
-        nodes.iter().flat_map(|node| &node.scopes).flat_map(BTreeMap::keys).try_for_each(known)?;
-        let scoped = self.events.iter().filter(|timed| !timed.scope.is_empty());
-        scoped.into_iter().try_for_each(|timed| known(&timed.scope).map_err(|error| error.at(timed)))
+        for name in nodes.iter().flat_map(|node| &node.scopes).flat_map(BTreeMap::keys) {
+            known(name)?;
+        }
+        for timed in self.events.iter().filter(|timed| !timed.scope.is_empty()) {
+            known(&timed.scope).map_err(|error| error.at(timed))?;
+        }
+        Ok(())
     }
 
     /// Rejects a kind that looks like a misspelling of a listed one. Other kinds need not be listed.

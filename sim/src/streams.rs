@@ -322,9 +322,10 @@ impl Streams {
         let sent = &mut pipe.sent[side];
         sent.last = sent.last.max(world.now + delay);
         sent.items.push_back((sent.last, item));
-        if std::mem::replace(&mut sent.armed, true) {
+        if sent.armed {
             return Vec::new();
         }
+        sent.armed = true;
         vec![(sent.last, Step { pipe: id, kind: StepKind::Arrive(side) })]
     }
 
@@ -335,6 +336,7 @@ impl Streams {
             self.remove(id);
             return;
         }
+
         let [from, to] = pipe.nodes;
         let host = match &*world.network {
             // A firewall on the dialler's side responds regardless of the link.
@@ -371,8 +373,10 @@ impl Streams {
         let [from, to] = pipe.nodes;
         if !world.network.stops_streams(to, from) {
             pipe.connected = true;
-            if pipe.listens[0] {
-                notices.extend(pipe.ends[0].map(|end| (end, Heard::Connected)));
+            if pipe.listens[0]
+                && let Some(end) = pipe.ends[0]
+            {
+                notices.push((end, Heard::Connected));
             }
         } else if world.now.since(pipe.dialled) < self.options.connect_timeout {
             later.push((world.now + RETRY, Step { pipe: id, kind: StepKind::SynAck }));
@@ -392,11 +396,13 @@ impl Streams {
     ) {
         let Some(pipe) = self.pipes.get_mut(&id).filter(|pipe| !pipe.broken) else { return };
         let again = Step { pipe: id, kind: StepKind::Arrive(side) };
-        let [from, to] = [pipe.nodes[side], pipe.nodes[1 - side]];
+        let from = pipe.nodes[side];
+        let to = pipe.nodes[1 - side];
         let receiver = pipe.ends[1 - side];
         let ready = if side == 0 { receiver.is_some() } else { pipe.connected };
         let reachable = !world.network.stops_streams(from, to) && (world.host)(to) != Host::Silent;
         let sent = &mut pipe.sent[side];
+
         if !ready {
             later.push((world.now + RETRY, again));
             return;
@@ -412,17 +418,17 @@ impl Streams {
             }
             return;
         }
+
         sent.stalled = None;
         let Some(receiver) = receiver else { return };
         let refuses = !pipe.listens[1 - side] && pipe.sent[1 - side].items.is_empty();
         let sent = &mut pipe.sent[side];
         if refuses {
             // The receiver is gone and no FIN is in flight, so its kernel responds with a reset.
-            later.push((
-                world.now + world.network.segment(world.now, to, from, HEADER_BYTES),
-                Step { pipe: id, kind: StepKind::Break(side) },
-            ));
+            let back = world.now + world.network.segment(world.now, to, from, HEADER_BYTES);
+            later.push((back, Step { pipe: id, kind: StepKind::Break(side) }));
         }
+
         while sent.items.front().is_some_and(|&(ready, _)| ready <= world.now) {
             let Some((_, item)) = sent.items.pop_front() else { break };
             match item {
@@ -437,8 +443,11 @@ impl Streams {
                 }
             }
         }
+
         sent.armed = !sent.items.is_empty();
-        later.extend(sent.items.front().map(|&(ready, _)| (ready, again)));
+        if let Some(&(ready, _)) = sent.items.front() {
+            later.push((ready, again));
+        }
     }
 
     /// Notifies one side that the connection has ended, if it still receives.
@@ -447,7 +456,9 @@ impl Streams {
         let listens = std::mem::replace(&mut pipe.listens[side], false);
         if let Some(end) = pipe.ends[side] {
             self.ends.remove(&end);
-            notices.extend(listens.then_some((end, how)));
+            if listens {
+                notices.push((end, how));
+            }
         }
         if pipe.listens == [false, false] {
             self.remove(id);

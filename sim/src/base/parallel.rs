@@ -43,6 +43,7 @@ pub fn each<T: Send>(
     let enough = AtomicBool::new(false);
     // Bounded, so that results never pile up behind a slow `take`.
     let (send, receive) = mpsc::sync_channel(jobs * 4);
+
     thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             let send = send.clone();
@@ -52,7 +53,11 @@ pub fn each<T: Send>(
             scope.spawn(move || {
                 while !enough.load(Ordering::Relaxed) {
                     let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= numbers.end || send.send((number, work(number))).is_err() {
+                    if number >= numbers.end {
+                        return;
+                    }
+                    let result = work(number);
+                    if send.send((number, result)).is_err() {
                         return;
                     }
                 }
@@ -126,9 +131,12 @@ pub fn for_each_seed(seeds: RangeInclusive<u64>, test: impl Fn(u64) + Sync) {
     let work = |seed| catch_unwind(AssertUnwindSafe(|| test(seed)));
     // Seeds are handed out in order, so the lowest failing seed is always among those that ran.
     each(cores(), *seeds.start()..seeds.end().saturating_add(1), work, |seed, result| {
-        failed.extend(result.err().map(|panic| (seed, panic)));
+        if let Err(panic) = result {
+            failed.insert(seed, panic);
+        }
         failed.is_empty()
     });
+
     if let Some((seed, panic)) = failed.pop_first() {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");

@@ -184,7 +184,9 @@ mod tests {
     fn a_fork_leaves_its_stream_where_it_was_whatever_is_taken_from_it() {
         let [mut one, mut other] = [0, 1].map(|_| Random::stream(3, "fork"));
         let (mut fork, _) = (one.fork(), other.fork());
-        (0..9).for_each(|_| _ = fork.bits());
+        for _ in 0..9 {
+            fork.bits();
+        }
         assert_eq!(one.bits(), other.bits());
     }
 

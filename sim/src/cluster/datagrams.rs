@@ -18,6 +18,7 @@ impl Cluster {
         self.trace.bytes(self.now, from, "transmit", &bytes);
         self.traffic.datagrams += 1;
         self.traffic.datagram_bytes += len as u64;
+
         let Some(to) = self.destination(to) else {
             self.traffic.datagrams_lost += 1;
             return;
@@ -26,8 +27,10 @@ impl Cluster {
             self.captured.push(Datagram { sent: self.now, from, to, bytes: bytes.clone() });
         }
         if !self.passes(from, to) {
-            return self.traffic.lost(LostTo::Cut);
+            self.traffic.lost(LostTo::Cut);
+            return;
         }
+
         let origin = Origin { sent: self.now, boot: self.slots[from.0].boots, counts: true };
         match self.verdict(from, to, false, &bytes) {
             Treatment::Pass => self.travel(from, to, origin, Duration::ZERO, bytes),
@@ -49,11 +52,15 @@ impl Cluster {
     }
 
     pub(super) fn travel(&mut self, from: NodeIdx, to: NodeIdx, origin: Origin, extra: Duration, mut bytes: Vec<u8>) {
-        let Arrival { after, again, replay, mut damage } = match self.network.datagram(self.now, from, to, bytes.len())
-        {
-            Fate::Lost(to) => return self.traffic.lost(to),
+        let fate = self.network.datagram(self.now, from, to, bytes.len());
+        let Arrival { after, again, replay, damage } = match fate {
+            Fate::Lost(to) => {
+                self.traffic.lost(to);
+                return;
+            }
             Fate::Arrives(arrival) => arrival,
         };
+
         let sent = self.now + extra;
         if let Some(again) = again {
             self.traffic.duplicated += 1;
@@ -61,17 +68,20 @@ impl Cluster {
         }
         if let Some(replay) = replay {
             self.traffic.replayed += 1;
-            self.traffic.replayed_after_hours += u64::from(replay >= HOUR);
+            if replay >= HOUR {
+                self.traffic.replayed_after_hours += 1;
+            }
             let origin = Origin { counts: false, ..origin };
             self.queue.push(sent + replay, Scheduled::Arrival { from, to, origin, bytes: bytes.clone() });
         }
+
         let origin = Origin { counts: origin.counts && damage.is_none(), ..origin };
-        if let Some(damage) = damage.take() {
+        if let Some(damage) = damage {
             damage.apply(&mut bytes);
-            *match damage {
-                Damage::Corrupted(_) => &mut self.traffic.corrupted,
-                Damage::Truncated(_) => &mut self.traffic.truncated,
-            } += 1;
+            match damage {
+                Damage::Corrupted(_) => self.traffic.corrupted += 1,
+                Damage::Truncated(_) => self.traffic.truncated += 1,
+            }
         }
         self.queue.push(sent + after, Scheduled::Arrival { from, to, origin, bytes });
     }
@@ -79,11 +89,14 @@ impl Cluster {
     pub(super) fn arrive(&mut self, from: NodeIdx, to: NodeIdx, origin: Origin, bytes: Vec<u8>) {
         // A cut also stops datagrams that are already in flight. Otherwise a scripted cut would leak.
         if self.network.is_cut(from, to, Class::Datagrams) {
-            return self.traffic.lost(LostTo::Cut);
+            self.traffic.lost(LostTo::Cut);
+            return;
         }
         if self.network.is_clogged(from, to) {
-            return self.wait_for_unclogging(from, to, origin, bytes);
+            self.wait_for_unclogging(from, to, origin, bytes);
+            return;
         }
+
         let recipient = self.recipient(to);
         if origin.counts {
             self.note_contact(from, origin.boot, recipient);

@@ -219,18 +219,21 @@ impl Cluster {
             fault_sites: self.options.fault_sites,
             fanout: self.options.fanout,
         };
+
         let machine = match Node::new(&slot.options.config, params, clock.local(self.now)) {
             Ok(machine) if self.children_reply => machine.serving_calls(),
             Ok(machine) => machine,
             Err(error) => panic!("{}: {error}", slot.name),
         };
         let rpc_state = self.new_rpc_state(&machine, instance);
+
         let slot = &mut self.slots[node.0];
         slot.boots += 1;
         slot.state = NodeState::Up;
         slot.members.clear();
         slot.process = Some(Process::new(machine, instance, slot.boots, clock, rpc_state));
         let joins = slot.options.joins;
+
         let told_before = slot.events.len();
         let life = Life { node, instance, from: self.now, told_before, entered: None, to: None, end: None };
         self.history.lives.push(life);
@@ -238,6 +241,7 @@ impl Cluster {
             self.without_lists.insert(instance);
         }
         self.trace.show(self.now, node, "born", &instance);
+
         self.drain(node);
         if joins {
             self.join_own_scopes(node);
@@ -270,10 +274,12 @@ impl Cluster {
         }
         let Some(process) = slot.process.take() else { return };
         slot.state = state;
+
         self.trace.show(now, node, "ended", &how);
         self.history.end_life(process.instance, now, how);
         let over = |kind| kind == FaultKind::Paused(node) || matches!(kind, FaultKind::Twin(_, twin) if twin == node);
         self.history.end_faults(now, over);
+
         let boot = process.boot;
         self.finished.add(process.node.stats());
         process.end(now, &mut self.journal);
@@ -304,11 +310,13 @@ impl Cluster {
         slot.state = NodeState::Up;
         self.trace.show(self.now, node, "resumed", &());
         self.history.end_faults(self.now, |kind| kind == FaultKind::Paused(node));
+
         let Some(process) = slot.process.as_mut() else { return };
         let boot = process.boot;
         let waiting = process.take_inbox();
         // Inputs that are still delayed for a slow process are newer than those queued during the pause.
         let has_later = process.late > 0 || self.processor.owes(node);
+
         if resume == Resume::TimersFirst {
             self.drain(node);
             self.wake(node, boot);
@@ -400,11 +408,13 @@ impl Cluster {
     }
 
     pub(super) fn verdict(&mut self, from: NodeIdx, to: NodeIdx, is_stream: bool, bytes: &[u8]) -> Treatment {
-        let hooked = self.hook.as_mut().map(|hook| hook(Packet { from, to, is_stream, bytes }));
-        match hooked {
-            None | Some(Treatment::Pass) => self.sieves.verdict(&self.observer, from, to, bytes),
-            Some(treatment) => treatment,
+        if let Some(hook) = &mut self.hook {
+            let treatment = hook(Packet { from, to, is_stream, bytes });
+            if treatment != Treatment::Pass {
+                return treatment;
+            }
         }
+        self.sieves.verdict(&self.observer, from, to, bytes)
     }
 
     pub(super) fn send_frame(&mut self, end: End, bytes: Vec<u8>) {
@@ -412,6 +422,7 @@ impl Cluster {
         self.traffic.frames += 1;
         self.traffic.frame_bytes += bytes.len() as u64;
         let Some(peer) = self.streams.peer(end) else { return };
+
         let mut verdict = self.verdict(end.node, peer, true, &bytes);
         if self.held.iter().any(|held| held.is_on(end)) {
             verdict = Treatment::Hold;

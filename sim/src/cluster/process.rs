@@ -108,7 +108,8 @@ impl Process {
     /// Returns its instance if it has renewed its identity since the last call.
     pub(super) fn take_renewal(&mut self) -> Option<InstanceId> {
         let identity = self.node.identity();
-        (std::mem::replace(&mut self.identity, identity) != identity).then_some(self.instance)
+        let previous = std::mem::replace(&mut self.identity, identity);
+        (previous != identity).then_some(self.instance)
     }
 
     /// Returns its local time.
@@ -130,7 +131,9 @@ impl Process {
             }
             self.inbox_bytes += cost;
         }
-        self.inbox_streams += usize::from(matches!(input, Input::Stream(_, Heard::Accepted(_))));
+        if matches!(input, Input::Stream(_, Heard::Accepted(_))) {
+            self.inbox_streams += 1;
+        }
         self.inbox.push_back(input);
     }
 
@@ -148,7 +151,8 @@ impl Process {
     /// Panics if the node is in a livelock.
     pub(super) fn guard(&mut self, now: Time, at: NodeIdx, name: &str, inputs_max: u32) {
         let millisecond = now.as_nanos() / 1_000_000;
-        if std::mem::replace(&mut self.millisecond, millisecond) != millisecond {
+        if self.millisecond != millisecond {
+            self.millisecond = millisecond;
             self.inputs = 0;
         }
         self.inputs += 1;
@@ -187,11 +191,13 @@ impl Process {
         });
         journal.note_state_status(entry, start.state_status);
         journal.note_version(entry, version);
+
         if let Some(inherited) = &start.inherited {
             let from = inherited.first_chunk().map_or(usize::MAX, |from| u64::from_le_bytes(*from) as usize);
             assert!(*inherited == children::state(from, inherited.len()), "{at} gave a run a damaged state");
             journal.inherit(entry, from);
         }
+
         let earlier = self.runs.insert(start.run, (entry, simulated));
         assert!(earlier.is_none(), "{at} used {:?} twice", start.run);
     }
@@ -213,7 +219,8 @@ impl Process {
         &mut self,
         now: Time,
         run: RunId,
-        (shutdown, reason): (Shutdown, &StopReason),
+        shutdown: Shutdown,
+        reason: &StopReason,
         journal: &mut Journal,
     ) -> Option<Time> {
         self.early.remove(&run);
@@ -241,6 +248,7 @@ impl Process {
             }
             return event;
         }
+
         let (entry, simulated) = self.runs.get_mut(&run)?;
         let entry = *entry;
         let event = simulated.step(now)?;
@@ -253,7 +261,7 @@ impl Process {
             }
             ChildEvent::Exited(outcome) => {
                 let was_up = journal.runs()[entry].started.is_some() && *outcome != Outcome::Aborted;
-                if let Some(state) = children.state_of(entry, &journal.runs()[entry].spec).filter(|_| was_up) {
+                if was_up && let Some(state) = children.state_of(entry, &journal.runs()[entry].spec) {
                     journal.leave(entry);
                     self.left.insert(run, state);
                 }
@@ -261,6 +269,7 @@ impl Process {
             }
             _ => Ending::Declined,
         };
+
         journal.end(entry, now, ending);
         self.runs.remove(&run);
         Some(event)
@@ -273,10 +282,10 @@ impl Process {
 
     /// Returns a run, including one that is only prepared.
     pub(super) fn run_mut(&mut self, run: RunId) -> Option<&mut SimulatedRun> {
-        self.runs
-            .get_mut(&run)
-            .map(|(_, simulated)| simulated)
-            .or(self.early.get_mut(&run).map(|(_, simulated)| simulated))
+        if let Some((_, simulated)) = self.runs.get_mut(&run) {
+            return Some(simulated);
+        }
+        self.early.get_mut(&run).map(|(_, simulated)| simulated)
     }
 
     /// Returns the index of a run in the journal.

@@ -38,7 +38,10 @@ impl Cluster {
 
     /// Records that this frame completed a pull.
     pub(super) fn note_pull(&mut self, sender: End, to: NodeIdx, frame: &[u8]) {
-        let Some(instance) = self.instance(to).filter(|_| self.options.contacts) else { return };
+        if !self.options.contacts {
+            return;
+        }
+        let Some(instance) = self.instance(to) else { return };
         for scope in scopes_with(&self.observer, frame, |step| matches!(step, Exchange::Spans { last: true, .. })) {
             if let Some(&(from, knew)) = self.asked.get(&(sender.node, to, scope)) {
                 self.history.pulls.push(Pull { scope, from, knew, to: instance, at: self.now });
@@ -56,7 +59,11 @@ fn scopes_with(codec: &Codec, frame: &[u8], is_wanted: impl Fn(&Exchange) -> boo
     while let Ok((message, after)) = postcard::take_from_bytes(rest) {
         match &message {
             Message::Scope(named) => scope = Some(*named),
-            Message::Scoped(ScopeMessage::Exchange(step)) if is_wanted(step) => scopes.extend(scope),
+            Message::Scoped(ScopeMessage::Exchange(step)) if is_wanted(step) => {
+                if let Some(scope) = scope {
+                    scopes.insert(scope);
+                }
+            }
             _ => {}
         }
         rest = after;

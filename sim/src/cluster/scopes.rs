@@ -50,6 +50,7 @@ impl Cluster {
         options.labels.remove(ACTORS_LABEL);
         let actors =
             self.actor_timeout(node).map(|timeout| Vec::from_iter(kinds.iter().map(|kind| (kind.clone(), timeout))));
+
         let first = (self.options.scope.clone(), options.weight);
         for (name, weight) in [first].into_iter().chain(options.scopes) {
             let setup = ScopeSetup {

@@ -97,7 +97,11 @@ impl Cluster {
     /// ```
     pub fn use_store(&mut self, store: Option<StoreSetup>) {
         self.stores.default = store;
-        self.stores.databases.main = self.stores.databases.main.or(store.map(|store| self.connected(store).id));
+        if let Some(store) = store
+            && self.stores.databases.main.is_none()
+        {
+            self.stores.databases.main = Some(self.connected(store).id);
+        }
     }
 
     /// Makes an exception from [`use_store`](Self::use_store) for the node with this name, from its next start on.
@@ -130,13 +134,11 @@ impl Cluster {
     /// Returns the command with which a node joins a scope.
     pub(super) fn join_command(&mut self, node: NodeIdx, setup: ScopeSetup) -> Command {
         let store = self.stores.by_name.get(self.name(node)).copied().unwrap_or(self.stores.default);
-        match store.zip(self.instance(node)) {
-            Some((store, instance)) => {
-                self.stores.log.setups.insert(instance, self.connected(store));
-                Command::JoinScopeWithStore(setup, store)
-            }
-            None => Command::JoinScope(setup),
-        }
+        let (Some(store), Some(instance)) = (store, self.instance(node)) else {
+            return Command::JoinScope(setup);
+        };
+        self.stores.log.setups.insert(instance, self.connected(store));
+        Command::JoinScopeWithStore(setup, store)
     }
 
     /// Carries out an output that concerns the store. Any other is passed on to the calls to children.
@@ -149,7 +151,7 @@ impl Cluster {
             Output::Saved { run, result } => self.saved(at, boot, run, &result),
             Output::SetShutdownTimeout { run, timeout } => {
                 self.trace.show(self.now, at, "shutdown timeout", &(run, timeout));
-                self.change_stop((at, boot, run), |simulated, now| simulated.set_shutdown_timeout(now, timeout));
+                self.change_stop(at, boot, run, |simulated, now| simulated.set_shutdown_timeout(now, timeout));
             }
             calls => self.follow_calls(at, boot, calls),
         }
@@ -194,11 +196,15 @@ impl Cluster {
 
     /// Records that a node with the store has settled alone.
     pub(super) fn note_founding(&mut self, node: NodeIdx, scope: ScopeId, event: &Event) {
-        let instance = self.instance(node).filter(|it| matches!(event, Event::Settled) && self.lease_of(*it).is_some());
-        let Some((instance, machine)) = instance.zip(self.node(node)) else { return };
+        let (Some(instance), Some(machine)) = (self.instance(node), self.node(node)) else { return };
+        if !matches!(event, Event::Settled) || self.lease_of(instance).is_none() {
+            return;
+        }
+
         let foundings = &self.stores.log.foundings;
-        if machine.stats().settled_alone > foundings.iter().filter(|it| it.instance == instance).count() as u64 {
-            let had_members = machine.members(scope).iter().any(|it| it.settled && it.instance != instance);
+        let recorded = foundings.iter().filter(|founding| founding.instance == instance).count();
+        if machine.stats().settled_alone > recorded as u64 {
+            let had_members = machine.members(scope).iter().any(|member| member.settled && member.instance != instance);
             self.schedule_store(Duration::ZERO, StoreEvent::List(node, foundings.len()));
             self.stores.log.foundings.push(Founding { scope, instance, at: self.now, had_members, children: None });
         }

@@ -56,11 +56,11 @@ impl Traffic {
 
     pub(super) fn lost(&mut self, to: LostTo) {
         self.datagrams_lost += 1;
-        *match to {
-            LostTo::Cut => &mut self.lost_to_cuts,
-            LostTo::Noise => &mut self.lost_to_noise,
-            LostTo::Mtu => &mut self.lost_to_mtu,
-            LostTo::Queue => &mut self.lost_to_queues,
-        } += 1;
+        match to {
+            LostTo::Cut => self.lost_to_cuts += 1,
+            LostTo::Noise => self.lost_to_noise += 1,
+            LostTo::Mtu => self.lost_to_mtu += 1,
+            LostTo::Queue => self.lost_to_queues += 1,
+        }
     }
 }

@@ -73,7 +73,19 @@ impl Mix {
 impl Given {
     /// Returns these options with a profile, unless they name a scenario or a profile.
     pub(crate) fn or_profile(&self, profile: Mix) -> Self {
-        Given { profile: self.profile.or(self.scenario.is_none().then_some(profile)), ..self.clone() }
+        let profile = match (self.profile, &self.scenario) {
+            (None, None) => Some(profile),
+            (given, _) => given,
+        };
+        Given { profile, ..self.clone() }
+    }
+
+    /// Returns the given seed, or an arbitrary one unless a scenario file has its own.
+    pub(crate) fn seed_or_any(&self, seed: Option<u64>) -> Option<u64> {
+        if seed.is_none() && self.scenario.is_none() {
+            return Some(any_seed());
+        }
+        seed
     }
 
     /// Returns every option of a generated run, on one line.
@@ -103,6 +115,7 @@ impl Given {
                 }
             }
         };
+
         scenario.cluster.without.extend(self.without.iter().map(|rule| format!("{rule:?}")));
         scenario.check()?;
         Ok(scenario)
@@ -140,8 +153,11 @@ impl Given {
     pub(crate) fn options(&self) -> String {
         let mut options = String::new();
         let mut add = |name: &str, value: Option<String>| {
-            options.extend(value.map(|value| format!(" --{name} {value}")));
+            if let Some(value) = value {
+                options.push_str(&format!(" --{name} {value}"));
+            }
         };
+
         add("scenario", self.scenario.as_ref().map(|path| path.display().to_string()));
         add("nodes", self.nodes.map(|nodes| nodes.to_string()));
         add("children", self.children.map(|children| children.to_string()));
@@ -150,10 +166,10 @@ impl Given {
         add("profile", self.profile.map(Mix::name));
         add("timings", self.timings.map(|timings| format!("{timings:?}").to_lowercase()));
         add("sync-interval", self.sync_interval.map(span::format));
-        for (name, number) in self.fault.iter() {
+        for (name, number) in &self.fault {
             add("fault", Some(format!("{name}={number}")));
         }
-        for rule in self.without.iter() {
+        for rule in &self.without {
             add("without", Some(format!("{rule:?}")));
         }
         options
@@ -178,7 +194,7 @@ impl Which {
     pub(crate) fn scenario(&self) -> Result<Scenario, Wrong> {
         match &self.dir {
             Some(dir) => read(dir),
-            None => self.given.scenario(self.seed.or_else(|| self.given.scenario.is_none().then(any_seed))),
+            None => self.given.scenario(self.given.seed_or_any(self.seed)),
         }
     }
 

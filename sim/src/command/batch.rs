@@ -55,8 +55,10 @@ impl Batch {
         let began = Stopwatch::start();
         let bar = self.bar();
         let mut results = Results::default();
-        let seeds = self.from..self.from + if self.budget.is_some() { u64::MAX / 2 } else { self.seeds };
+        let count = if self.budget.is_some() { u64::MAX / 2 } else { self.seeds };
+        let seeds = self.from..self.from + count;
         let jobs = self.jobs.unwrap_or_else(crew::cores);
+
         // Panics of nodes are caught and counted. Hundreds of backtraces would hide the report.
         std::panic::set_hook(Box::new(|_| {}));
         let (begins, begun) = mpsc::channel();
@@ -65,13 +67,16 @@ impl Batch {
             let _ = begins.send((seed, Stopwatch::start()));
             self.given.scenario(Some(seed)).map_err(|error| error.to_string())
         };
+
         crew::run_all_with_cases(jobs, seeds, scenario, |seed, ended, cases| {
             bar.inc(1);
             running.extend(begun.try_iter());
             running.remove(&seed);
             if let Some(slow) = running.first_entry().filter(|oldest| oldest.get().elapsed() >= SLOW_AFTER) {
-                bar.suspend(|| println!("SLOW seed={} is still running", slow.remove_entry().0));
+                let (slow_seed, _) = slow.remove_entry();
+                bar.suspend(|| println!("SLOW seed={slow_seed} is still running"));
             }
+
             results.add(seed, &ended, &cases);
             let undecided = undecided(&cases);
             if ended.verdict != Verdict::Passed || !undecided.is_empty() {
@@ -79,8 +84,10 @@ impl Batch {
                 self.keep(seed, &ended.scenario);
             }
             let spent = self.budget.is_some_and(|budget| began.elapsed() >= budget);
-            !(spent || self.fail_fast && results.exit_code > 0)
+            let fails_fast = self.fail_fast && results.exit_code > 0;
+            !spent && !fails_fast
         })?;
+
         bar.finish_and_clear();
         self.report(&results, began.elapsed());
         Ok(results.exit_code)
@@ -92,7 +99,7 @@ impl Batch {
             Verdict::Failed(violation) => println!("{} seed={seed}: {}", ended.headline, violation.detail),
             Verdict::Inconclusive(_) => println!("{} seed={seed}", ended.headline),
         }
-        for line in undecided.iter() {
+        for line in undecided {
             println!("{line} seed={seed}");
         }
         println!("reproduce: {}", reproduce("run", seed, &self.given));
@@ -128,6 +135,7 @@ impl Batch {
         if !missing.is_empty() {
             println!("NOT TESTED: fewer than {} of: {}", self.at_least, missing.join(", "));
         }
+
         println!("{cases}");
         let never_judged = cases.never_judged();
         if !never_judged.is_empty() {
@@ -136,6 +144,7 @@ impl Batch {
         for (invariant, (seeds, first)) in broken {
             println!("violated: {invariant} in {seeds} seeds, first {first}");
         }
+
         let failed: u64 = broken.values().map(|(seeds, _)| seeds).sum();
         let last = self.from + total.runs.saturating_sub(1);
         let verdict = match (failed, inconclusive) {
@@ -168,10 +177,13 @@ impl Results {
         self.total.add(&ended.tally);
         self.cases.add(cases);
         self.exit_code = worse(self.exit_code, ended.verdict.exit_code());
-        self.inconclusive += u64::from(matches!(ended.verdict, Verdict::Inconclusive(_)));
+        if matches!(ended.verdict, Verdict::Inconclusive(_)) {
+            self.inconclusive += 1;
+        }
         if let Some(invariant) = ended.verdict.broken() {
-            let entry = self.broken.entry(invariant).or_insert((0, seed));
-            *entry = (entry.0 + 1, entry.1.min(seed));
+            let (seeds, lowest) = self.broken.entry(invariant).or_insert((0, seed));
+            *seeds += 1;
+            *lowest = seed.min(*lowest);
         }
     }
 }

@@ -11,6 +11,23 @@ use super::Wrong;
 /// How long children wait for their node in the rows where they wait. This is longer than a restart takes.
 const WAIT: Duration = Duration::from_secs(60);
 
+/// One way to deploy, which has a row for each value of `--at-once`.
+struct Variant {
+    keeps_names: bool,
+    has_version: bool,
+    /// Whether children wait for their node.
+    waits: bool,
+}
+
+const VARIANTS: [Variant; 6] = [
+    Variant { keeps_names: false, has_version: true, waits: false },
+    Variant { keeps_names: false, has_version: false, waits: false },
+    Variant { keeps_names: true, has_version: true, waits: false },
+    Variant { keeps_names: true, has_version: false, waits: false },
+    Variant { keeps_names: true, has_version: true, waits: true },
+    Variant { keeps_names: true, has_version: false, waits: true },
+];
+
 /// The arguments of `deploys`.
 #[derive(Args)]
 pub(crate) struct Deploys {
@@ -38,8 +55,7 @@ impl Deploys {
             self.nodes
         );
         println!("|---|---|---|---:|---:|");
-        let rows = [(false, true, false), (false, false, false), (true, true, false), (true, false, false)];
-        for (keeps_names, has_version, waits) in rows.into_iter().chain([(true, true, true), (true, false, true)]) {
+        for Variant { keeps_names, has_version, waits } in VARIANTS {
             for &at_once in &self.at_once {
                 let nodes = self.nodes.into();
                 let at_once = usize::from(at_once);
@@ -49,17 +65,15 @@ impl Deploys {
                     true => measure_waiting(deploy, WAIT, self.children.into(), self.clusters, jobs),
                     false => measure(deploy, self.children.into(), self.clusters, jobs),
                 };
+                let names = match (keeps_names, waits) {
+                    (true, true) => "reused, children wait",
+                    (true, false) => "reused",
+                    (false, _) => "new",
+                };
+                let declared = if has_version { "yes" } else { "no" };
                 println!(
-                    "| {at_once} at once | {} | {} | {:.2} ({}) | {:.0} % |",
-                    match (keeps_names, waits) {
-                        (true, true) => "reused, children wait",
-                        (true, false) => "reused",
-                        (false, _) => "new",
-                    },
-                    if has_version { "yes" } else { "no" },
-                    moves.mean,
-                    moves.max,
-                    moves.again_percent
+                    "| {at_once} at once | {names} | {declared} | {:.2} ({}) | {:.0} % |",
+                    moves.mean, moves.max, moves.again_percent
                 );
             }
         }

@@ -30,6 +30,7 @@ impl Explain {
             Some(who) => Some(ChildId::new(who)?),
             None => blamed.and_then(|violation| violation.child.clone()),
         };
+
         match (node, child) {
             (Some(node), _) => println!("{}", explain::node(&ran.cluster, node)),
             (None, Some(child)) => println!("{}", explain::child(&ran.cluster, &child, &ran.violations)),

@@ -29,15 +29,16 @@ impl Groups {
             "| children | nodes | moves when a child starts (max) | when a node joins (its share) | when a node leaves (its share) |"
         );
         println!("|---:|---:|---:|---:|---:|");
-        let nodes = |children| self.nodes.iter().map(move |&nodes| (children, usize::from(nodes)));
-        for (children, nodes) in self.children.iter().flat_map(|&children| nodes(usize::from(children))) {
-            let moves = measure(children, nodes, self.clusters, self.jobs.unwrap_or_else(crew::cores));
-            // One node has joined by the time one leaves.
-            let share = children as f64 / (nodes + 1) as f64;
-            println!(
-                "| {children} | {nodes} | {:.1} ({}) | {:.1} ({share:.1}) | {:.1} ({share:.1}) |",
-                moves.started, moves.started_max, moves.joined, moves.left
-            );
+        for children in self.children.iter().copied().map(usize::from) {
+            for nodes in self.nodes.iter().copied().map(usize::from) {
+                let moves = measure(children, nodes, self.clusters, self.jobs.unwrap_or_else(crew::cores));
+                // One node has joined by the time one leaves.
+                let share = children as f64 / (nodes + 1) as f64;
+                println!(
+                    "| {children} | {nodes} | {:.1} ({}) | {:.1} ({share:.1}) | {:.1} ({share:.1}) |",
+                    moves.started, moves.started_max, moves.joined, moves.left
+                );
+            }
         }
         Ok(0)
     }

@@ -47,14 +47,18 @@ impl List {
                 }
             }
             What::Invariants => {
-                let checked = invariants::ALL.iter().map(|it| (it.name, it.family, it.class, it.statement));
-                let judged = invariants::JUDGED.iter().map(|it| (it.name, it.family, it.class, it.statement));
-                for (name, family, class, statement) in checked.chain(judged) {
-                    println!("{name} ({family}, {class})\n    {statement}");
+                let print = |name, family, class, statement| println!("{name} ({family}, {class})\n    {statement}");
+                for invariant in invariants::ALL {
+                    print(invariant.name, invariant.family, invariant.class, invariant.statement);
+                }
+                for judged in invariants::JUDGED {
+                    print(judged.name, judged.family, judged.class, judged.statement);
                 }
             }
             What::Rules => {
-                Rule::ALL.iter().for_each(|rule| println!("{:<22}  {}", format!("{rule:?}"), rule.statement()))
+                for rule in Rule::ALL {
+                    println!("{:<22}  {}", format!("{rule:?}"), rule.statement());
+                }
             }
         }
         Ok(0)

@@ -32,6 +32,7 @@ impl Minimise {
             return Err("this run violates no invariant, so there is nothing to minimise".into());
         };
         println!("violates {invariant} with {} events; shrinking", scenario.events.len());
+
         // Shrinking a run that panics causes many panics.
         std::panic::set_hook(Box::new(|_| {}));
         let began = Stopwatch::start();
@@ -41,6 +42,7 @@ impl Minimise {
             run(smaller, Settings::default()).verdict.broken() == Some(invariant)
         };
         let smallest = minimise(&scenario, fails, || began.elapsed() < self.budget);
+
         std::fs::write(&self.to, smallest.to_string()).map_err(|error| format!("{}: {error}", self.to.display()))?;
         let ended = run(&smallest, Settings::default());
         println!("{smallest}");

@@ -59,6 +59,7 @@ impl Mutants {
         // Panics of mutants are counted. Hundreds of backtraces would hide the table.
         std::panic::set_hook(Box::new(|_| {}));
         println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  violated", "disabled", "found", "tried", "first", "wall");
+
         let mut missed = Vec::new();
         let mut failing = 0;
         for (profile, rules) in PROFILES {
@@ -72,6 +73,7 @@ impl Mutants {
                 missed.extend(self.undetected(&runs, mutants, &clean)?);
             }
         }
+
         if missed.is_empty() && failing == 0 {
             println!("PASSED the absence of every necessary rule that was tried was detected");
             return Ok(0);
@@ -117,7 +119,9 @@ impl Mutants {
     /// Whether this mutant is expected to go undetected. Prints the reason.
     fn excused(&self, mutant: &[Rule]) -> bool {
         let [rule] = mutant else { return false };
-        excuse(*rule).inspect(|why| println!("    {why}")).is_some()
+        let Some(why) = excuse(*rule) else { return false };
+        println!("    {why}");
+        true
     }
 
     /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored.
@@ -131,7 +135,10 @@ impl Mutants {
             findings.add(seed, &ended.verdict, clean);
             without.is_empty() || !self.first || findings.seeds.is_empty()
         })?;
-        if let Some((rule, text)) = RARE.iter().find(|(rule, _)| without == [*rule] && findings.seeds.is_empty()) {
+
+        if findings.seeds.is_empty()
+            && let Some((rule, text)) = RARE.iter().find(|(rule, _)| without == [*rule])
+        {
             let mut scenario: Scenario = text.parse()?;
             scenario.cluster.without.push(format!("{rule:?}"));
             findings.add(scenario.seed, &scenario.run().verdict, clean);
@@ -143,10 +150,11 @@ impl Mutants {
 
 /// Returns why the absence of a rule alone need not be detected.
 fn excuse(rule: Rule) -> Option<String> {
-    let harmless = HARMLESS.iter().find(|(other, _)| *other == rule).map(|(_, why)| format!("harmless: {why}"));
-    let pair = TOGETHER.iter().find(|(one, ..)| *one == rule);
-    let pair = pair.map(|(_, other, why)| format!("{other:?} upholds the invariant too: {why}"));
-    harmless.or(pair)
+    if let Some((_, why)) = HARMLESS.iter().find(|(other, _)| *other == rule) {
+        return Some(format!("harmless: {why}"));
+    }
+    let (_, other, why) = TOGETHER.iter().find(|(one, ..)| *one == rule)?;
+    Some(format!("{other:?} upholds the invariant too: {why}"))
 }
 
 impl Findings {

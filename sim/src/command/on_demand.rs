@@ -2,9 +2,9 @@
 
 use clap::Args;
 use haulout::proto::{Rule, Rules};
-use haulout_sim::crew;
-use haulout_sim::on_demand::{first_calls, run};
+use haulout_sim::on_demand::{Setup, first_calls, run};
 use haulout_sim::trace::{At, TraceText};
+use haulout_sim::{Violation, crew};
 
 use super::Wrong;
 use super::args::reproduce_in;
@@ -26,6 +26,22 @@ pub(crate) struct OnDemand {
     trace: bool,
 }
 
+/// What is kept of the run of one seed.
+struct Outcome {
+    setup: Setup,
+    violations: Vec<Violation>,
+    counts: Counts,
+}
+
+/// What happened in one run, or in all of them.
+#[derive(Default)]
+struct Counts {
+    calls: usize,
+    streams: usize,
+    starts: u64,
+    stops: u64,
+}
+
 impl OnDemand {
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
         let without = self.without.iter().fold(Rules::default(), |rules, rule| rules.and(*rule));
@@ -34,43 +50,35 @@ impl OnDemand {
             let ran = run(seed, without, trace);
             let cluster = &ran.cluster;
             let stats = ran.cluster.total_stats();
-            let counts = [
-                cluster.asks().len(),
-                cluster.subscriptions().len(),
-                stats.starts_on_demand as usize,
-                stats.stops_idle as usize,
-            ];
-            (ran.setup, ran.violations, counts)
+            let counts = Counts {
+                calls: cluster.asks().len(),
+                streams: cluster.subscriptions().len(),
+                starts: stats.starts_on_demand,
+                stops: stats.stops_idle,
+            };
+            Outcome { setup: ran.setup, violations: ran.violations, counts }
         };
+
         let mut failed = 0;
-        let mut total = [0; 4];
-        crew::each(
-            crew::cores(),
-            self.from..self.from.saturating_add(self.seeds),
-            work,
-            |seed, (setup, violations, counts)| {
-                total = std::array::from_fn(|at| total[at] + counts[at]);
-                if let Some(first) = violations.first() {
-                    failed += 1;
-                    println!(
-                        "FAILED {} t={} seed={seed}: {}\n    {setup:?}",
-                        first.invariant,
-                        At(first.at),
-                        first.detail
-                    );
-                    println!("reproduce: {}", reproduce_in("on-demand", seed, &self.without));
-                }
-                true
-            },
-        );
-        let [calls, streams, starts, stops] = total;
+        let mut total = Counts::default();
+        let seeds = self.from..self.from.saturating_add(self.seeds);
+        crew::each(crew::cores(), seeds, work, |seed, Outcome { setup, violations, counts }| {
+            total.calls += counts.calls;
+            total.streams += counts.streams;
+            total.starts += counts.starts;
+            total.stops += counts.stops;
+            if let Some(first) = violations.first() {
+                failed += 1;
+                println!("FAILED {} t={} seed={seed}: {}\n    {setup:?}", first.invariant, At(first.at), first.detail);
+                println!("reproduce: {}", reproduce_in("on-demand", seed, &self.without));
+            }
+            true
+        });
+
+        let Counts { calls, streams, starts, stops } = total;
         println!("{calls} calls, of which {streams} subscriptions; {starts} starts and {stops} idle stops");
-        println!(
-            "{} {} of {} seeds passed",
-            if failed == 0 { "PASSED" } else { "FAILED" },
-            self.seeds - failed,
-            self.seeds
-        );
+        let verdict = if failed == 0 { "PASSED" } else { "FAILED" };
+        println!("{verdict} {} of {} seeds passed", self.seeds - failed, self.seeds);
         Ok(u8::from(failed > 0))
     }
 }
@@ -96,10 +104,10 @@ impl FirstCalls {
         );
         println!("|---:|---:|---:|---:|---:|---:|");
         for &nodes in &self.nodes {
-            let it = first_calls(nodes.into(), self.calls as usize, self.in_flight as usize);
+            let result = first_calls(nodes.into(), self.calls as usize, self.in_flight as usize);
             println!(
                 "| {nodes} | {:.0} | {:.1?} | {} | {:.1} | {:.0?} |",
-                it.per_second, it.median, it.failed, it.packets_per_node, it.cpu_per_node
+                result.per_second, result.median, result.failed, result.packets_per_node, result.cpu_per_node
             );
         }
         Ok(0)

@@ -8,7 +8,6 @@ use clap::Args;
 use haulout_sim::report::{html, text};
 use haulout_sim::scenario::Scenario;
 use haulout_sim::trace::{At, TraceText};
-use haulout_sim::wall::any_seed;
 use haulout_sim::{CaseCounts, Ran, Recording, Settings, Verdict, run, run_with_cases};
 use serde_json::json;
 
@@ -49,7 +48,7 @@ struct Show {
 
 impl Run {
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
-        let seed = self.seed.or_else(|| self.given.scenario.is_none().then(any_seed));
+        let seed = self.given.seed_or_any(self.seed);
         let scenario = self.given.scenario(seed)?;
         if !self.show.json {
             head(&scenario, &self.given);
@@ -79,18 +78,20 @@ fn show(scenario: &Scenario, show: &Show, options: Vec<(String, String)>, again:
     let trace = if show.trace { TraceText::Print } else { TraceText::Off };
     let (ran, cases) = run_with_cases(scenario, Settings { trace });
     let recording = ran.recording(options, again);
+
     if let Some(dir) = &show.out {
         write_directory(dir, &ran, &cases, &recording)?;
     }
     if let Some(file) = &show.html {
         write(file, &html::page(&recording))?;
     }
+
     if show.json {
         println!("{}", summary(&ran, &cases, again));
     } else {
         println!("{}", text::timeline(&recording, text::WIDTH));
         println!("{}", text::table(&recording));
-        for line in undecided(&cases).iter() {
+        for line in undecided(&cases) {
             println!("{line}");
         }
         print_verdict(&ran, again);
@@ -132,6 +133,7 @@ fn differs(scenario: &Scenario, given: &Given) -> Result<Option<u8>, Wrong> {
         println!("NOT DETERMINISTIC: two runs in one process differ, first at line {at:?}");
         return Ok(Some(DIFFERS));
     }
+
     let mut options = vec!["run".to_owned(), "--json".into(), "--seed".into(), scenario.seed.to_string()];
     options.extend(given.options().split_whitespace().map(String::from));
     let output = Command::new(std::env::current_exe()?).args(&options).output()?;
@@ -220,6 +222,7 @@ impl Replay {
         };
         let again = format!("cargo run --release -p haulout-sim -- replay {}", self.what);
         let code = show(&scenario, &self.show, vec![("scenario".into(), self.what.clone())], &again)?;
+
         let Ok(recorded) = fs::read_to_string(path.join("summary.json")) else { return Ok(code) };
         let recorded: serde_json::Value = serde_json::from_str(&recorded)?;
         let digest = run(&scenario, Settings::default()).tally.digest.to_string();

@@ -160,6 +160,7 @@ pub fn measure(case: Case, mut report: impl FnMut(&str, &Pace)) -> Figures {
         }
         judge(cluster)
     });
+
     let peak_rss_bytes = peak_rss_bytes();
     drop(cluster);
     let swim = swim::pace(case.nodes, Config::default().profile, Link::default(), case.duration);
@@ -182,7 +183,10 @@ impl Stopwatch {
     /// Returns the wall time and CPU time since the start.
     fn read(&self) -> (Duration, Option<Duration>) {
         let now = Stopwatch::start();
-        let cpu = now.cpu.zip(self.cpu).map(|(to, from)| to.saturating_sub(from));
+        let cpu = match (self.cpu, now.cpu) {
+            (Some(from), Some(to)) => Some(to.saturating_sub(from)),
+            _ => None,
+        };
         (now.wall.duration_since(self.wall), cpu)
     }
 }
@@ -241,7 +245,8 @@ fn judge(cluster: &mut Cluster) -> Duration {
     let broken = invariants::broken(cluster, &bounds, &[], &core, Some(&converged));
     let broken: Vec<String> = broken.into_iter().map(|violation| format!("{violation:?}")).collect();
     assert!(broken.is_empty(), "{}", broken.join("; "));
-    watch.read().0
+    let (wall, _) = watch.read();
+    wall
 }
 
 /// Applies a few commands per second, and a crash and a restart per minute.
@@ -252,6 +257,7 @@ fn work(cluster: &mut Cluster, case: Case) {
     let until = cluster.now() + case.duration;
     let mut crash_at = cluster.now() + CRASH_INTERVAL / 4;
     let mut down = None;
+
     while cluster.now() < until {
         let up = cluster.up();
         let node = *random.pick(&up).expect("at most one node is down");
@@ -264,13 +270,12 @@ fn work(cluster: &mut Cluster, case: Case) {
         }
         if cluster.now() >= crash_at {
             crash_at = crash_at + CRASH_INTERVAL / 2;
-            down = match down.take() {
-                Some(node) => {
-                    cluster.restart(node);
-                    None
-                }
-                None => Some(node).inspect(|&node| cluster.crash(node)),
-            };
+            if let Some(crashed) = down.take() {
+                cluster.restart(crashed);
+            } else {
+                cluster.crash(node);
+                down = Some(node);
+            }
         }
         cluster.run_for(Duration::from_secs(1) / CALLS_PER_SECOND);
     }

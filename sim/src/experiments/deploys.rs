@@ -83,12 +83,16 @@ fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) ->
         cluster.add_node(&format!("old-{node}"));
     }
     cluster.converge(REST);
+
     for number in 0..children {
-        let spec = ChildSpec::raw(format!("child-{number}"), "kind", Vec::new());
-        let spec = spec.and_then(|spec| wait.map_or(Ok(spec.clone()), |wait| spec.wait_for_node(wait)));
-        let _ = cluster.start(NodeIdx(0), spec.expect("a spec"));
+        let mut spec = ChildSpec::raw(format!("child-{number}"), "kind", Vec::new()).expect("a spec");
+        if let Some(wait) = wait {
+            spec = spec.wait_for_node(wait).expect("a spec");
+        }
+        let _ = cluster.start(NodeIdx(0), spec);
     }
     cluster.converge(REST);
+
     if deploy.has_version {
         cluster.set_version("2");
     }
@@ -103,22 +107,26 @@ fn sample(seed: u64, deploy: Deploy, wait: Option<Duration>, children: usize) ->
             cluster.converge(REST);
             cluster.run_for(STOPS_AFTER);
         }
-        let leaves: Vec<_> = old.iter().map(|&old| cluster.leave(NodeIdx(old))).collect();
+        let mut leaves = Vec::with_capacity(old.len());
+        for &node in old {
+            leaves.push(cluster.leave(NodeIdx(node)));
+        }
         for leave in leaves {
-            drop(cluster.wait(leave));
+            cluster.wait(leave);
         }
         if deploy.keeps_names {
-            for &old in old.iter() {
-                cluster.restart(NodeIdx(old));
+            for &node in old {
+                cluster.restart(NodeIdx(node));
             }
             cluster.converge(REST);
             cluster.run_for(STOPS_AFTER);
         }
     }
+
     // Outlast the time that a new node waits.
     cluster.run_for(REST);
     let mut runs: BTreeMap<_, usize> = BTreeMap::new();
-    for run in cluster.journal().runs().iter() {
+    for run in cluster.journal().runs() {
         *runs.entry(run.id.clone()).or_default() += 1;
     }
     runs.into_values().map(|runs| runs - 1).collect()

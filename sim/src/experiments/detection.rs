@@ -134,7 +134,11 @@ impl Sample {
     pub fn noticed_within(&self, percent: usize) -> Option<Duration> {
         let mut all = self.noticed.clone();
         all.extend((0..self.never).map(|_| Duration::MAX));
-        Some(percentile(&all, percent)).filter(|took| !all.is_empty() && *took < Duration::MAX)
+        if all.is_empty() {
+            return None;
+        }
+        let took = percentile(&all, percent);
+        (took < Duration::MAX).then_some(took)
     }
 }
 
@@ -178,7 +182,8 @@ impl Grid {
             self.measure(cases[case], seed + 1)
         };
         parallel::each(jobs, 0..self.measured(), work, |number, sample| {
-            rows[place(number).0].sample.add(sample);
+            let (case, _) = place(number);
+            rows[case].sample.add(sample);
             progress();
             true
         });
@@ -229,6 +234,7 @@ impl Trial {
             self.sample.never += deaths;
             return;
         }
+
         self.begin_trouble();
         self.go_on(BEFORE, |_| false);
         self.watch(watched);
@@ -265,6 +271,7 @@ impl Trial {
         let candidates: Vec<_> = self.cluster.up().into_iter().map(|node| (node, children_of(node))).collect();
         let candidates: Vec<_> = candidates.into_iter().filter(|(_, ids)| !ids.is_empty()).collect();
         let Some((victim, ids)) = self.random.pick(&candidates).cloned() else { return };
+
         self.victim = Some(victim);
         if by_power {
             self.cluster.lose_power(victim);
@@ -275,6 +282,7 @@ impl Trial {
             Some(took) => self.sample.noticed.push(took),
             None => self.sample.never += 1,
         }
+
         if !by_power {
             self.cluster.crash(victim);
         }
@@ -347,11 +355,8 @@ impl Trial {
 
 /// Whether all these children run on nodes other than `than`.
 fn run_elsewhere(cluster: &Cluster, ids: &[ChildId], than: NodeIdx) -> bool {
-    let mut missing = ids.len();
-    for run in cluster.journal().alive().filter(|run| run.node != than && run.is_running()) {
-        missing -= usize::from(missing > 0 && ids.contains(&run.id));
-    }
-    missing == 0
+    let elsewhere = cluster.journal().alive().filter(|run| run.node != than && run.is_running());
+    elsewhere.filter(|run| ids.contains(&run.id)).count() >= ids.len()
 }
 
 #[cfg(test)]

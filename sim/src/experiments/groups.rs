@@ -66,16 +66,27 @@ fn sample(seed: u64, children: usize, nodes: usize) -> Sample {
         cluster.add_node(&format!("10.0.{seed}.{node}:7946"));
     }
     cluster.converge(REST);
+
     let single = SINGLE_MAX.min(children.div_ceil(3));
     let start = |cluster: &mut Cluster, number: usize| {
         let spec = ChildSpec::raw(format!("consumer-{number}"), "kind", Vec::new());
-        let start = spec.and_then(|spec| spec.in_group("consumers")).map(|spec| cluster.start(NodeIdx(0), spec));
-        if let Ok(start) = start {
-            drop(cluster.wait(start));
+        if let Ok(spec) = spec.and_then(|spec| spec.in_group("consumers")) {
+            let start = cluster.start(NodeIdx(0), spec);
+            cluster.wait(start);
         }
     };
-    runs_begun(&mut cluster, |cluster| (single..children).for_each(|number| start(cluster, number)));
-    let started = (0..single).map(|number| runs_begun(&mut cluster, |cluster| start(cluster, number)) - 1).collect();
+
+    runs_begun(&mut cluster, |cluster| {
+        for number in single..children {
+            start(cluster, number);
+        }
+    });
+    let mut started = Vec::with_capacity(single);
+    for number in 0..single {
+        let begun = runs_begun(&mut cluster, |cluster| start(cluster, number));
+        started.push(begun - 1);
+    }
+
     let joined = runs_begun(&mut cluster, |cluster| {
         cluster.add_node(&format!("10.0.{seed}.{nodes}:7946"));
     });

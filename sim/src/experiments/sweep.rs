@@ -188,12 +188,14 @@ impl Trial {
         }
         self.cluster.run_for(Duration::from_secs(1));
         self.converge()?;
+
         self.rest(case);
         self.single_starts(case)?;
         self.loses_node(KILLED, |cluster, node| cluster.crash(node))?;
         self.loses_node(POWER, |cluster, node| cluster.lose_power(node))?;
         self.leaves()?;
         self.splits(case)?;
+
         let journal = self.cluster.journal();
         let history = self.cluster.history();
         let sum = |times: Vec<Duration>| Some(times.iter().sum::<Duration>().as_secs_f64());
@@ -220,7 +222,8 @@ impl Trial {
             let ids = [child_id(&id)];
             let agree = |cluster: &Cluster| cluster.roots_agree(&all, cluster.scope()).is_ok();
             let known = |cluster: &Cluster| runs_elsewhere(cluster, &ids, None) && agree(cluster);
-            longest = longest.max(self.until(known)?);
+            let took = self.until(known)?;
+            longest = longest.max(took);
         }
         self.sample[KNOWN] = Some(longest.as_secs_f64());
         Ok(())

@@ -155,8 +155,10 @@ impl Severity {
 
 fn chance<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let chance = f64::deserialize(deserializer)?;
-    let is_one = (0.0..=1.0).contains(&chance);
-    is_one.then_some(chance).ok_or_else(|| de::Error::custom(format!("{chance} is not a probability from 0 to 1")))
+    if !(0.0..=1.0).contains(&chance) {
+        return Err(de::Error::custom(format!("{chance} is not a probability from 0 to 1")));
+    }
+    Ok(chance)
 }
 
 #[cfg(test)]

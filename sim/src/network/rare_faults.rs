@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use haulout::proto::Time;
 
-use super::{Arrival, Damage, Fate, Link, LostTo};
+use super::{Arrival, Damage, Fate, Link, LostTo, retransmission_delay};
 use crate::base::random::{Random, Range};
 
 /// The minimum length of bursts and of the gaps between them, so that a range of zero does not stop time.
@@ -53,6 +53,7 @@ impl RareFaults {
         let corruption = fork(&mut self.corruptions, link.corrupt).map(Damage::Corrupted);
         let truncation = fork(&mut self.truncations, link.truncate).map(Damage::Truncated);
         let burst = self.bursts.strike(link, now);
+
         let mut arrival = match plain {
             Fate::Arrives(_) if burst => return Fate::Lost(LostTo::Noise),
             Fate::Arrives(_) if link.mtu.is_some_and(|mtu| bytes > mtu) => return Fate::Lost(LostTo::Mtu),
@@ -66,19 +67,12 @@ impl RareFaults {
         Fate::Arrives(Arrival { replay, damage: truncation.or(corruption), ..arrival })
     }
 
-    /// Returns the extra delay of a TCP segment. `retransmission` yields the time of each retransmission, counted from the first
-    /// attempt.
-    pub(super) fn segment(
-        &mut self,
-        link: &Link,
-        now: Time,
-        bytes: usize,
-        retransmission: impl Iterator<Item = Duration>,
-    ) -> Duration {
+    /// Returns the extra delay of a TCP segment.
+    pub(super) fn segment(&mut self, link: &Link, now: Time, bytes: usize) -> Duration {
         let mut delay = late(&mut self.segments, link.tail, link.tail_delay).unwrap_or_default();
         if self.bursts.is_bad(link, now) {
             let mut draws = self.segments.fork();
-            delay += retransmission.take_while(|_| draws.chance(link.burst_loss)).last().unwrap_or_default();
+            delay += retransmission_delay(&mut draws, link.burst_loss);
         }
         delay + self.line.segment(link, now, bytes)
     }
@@ -123,7 +117,13 @@ struct Bursts {
 impl Bursts {
     /// Whether a datagram is lost in a burst.
     fn strike(&mut self, link: &Link, now: Time) -> bool {
-        link.burst_loss > 0.0 && self.losses.chance(link.burst_loss) & self.is_bad(link, now)
+        if link.burst_loss > 0.0 {
+            let is_lost = self.losses.chance(link.burst_loss);
+            let is_bad = self.is_bad(link, now);
+            is_lost && is_bad
+        } else {
+            false
+        }
     }
 
     fn is_bad(&mut self, link: &Link, now: Time) -> bool {

@@ -42,7 +42,7 @@ impl Actions {
             }
             Action::Delete { id, on, with_keys } => {
                 let id = ChildId::new(id).ok()?;
-                let with_keys = *with_keys && cluster.give_up_keys(&id);
+                let with_keys = if *with_keys { cluster.give_up_keys(&id) } else { false };
                 _ = cluster.send(cluster.named(on)?, Command::Delete { scope, id, with_keys });
             }
             Action::Instruct { id, on, steps } => {
@@ -51,10 +51,14 @@ impl Actions {
                 cluster.ask(node, scope, &ChildId::new(id).ok()?, CALL_TIMEOUT);
             }
             Action::Send { message, within, again } if nth == 0 => {
-                self.sends.insert(number, cluster.send_from_outside(message, *within));
+                let sends = cluster.send_from_outside(message, *within);
+                self.sends.insert(number, sends);
                 return *again;
             }
-            Action::Send { .. } => cluster.repeat_from_outside(&self.sends.remove(&number)?),
+            Action::Send { .. } => {
+                let sends = self.sends.remove(&number)?;
+                cluster.repeat_from_outside(&sends);
+            }
             Action::RetryMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Retry),
             Action::DeleteMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Delete),
             Action::Restart { id } => {
@@ -68,10 +72,16 @@ impl Actions {
                 _ = cluster.send(node, Command::Drain { is_drained: true });
                 return *lasting;
             }
-            Action::Drain { .. } => end_drain(cluster, self.drains.remove(&number)?),
+            Action::Drain { .. } => {
+                let (node, instance) = self.drains.remove(&number)?;
+                end_drain(cluster, node, instance);
+            }
             Action::Plan { on, with, like, without } => {
-                let with = with.clone().map(|name| Change::With { name, like: like.clone() });
-                cluster.ask_for_plan(cluster.named(on)?, with.or(without.clone().map(Change::Without))?);
+                let change = match with {
+                    Some(name) => Change::With { name: name.clone(), like: like.clone() },
+                    None => Change::Without(without.clone()?),
+                };
+                cluster.ask_for_plan(cluster.named(on)?, change);
             }
             Action::Inspect { on } => cluster.inspect(cluster.named(on)?),
         }
@@ -80,13 +90,13 @@ impl Actions {
 
     /// Ends every drain.
     pub(super) fn end_all(&mut self, cluster: &mut Cluster) {
-        for drained in std::mem::take(&mut self.drains).into_values() {
-            end_drain(cluster, drained);
+        for (node, instance) in std::mem::take(&mut self.drains).into_values() {
+            end_drain(cluster, node, instance);
         }
     }
 }
 
-fn end_drain(cluster: &mut Cluster, (node, instance): (NodeIdx, InstanceId)) {
+fn end_drain(cluster: &mut Cluster, node: NodeIdx, instance: InstanceId) {
     if cluster.instance(node) == Some(instance) {
         _ = cluster.send(node, Command::Drain { is_drained: false });
     }

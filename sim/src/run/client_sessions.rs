@@ -38,7 +38,8 @@ impl Sessions {
         cluster: &mut Cluster,
         scope: ScopeId,
         act: &Act,
-        (number, user): (usize, usize),
+        number: usize,
+        user: usize,
     ) -> Option<Duration> {
         let Act::Errands { id, on, count, spec, .. } = act else { return None };
         let state = self.users.entry((number, user)).or_default();
@@ -51,12 +52,14 @@ impl Sessions {
                 None => cluster.cancel(request),
                 Some(Reply::Started(Ok(_))) if awaits_run => {
                     let id = ChildId::new(id).ok()?;
-                    state.waits = Some((cluster.send(node, Command::WaitUntilRunning { scope, id }), false));
+                    let request = cluster.send(node, Command::WaitUntilRunning { scope, id });
+                    state.waits = Some((request, false));
                     return Some(SEEN_WITHIN);
                 }
                 Some(_) => {}
             }
         }
+
         if state.made >= *count {
             return None;
         }
@@ -64,7 +67,8 @@ impl Sessions {
         let node = random.pick(on).and_then(|name| cluster.named(name))?;
         let (command, awaits_run) = command(scope, id, spec, &mut random)?;
         state.made += 1;
-        state.waits = Some((cluster.send(node, command), awaits_run));
+        let request = cluster.send(node, command);
+        state.waits = Some((request, awaits_run));
         Some(SEEN_WITHIN)
     }
 }

@@ -106,6 +106,12 @@ pub(super) fn options(scenario: &Scenario, trace: TraceText) -> Options {
     kinds.push(SpecPlan::default().kind);
     kinds.sort_unstable();
     kinds.dedup();
+
+    let mut fault_sites = FaultSites::seeded(scenario.seed);
+    for (site, chance) in scenario.sites() {
+        fault_sites = fault_sites.with(site, chance);
+    }
+
     Options {
         seed: scenario.seed,
         config: scenario.config.clone(),
@@ -116,10 +122,7 @@ pub(super) fn options(scenario: &Scenario, trace: TraceText) -> Options {
         timer_lateness: scenario.cluster.timer_lateness,
         resume: scenario.cluster.resume,
         sabotage: scenario.initially_disabled_rules(),
-        fault_sites: scenario
-            .sites()
-            .into_iter()
-            .fold(FaultSites::seeded(scenario.seed), |sites, (site, chance)| sites.with(site, chance)),
+        fault_sites,
         fanout: Fanout::at_most(scenario.cluster.fanout),
         contacts: true,
         trace,
@@ -142,25 +145,27 @@ pub(super) fn add(
     for weight in options.scopes.values_mut() {
         *weight = plan.weight;
     }
-    for scopes in plan.scopes.iter() {
+    if let Some(scopes) = &plan.scopes {
         options.scopes.clone_from(scopes);
     }
     options.labels.clone_from(&plan.labels);
     if let Some(seeds) = options.labels.remove(SEEDS_LABEL) {
         options.config.seeds = seeds.split_whitespace().map(String::from).collect();
     }
+
     if let Some(store) = scenario.store() {
         options.labels.retain(|label, _| !NodePlan::is_store_label(label));
         if let Some(since) = scenario.messages_since(plan) {
             cluster.use_messages_on(&plan.name, since);
         }
-        if let Some(outside) = scenario.outside_on(plan) {
-            cluster.use_outside_on(&plan.name, outside);
+        if let Some((retention, opts_in)) = scenario.outside_on(plan) {
+            cluster.use_outside_on(&plan.name, retention, opts_in);
         }
         if cluster.now() >= Time::ZERO + scenario.store_host().map_or(Duration::ZERO, |host| host.at) {
             cluster.use_store_on(&plan.name, plan.store(store).unwrap_or_default());
         }
     }
+
     options.weight = plan.weight;
     options.children = startup(scenario, version).collect();
     options.clock_ahead = plan.clock_ahead;
@@ -234,13 +239,18 @@ impl Steps {
     /// Returns the store that a node gets at its next start, once the store has been added.
     fn store_of(&self, cluster: &Cluster, node: NodeIdx) -> Option<StoreSetup> {
         let plan = self.scenario.cluster.nodes.iter().find(|plan| plan.name == cluster.name(node));
-        plan.map_or(self.scenario.store(), |plan| plan.store(self.scenario.store()?).ok()?)
+        let store = self.scenario.store()?;
+        match plan {
+            Some(plan) => plan.store(store).ok()?,
+            None => Some(store),
+        }
     }
 
     /// Kills the processes that should have the store and have started before it was added.
     pub(super) fn finish_adding_store(&self, cluster: &mut Cluster) {
         for node in cluster.nodes() {
-            let is_old = cluster.instance(node).is_some_and(|it| !cluster.store_log().setups.contains_key(&it));
+            let is_old =
+                cluster.instance(node).is_some_and(|instance| !cluster.store_log().setups.contains_key(&instance));
             if is_old && self.store_of(cluster, node).is_some() {
                 cluster.crash(node);
             }
@@ -294,8 +304,8 @@ impl Steps {
     }
 
     fn act(&mut self, cluster: &mut Cluster, number: usize, nth: usize) {
-        let action = self.scenario.events[number].act.action();
-        if let Some(after) = action.and_then(|action| self.actions.step(cluster, number, &action, nth)) {
+        let Some(action) = self.scenario.events[number].act.action() else { return };
+        if let Some(after) = self.actions.step(cluster, number, &action, nth) {
             self.after(cluster, after, Step::Action(number, nth + 1));
         }
     }
@@ -305,7 +315,11 @@ impl Steps {
         match &act {
             Act::Storm { .. } => self.storm(cluster, number, 0),
             Act::Errands { users: 0, .. } => self.act(cluster, number, 0),
-            Act::Errands { users, .. } => (0..*users).for_each(|user| self.poll_session(cluster, number, user)),
+            Act::Errands { users, .. } => {
+                for user in 0..*users {
+                    self.poll_session(cluster, number, user);
+                }
+            }
             Act::Ask { count, every, .. } => {
                 for ask in 0..*count as u32 {
                     self.after(cluster, *every * ask, Step::Ask(number));
@@ -326,12 +340,13 @@ impl Steps {
                 self.version = *version;
                 cluster.set_version(&(version + 1).to_string());
                 let list: Vec<_> = startup(&self.scenario, *version).collect();
-                for node in cluster.nodes().collect::<Vec<_>>() {
+                for node in cluster.nodes() {
                     cluster.relist(node, list.clone());
                 }
             }
             Act::Rotate { to, .. } => {
-                let [new, old] = [vec![to.clone()], std::mem::replace(&mut self.ring, vec![to.clone()])];
+                let new = vec![to.clone()];
+                let old = std::mem::replace(&mut self.ring, new.clone());
                 let rings = [[&old[..], &new].concat(), [&new[..], &old].concat(), new];
                 self.rotations.insert(number, rings);
                 self.rotate(cluster, number, 0);
@@ -349,23 +364,28 @@ impl Steps {
                     self.after(cluster, *lasting, Step::ComeBack(number, node));
                 }
             }
-            _ => {
-                let node = act.nodes().first().and_then(|name| cluster.named(name));
-                match (act.about_a_process() && !is_of_database(&act), node) {
-                    (true, Some(node)) => self.begin_at(cluster, number, &act, node),
-                    (true, None) => {}
-                    (false, _) => {
-                        self.active.insert(number);
-                        self.refresh(cluster);
-                        if let Some(flap) = act.flap() {
-                            self.after(cluster, flap, Step::Flap(number));
-                        }
-                    }
-                }
-                if let Some(lasting) = act.lasting().filter(|_| self.active.contains(&number)) {
-                    self.after(cluster, lasting, Step::End(number));
-                }
+            _ => self.begin_fault(cluster, number, &act),
+        }
+    }
+
+    /// Begins a fault, and schedules its end.
+    fn begin_fault(&mut self, cluster: &mut Cluster, number: usize, act: &Act) {
+        if act.about_a_process() && !is_of_database(act) {
+            if let Some(node) = act.nodes().first().and_then(|name| cluster.named(name)) {
+                self.begin_at(cluster, number, act, node);
             }
+        } else {
+            self.active.insert(number);
+            self.refresh(cluster);
+            if let Some(flap) = act.flap() {
+                self.after(cluster, flap, Step::Flap(number));
+            }
+        }
+
+        if let Some(lasting) = act.lasting()
+            && self.active.contains(&number)
+        {
+            self.after(cluster, lasting, Step::End(number));
         }
     }
 
@@ -400,7 +420,8 @@ impl Steps {
                 self.active.insert(number);
             }
             Act::Twin { .. } if is_up => {
-                self.extras.insert(number, cluster.add_twin(node));
+                let twin = cluster.add_twin(node);
+                self.extras.insert(number, twin);
                 self.active.insert(number);
             }
             // The first addresses belong to the seeds.
@@ -429,13 +450,17 @@ impl Steps {
                 options.config.security = Security::Keyring { keys: vec![key], file: None, env: None };
             }
             Wrong::Name => cluster.name(like).clone_into(&mut name),
-            Wrong::Datagrams => (firewall.outgoing, firewall.incoming) = (true, true),
+            Wrong::Datagrams => {
+                firewall.outgoing = true;
+                firewall.incoming = true;
+            }
             Wrong::OutgoingDatagrams => firewall.outgoing = true,
             Wrong::IncomingDatagrams => firewall.incoming = true,
             Wrong::TranslatedDatagrams => firewall.translated = true,
         }
         let host_network = HostNetwork { firewall, ..HostNetwork::default() };
-        self.extras.insert(number, cluster.add_node_within(host_network, &name, options));
+        let stranger = cluster.add_node_within(host_network, &name, options);
+        self.extras.insert(number, stranger);
     }
 
     /// Whether an event added this process with its own key, which rotations leave alone.
@@ -495,9 +520,10 @@ impl Steps {
     }
 
     fn flap(&mut self, cluster: &mut Cluster, number: usize) {
-        let Some(flap) = self.scenario.events[number].act.flap().filter(|_| self.active.contains(&number)) else {
+        if !self.active.contains(&number) {
             return;
-        };
+        }
+        let Some(flap) = self.scenario.events[number].act.flap() else { return };
         if !self.open.remove(&number) {
             self.open.insert(number);
         }
@@ -522,7 +548,7 @@ impl Steps {
     fn poll_session(&mut self, cluster: &mut Cluster, number: usize, user: usize) {
         let Timed { scope, act, .. } = &self.scenario.events[number];
         let scope = scope_of(cluster, scope);
-        if let Some(after) = self.sessions.go_on(cluster, scope, act, (number, user)) {
+        if let Some(after) = self.sessions.go_on(cluster, scope, act, number, user) {
             self.after(cluster, after, Step::Session(number, user));
         }
     }
@@ -558,7 +584,8 @@ impl Steps {
             How::Crash => cluster.crash(node),
             How::Power => cluster.lose_power(node),
             How::Leave => {
-                self.leaves.insert(node, cluster.leave(node));
+                let request = cluster.leave(node);
+                self.leaves.insert(node, request);
             }
         }
     }
@@ -577,7 +604,8 @@ impl Steps {
             NodeState::Up | NodeState::Paused => {
                 let is_refused = |request: &Request| matches!(cluster.reply(*request), Some(Reply::Left(Err(_))));
                 if cluster.state(node) == NodeState::Up && self.leaves.get(&node).is_some_and(is_refused) {
-                    self.leaves.insert(node, cluster.leave(node));
+                    let request = cluster.leave(node);
+                    self.leaves.insert(node, request);
                 }
                 self.after(cluster, LEAVE_POLL_INTERVAL, Step::ComeBack(number, node));
             }
@@ -587,42 +615,45 @@ impl Steps {
     /// Updates the links to match the active faults.
     fn refresh(&mut self, cluster: &mut Cluster) {
         let wanted = self.wanted(cluster);
-        let is = std::mem::take(&mut self.links);
-        for (&(from, to), class) in is.cut.iter().filter(|(link, class)| wanted.cut.get(link) != Some(*class)) {
+        let current = std::mem::take(&mut self.links);
+        for (&(from, to), class) in current.cut.iter().filter(|(link, class)| wanted.cut.get(link) != Some(*class)) {
             cluster.mend_class(from, to, *class);
         }
-        for (&(from, to), class) in wanted.cut.iter().filter(|(link, class)| is.cut.get(link) != Some(*class)) {
+        for (&(from, to), class) in wanted.cut.iter().filter(|(link, class)| current.cut.get(link) != Some(*class)) {
             cluster.cut_class(from, to, *class);
         }
-        for &(from, to) in is.clogged.difference(&wanted.clogged) {
+        for &(from, to) in current.clogged.difference(&wanted.clogged) {
             cluster.unclog(from, to);
         }
-        for &(from, to) in wanted.clogged.difference(&is.clogged) {
+        for &(from, to) in wanted.clogged.difference(&current.clogged) {
             cluster.clog(from, to);
         }
-        for &(from, to) in is.rejected.difference(&wanted.rejected) {
+        for &(from, to) in current.rejected.difference(&wanted.rejected) {
             cluster.admit(from, to);
         }
-        for &(from, to) in wanted.rejected.difference(&is.rejected) {
+        for &(from, to) in wanted.rejected.difference(&current.rejected) {
             cluster.reject(from, to);
         }
-        for &(from, to) in is.degraded.keys().filter(|link| !wanted.degraded.contains_key(link)) {
+        for &(from, to) in current.degraded.keys().filter(|link| !wanted.degraded.contains_key(link)) {
             cluster.set_link_between(from, to, None);
         }
-        for (&(from, to), link) in wanted.degraded.iter().filter(|(link, like)| is.degraded.get(link) != Some(*like)) {
+        for (&(from, to), link) in
+            wanted.degraded.iter().filter(|(link, like)| current.degraded.get(link) != Some(*like))
+        {
             cluster.set_link_between(from, to, Some(*link));
         }
-        if is.weather != wanted.weather {
+
+        if current.weather != wanted.weather {
             cluster.set_link(wanted.weather.unwrap_or(self.scenario.network));
         }
-        if is.processor != wanted.processor {
+        if current.processor != wanted.processor {
             let all: Vec<_> = cluster.nodes().collect();
             cluster.share_processor(&all, wanted.processor.unwrap_or(0.0));
         }
-        if is.sieves != wanted.sieves {
+        if current.sieves != wanted.sieves {
             cluster.sift(wanted.sieves.clone());
         }
-        if is.names != wanted.names {
+        if current.names != wanted.names {
             for node in cluster.nodes().filter(|&node| !self.is_extra(node)) {
                 let names = self.name_service(cluster.name(node));
                 if *cluster.name_service(node) != names {
@@ -630,6 +661,7 @@ impl Steps {
                 }
             }
         }
+
         self.links = wanted;
         if self.scenario.store_host().is_some() {
             let active = self.active.difference(&self.open).map(|&number| (number, &self.scenario.events[number].act));
@@ -667,12 +699,18 @@ impl Steps {
                 Act::Scarce { part, .. } => wanted.processor = Some(*part),
                 Act::Names { .. } => wanted.names.push(*number),
                 Act::Sift { from, to, what, how, by, .. } => {
-                    let [from, to] = [from, to].map(|name| (!name.is_empty()).then(|| cluster.named(name)));
+                    let sender = if from.is_empty() { None } else { cluster.named(from) };
+                    let recipient = if to.is_empty() { None } else { cluster.named(to) };
                     // A node that does not exist yet has no traffic.
-                    if from != Some(None) && to != Some(None) {
-                        let from = from.flatten();
-                        let to = to.flatten();
-                        wanted.sieves.push(Sieve { from, to, topics: what.clone(), does: *how, by: *by });
+                    let ends_exist = (from.is_empty() || sender.is_some()) && (to.is_empty() || recipient.is_some());
+                    if ends_exist {
+                        wanted.sieves.push(Sieve {
+                            from: sender,
+                            to: recipient,
+                            topics: what.clone(),
+                            does: *how,
+                            by: *by,
+                        });
                     }
                 }
                 _ => {}
@@ -690,17 +728,22 @@ type Ends = Vec<(NodeIdx, NodeIdx)>;
 fn cut(wanted: &mut Links, ends: Ends, class: Class) {
     for ends in ends {
         let entry = wanted.cut.entry(ends).or_insert(class);
-        *entry = if *entry == class { class } else { Class::All };
+        if *entry != class {
+            *entry = Class::All;
+        }
     }
 }
 
 fn named(cluster: &Cluster, links: &[LinkName]) -> Ends {
-    let ends = |link: &LinkName| Some((cluster.named(&link.from)?, cluster.named(&link.to)?, link.direction));
-    let directions = |(from, to, direction)| match direction {
-        Direction::Both => vec![(from, to), (to, from)],
-        Direction::OneWay => vec![(from, to)],
-    };
-    links.iter().filter_map(ends).flat_map(directions).collect()
+    let mut ends = Ends::new();
+    for link in links {
+        let (Some(from), Some(to)) = (cluster.named(&link.from), cluster.named(&link.to)) else { continue };
+        ends.push((from, to));
+        if link.direction == Direction::Both {
+            ends.push((to, from));
+        }
+    }
+    ends
 }
 
 fn between(cluster: &Cluster, sides: &[Vec<String>]) -> Ends {
@@ -718,12 +761,16 @@ fn between(cluster: &Cluster, sides: &[Vec<String>]) -> Ends {
 
 fn not_neighbours(cluster: &Cluster) -> Ends {
     let count = cluster.nodes().count();
-    let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
-    let apart = pairs.filter(|&(from, to)| {
-        let distance = from.abs_diff(to);
-        distance > 1 && distance < count - 1
-    });
-    apart.map(|(from, to)| (NodeIdx(from), NodeIdx(to))).collect()
+    let mut ends = Ends::new();
+    for from in 0..count {
+        for to in 0..count {
+            let distance = from.abs_diff(to);
+            if distance > 1 && distance < count - 1 {
+                ends.push((NodeIdx(from), NodeIdx(to)));
+            }
+        }
+    }
+    ends
 }
 
 /// Returns the scope with this name, or the main scope for an empty name.

@@ -27,21 +27,27 @@ impl StoreFaults {
         let of_database = || active.iter().filter(|(_, act)| is_of_database(act));
         let has_ended = |number: &usize| active.iter().all(|(other, _)| other != number);
         let ended: Vec<usize> = self.backups.keys().copied().filter(has_ended).collect();
-        for backup in ended.iter().filter_map(|number| self.backups.remove(number)) {
-            cluster.restore_store(backup);
+        for number in ended {
+            if let Some(backup) = self.backups.remove(&number) {
+                cluster.restore_store(backup);
+            }
         }
         for (number, _) in of_database().filter(|(_, act)| matches!(act, Act::Twin { .. })) {
             self.backups.entry(*number).or_insert_with(|| cluster.back_up_store());
         }
+
         let is_down = of_database().any(|(_, act)| matches!(act, Act::Down { .. }));
         if self.is_down && !is_down {
             cluster.restart_store();
         }
         self.is_down = is_down;
+
         let are_locked = of_database().any(|(_, act)| matches!(act, Act::Lack { .. }));
-        if std::mem::replace(&mut self.are_rows_locked, are_locked) != are_locked {
+        if self.are_rows_locked != are_locked {
+            self.are_rows_locked = are_locked;
             cluster.lock_store_rows(are_locked);
         }
+
         for node in cluster.nodes() {
             let path = active.iter().fold(StorePath::default(), |path, (_, act)| worsen(path, cluster, node, act));
             cluster.set_store_path(node, path);
@@ -62,6 +68,7 @@ fn worsen(mut path: StorePath, cluster: &Cluster, node: NodeIdx, act: &Act) -> S
         true => StorePath { states: passage.max(path.states), ..path },
         false => path,
     };
+
     let (passage, [to_store, from_store]) = match act {
         Act::Cut { links, class: Class::Streams, .. } => return for_states(Passage::Cut, links),
         Act::Reject { links, datagrams_pass: true, .. } => return for_states(Passage::Refused, links),
@@ -73,15 +80,18 @@ fn worsen(mut path: StorePath, cluster: &Cluster, node: NodeIdx, act: &Act) -> S
         Act::Clog { links, .. } => (Passage::Held, named(links)),
         Act::Split { sides, .. } => {
             let side_of = |name: &str| sides.iter().position(|side| side.iter().any(|other| other == name));
-            (Passage::Cut, [side_of(name).zip(side_of(STORE_HOST)).is_some_and(|(one, other)| one != other); 2])
+            let are_apart = matches!((side_of(name), side_of(STORE_HOST)), (Some(one), Some(other)) if one != other);
+            (Passage::Cut, [are_apart; 2])
         }
         Act::Degrade { links, link, .. } if named(links).contains(&true) => return StorePath { link: *link, ..path },
         _ => return path,
     };
-    for (direction, _) in
-        [(&mut path.requests, to_store), (&mut path.answers, from_store)].into_iter().filter(|it| it.1)
-    {
-        *direction = passage.max(*direction);
+
+    if to_store {
+        path.requests = passage.max(path.requests);
+    }
+    if from_store {
+        path.answers = passage.max(path.answers);
     }
     path
 }

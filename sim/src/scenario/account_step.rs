@@ -50,8 +50,10 @@ pub(crate) struct MessagePlan {
 impl MessagePlan {
     /// Returns the ids of the receivers, or the names of the alarms.
     pub(crate) fn names(&self) -> Vec<String> {
-        let numbered = |count| (0..count).map(|number| format!("{}-{number}", self.to)).collect();
-        self.count.map_or_else(|| vec![self.to.clone()], numbered)
+        match self.count {
+            Some(count) => (0..count).map(|number| format!("{}-{number}", self.to)).collect(),
+            None => vec![self.to.clone()],
+        }
     }
 }
 
@@ -60,15 +62,21 @@ impl AccountStep {
         let (AccountStep::Send(plan) | AccountStep::Alarm(plan)) = self else { return Ok(()) };
         if plan.count > Some(MESSAGES_MAX) {
             return Err(ScenarioError(format!("`count` may be at most {MESSAGES_MAX}")));
-        } else if plan.fails.unwrap_or(0).saturating_add(plan.crashes.unwrap_or(0)) > SPOILED_MAX {
+        }
+        if plan.fails.unwrap_or(0).saturating_add(plan.crashes.unwrap_or(0)) > SPOILED_MAX {
             return Err(ScenarioError(format!("`fails` and `crashes` may add up to at most {SPOILED_MAX}")));
-        } else if plan.then.iter().any(|step| matches!(step, AccountStep::DropCommit | AccountStep::Reload)) {
+        }
+        if plan.then.iter().any(|step| matches!(step, AccountStep::DropCommit | AccountStep::Reload)) {
             return Err(ScenarioError("with drop-commit or reload in `then`, a message is never acknowledged".into()));
         }
+
         for name in plan.names() {
             let spec = plan.spec.clone().unwrap_or_default().spec(&name)?;
             spec.into_on_demand().map_err(|error| ScenarioError(error.to_string()))?;
         }
-        plan.then.iter().try_for_each(AccountStep::check)
+        for step in &plan.then {
+            step.check()?;
+        }
+        Ok(())
     }
 }

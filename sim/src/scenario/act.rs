@@ -419,10 +419,12 @@ impl TryFrom<String> for LinkName {
     type Error = ScenarioError;
 
     fn try_from(text: String) -> Result<Self, ScenarioError> {
-        let ends = text.split_once('=').map(|ends| (ends, Direction::Both));
-        let ends = ends.or_else(|| text.split_once('>').map(|ends| (ends, Direction::OneWay)));
+        let (ends, direction) = match text.split_once('=') {
+            Some(ends) => (Some(ends), Direction::Both),
+            None => (text.split_once('>'), Direction::OneWay),
+        };
         match ends {
-            Some(((from, to), direction)) if from != to && !from.is_empty() && !to.is_empty() => {
+            Some((from, to)) if from != to && !from.is_empty() && !to.is_empty() => {
                 Ok(LinkName { from: from.into(), to: to.into(), direction })
             }
             _ => Err(ScenarioError(format!("{text:?} is not a link; write a=b for both directions or a>b for one"))),
@@ -527,7 +529,7 @@ impl Act {
             | Act::Apply { id, .. }
             | Act::Ask { id, .. }
             | Act::Storm { id, .. }
-            | Act::Errands { id, .. } => Some(id.as_str()).filter(|id| !id.is_empty()),
+            | Act::Errands { id, .. } => (!id.is_empty()).then_some(id.as_str()),
             _ => None,
         }
     }
@@ -622,6 +624,7 @@ impl TryFrom<toml::Table> for Timed {
             Some(other) => return Err(ScenarioError(format!("`at` of an event must be a duration, not {other}"))),
             None => return Err(ScenarioError(format!("an event needs `at`: {}", toml::Value::Table(table)))),
         };
+
         let shown = toml::Value::Table(table.clone());
         let wrong = |what: String| ScenarioError(format!("event {shown}: {what}"));
         let scope = match table.remove("scope") {
@@ -629,6 +632,7 @@ impl TryFrom<toml::Table> for Timed {
             Some(toml::Value::String(scope)) if !scope.is_empty() => scope,
             Some(other) => return Err(wrong(format!("`scope` must be a name, not {other}"))),
         };
+
         let act = read(table).map_err(|message| wrong(suggest(&message)))?;
         if !scope.is_empty() && act.action_text().is_some() {
             return Err(wrong("this event applies only to the main scope".into()));
@@ -645,7 +649,8 @@ fn read(table: toml::Table) -> Result<Act, String> {
     let name = table.get("do").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
     if Action::NAMES.contains(&name.as_str()) {
         let action: Action = table.try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
-        return action.check().map(|()| action.into()).map_err(|error| error.0);
+        action.check().map_err(|error| error.0)?;
+        return Ok(action.into());
     }
     table.try_into().map_err(|error: toml::de::Error| match error.message().trim_end() {
         all if all.starts_with(&format!("unknown variant `{name}`")) => {
@@ -663,7 +668,9 @@ impl From<Timed> for toml::Table {
             table.insert("scope".into(), timed.scope.into());
         }
         let action = timed.act.action_text().and_then(|text| text.parse::<toml::Table>().ok());
-        table.extend(action.or_else(|| toml::Table::try_from(&timed.act).ok()).into_iter().flatten());
+        if let Some(fields) = action.or_else(|| toml::Table::try_from(&timed.act).ok()) {
+            table.extend(fields);
+        }
         table
     }
 }

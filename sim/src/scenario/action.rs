@@ -115,20 +115,47 @@ impl Action {
         Timed::new(at, self.into())
     }
 
-    /// Returns its child, its nodes and its spec.
-    fn parts(&self) -> (Option<&String>, Vec<&String>, Option<&SpecPlan>) {
+    /// Returns the id of the child that it is about.
+    fn child(&self) -> Option<&String> {
         match self {
-            Action::Call { id, on, spec, .. } => (Some(id), on.iter().collect(), Some(spec)),
-            Action::Subscribe { id, on, spec, .. } => (Some(id), vec![on], Some(spec)),
-            Action::Delete { id, on, .. } | Action::Instruct { id, on, .. } => (Some(id), vec![on], None),
-            Action::Send { .. } | Action::RetryMessages { .. } | Action::DeleteMessages { .. } => {
-                (None, Vec::new(), None)
-            }
-            Action::Restart { id } => (Some(id), Vec::new(), None),
-            Action::Drain { node: on, .. } | Action::Inspect { on } => (None, vec![on], None),
+            Action::Call { id, .. }
+            | Action::Subscribe { id, .. }
+            | Action::Delete { id, .. }
+            | Action::Instruct { id, .. }
+            | Action::Restart { id } => Some(id),
+            Action::Send { .. }
+            | Action::RetryMessages { .. }
+            | Action::DeleteMessages { .. }
+            | Action::Drain { .. }
+            | Action::Inspect { .. }
+            | Action::Plan { .. } => None,
+        }
+    }
+
+    /// Returns the names of the nodes that it refers to.
+    fn nodes(&self) -> Vec<&String> {
+        match self {
+            Action::Call { on, .. } => on.iter().collect(),
+            Action::Subscribe { on, .. }
+            | Action::Delete { on, .. }
+            | Action::Instruct { on, .. }
+            | Action::Drain { node: on, .. }
+            | Action::Inspect { on } => vec![on],
             Action::Plan { on, with, like, without } => {
-                (None, [with, like, without].into_iter().flatten().chain([on]).collect(), None)
+                [with, like, without].into_iter().flatten().chain([on]).collect()
             }
+            Action::Send { .. }
+            | Action::RetryMessages { .. }
+            | Action::DeleteMessages { .. }
+            | Action::Restart { .. } => Vec::new(),
+        }
+    }
+
+    /// Returns the spec with which it starts its child.
+    fn spec(&self) -> Option<&SpecPlan> {
+        match self {
+            Action::Call { spec, .. } | Action::Subscribe { spec, .. } => Some(spec),
+            _ => None,
         }
     }
 
@@ -141,33 +168,34 @@ impl Action {
     }
 
     pub(super) fn check(&self) -> Result<(), ScenarioError> {
-        self.steps().iter().try_for_each(AccountStep::check)?;
-        match (self, self.parts()) {
-            (Action::Send { message, .. }, _) => AccountStep::Send(message.clone()).check(),
-            (Action::Plan { with, like, without, .. }, _)
-                if with.is_some() == without.is_some() || like.is_some() && with.is_none() =>
-            {
-                Err(ScenarioError("a plan needs either `without`, or `with` and optionally `like`".into()))
-            }
-            (_, (Some(id), _, spec)) => {
-                let spec = spec.cloned().unwrap_or_default().spec(id)?;
-                spec.into_on_demand().map(drop).map_err(|error| ScenarioError(error.to_string()))
-            }
-            _ => Ok(()),
+        for step in self.steps() {
+            step.check()?;
         }
+        if let Action::Send { message, .. } = self {
+            AccountStep::Send(message.clone()).check()?;
+        }
+        if let Action::Plan { with, like, without, .. } = self
+            && (with.is_some() == without.is_some() || like.is_some() && with.is_none())
+        {
+            return Err(ScenarioError("a plan needs either `without`, or `with` and optionally `like`".into()));
+        }
+        if let Some(id) = self.child() {
+            let spec = self.spec().cloned().unwrap_or_default().spec(id)?;
+            spec.into_on_demand().map_err(|error| ScenarioError(error.to_string()))?;
+        }
+        Ok(())
     }
 }
 
 impl From<Action> for Act {
     fn from(action: Action) -> Act {
-        let (id, on, spec) = action.parts();
         let text = toml::to_string(&action).expect("an action is a table");
         let mut carrier = SpecPlan { node_selector: [(CARRIER.into(), text)].into(), ..SpecPlan::default() };
-        if let Some(spec) = spec {
+        if let Some(spec) = action.spec() {
             carrier.kind.clone_from(&spec.kind);
         }
-        let id = id.cloned().unwrap_or_default();
-        let on = on.into_iter().cloned().collect();
+        let id = action.child().cloned().unwrap_or_default();
+        let on = action.nodes().into_iter().cloned().collect();
         Act::Errands { id, on, users: 0, count: 0, spec: carrier }
     }
 }
@@ -202,14 +230,14 @@ impl Scenario {
         if let Some(wrong) = timeouts.find(|timeout| super::span::parse(timeout).is_err()) {
             return Err(ScenarioError(format!("{ACTORS_LABEL} must be a duration such as 10s, not {wrong}")));
         }
+
         let (on_demand, others): (Vec<_>, Vec<_>) = self.events.iter().partition(|timed| timed.act.is_on_demand());
         let ids: BTreeSet<&str> = on_demand.iter().filter_map(|timed| timed.act.child()).collect();
-        match others
-            .into_iter()
-            .find(|timed| timed.scope.is_empty() && timed.act.child().is_some_and(|id| ids.contains(id)))
-        {
-            Some(timed) => Err(ScenarioError("other events use this child on demand".into()).at(timed)),
-            None => Ok(()),
+        for timed in others {
+            if timed.scope.is_empty() && timed.act.child().is_some_and(|id| ids.contains(id)) {
+                return Err(ScenarioError("other events use this child on demand".into()).at(timed));
+            }
         }
+        Ok(())
     }
 }

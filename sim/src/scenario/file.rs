@@ -44,10 +44,11 @@ pub(super) fn suggest(message: &str) -> String {
 
 /// Replaces a key file or variable with a fixed key. The simulator reads nothing but its scenario, and any one key will do.
 fn use_fixed_key(security: &mut Security) {
-    if let Security::Keyring { keys, file, env } = security
-        && (file.take().is_some() | env.take().is_some())
-        && keys.is_empty()
-    {
+    let Security::Keyring { keys, file, env } = security else { return };
+    let had_source = file.is_some() || env.is_some();
+    *file = None;
+    *env = None;
+    if had_source && keys.is_empty() {
         keys.push(Key::new([1; 32]));
     }
 }
@@ -56,13 +57,18 @@ impl Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut table = toml::Table::try_from(self).map_err(|_| fmt::Error)?;
         table.remove("events");
-        let nodes = table.get_mut("cluster").and_then(|cluster| cluster.as_table_mut()?.remove("nodes"));
+        let nodes = match table.get_mut("cluster") {
+            Some(toml::Value::Table(cluster)) => cluster.remove("nodes"),
+            _ => None,
+        };
+
         let is_simple = |value: &toml::Value| !value.is_table();
         // TOML needs simple values before tables, and the serializer can't write lists with one line per entry.
         for (key, value) in table.iter().filter(|(_, value)| is_simple(value)) {
             writeln!(f, "{key} = {value}")?;
         }
         list(f, "events", self.events.iter())?;
+
         for (key, value) in table.iter().filter(|(_, value)| !is_simple(value)) {
             let text = toml::to_string(&toml::Table::from_iter([(key.clone(), value.clone())]));
             write!(f, "\n{}", text.map_err(|_| fmt::Error)?)?;
@@ -72,7 +78,9 @@ impl Display for Scenario {
                 // These must follow the sub-tables of the cluster, which end its section.
                 for node in nodes.iter().filter_map(toml::Value::as_table) {
                     f.write_str("\n[[cluster.nodes]]\n")?;
-                    node.iter().try_for_each(|(key, value)| writeln!(f, "{key} = {value}"))?;
+                    for (key, value) in node {
+                        writeln!(f, "{key} = {value}")?;
+                    }
                 }
             }
         }

@@ -115,20 +115,26 @@ impl Draw {
         if long.is_some_and(long_runs::Long::is_days) && self.timings.is_none() {
             config.profile = haulout::Profile::Lan;
         }
+
         let mut plan = nodes::Nodes::new(self, &faults, count, &config);
         let mut patterns = fault_patterns::events(self, &faults, &mut plan);
-        patterns.extend(long.into_iter().flat_map(|long| long.events(self, &mut plan)));
+        if let Some(long) = long {
+            patterns.extend(long.events(self, &mut plan));
+        }
         let mut events = network::events(self, &faults, &plan.names(), &config);
         events.extend(patterns);
         events.extend(plan.events());
         if faults.contains_key("upgrade") {
             events.extend(self.upgrade(&plan.names(), &faults));
         }
-        events.extend(faults.contains_key("hand-over").then(|| Timed::new(Duration::ZERO, Act::HandOver {})));
+        if faults.contains_key("hand-over") {
+            events.push(Timed::new(Duration::ZERO, Act::HandOver {}));
+        }
         let kinds = self.kinds(&faults);
         let ids = workload::Ids { count: self.children.unwrap_or(drawn_children), faults: &faults };
         events.extend(workload::events(self, &ids, &plan));
         events.sort_by_key(|timed| timed.at);
+
         let mut cluster = self.cluster(&faults);
         cluster.nodes = plan.plans();
         let mut scenario = Scenario {
@@ -143,6 +149,7 @@ impl Draw {
             expect: self.expect(),
             events,
         };
+
         if let Some(long) = long {
             long.stretch(self, ids.count, &mut scenario);
         }
@@ -170,6 +177,7 @@ impl Draw {
                 faults.insert(fault.name.to_owned(), number(fault.name, fault.family, strength, self.profile));
             }
         }
+
         for site in Site::ALL {
             let mut random = self.stream(&format!("whether site {site}"));
             let chance = random.chance(self.odds("", Family::Site));
@@ -178,6 +186,7 @@ impl Draw {
                 faults.insert(site.to_string(), strength);
             }
         }
+
         if self.profile == Profile::Swarm {
             self.fill_up_to_minimum(&mut faults);
         }
@@ -198,10 +207,15 @@ impl Draw {
         let is_reached = random.chance(0.5);
         let at = round(random.duration(Range::new(Duration::ZERO, self.duration / 2)));
         let is_lossy = ["burst-loss", "weather", "scarce"].iter().any(|name| faults.contains_key(*name));
-        let like = names.first().filter(|_| !is_reached && !is_lossy).cloned();
-        let stranger = |node| Act::Stranger { node, wrong: Wrong::TranslatedDatagrams, lasting: None };
-        let later = like.map(|node| Timed::new(at, stranger(node)));
-        [Timed::new(Duration::ZERO, Act::Deploy {})].into_iter().chain(later).collect()
+
+        let mut events = vec![Timed::new(Duration::ZERO, Act::Deploy {})];
+        if !is_reached
+            && !is_lossy
+            && let Some(node) = names.first().cloned()
+        {
+            events.push(Timed::new(at, Act::Stranger { node, wrong: Wrong::TranslatedDatagrams, lasting: None }));
+        }
+        events
     }
 
     fn fill_up_to_minimum(&self, faults: &mut BTreeMap<String, f64>) {
@@ -266,13 +280,16 @@ impl Draw {
             let sync_interval = self.sync_interval.unwrap_or(Config::default().sync_interval);
             return Config { profile: timings, sync_interval, ..config() };
         }
+
         // Some runs have a tight budget, so that nearly every start and move has to wait for another.
         let mut random = self.stream("budget");
-        let tight = random.chance(0.3).then(|| 1 + random.below(4));
-        let limits = Limits::default();
+        let mut limits = Limits::default();
+        if random.chance(0.3) {
+            limits.starting_max = 1 + random.below(4);
+        }
         Config {
             profile: timings,
-            limits: Limits { starting_max: tight.unwrap_or(limits.starting_max), ..limits },
+            limits,
             sync_interval: self.sync_interval.unwrap_or(sync),
             settle_timeout: Some(settle),
             confirm_timeout: Some(confirm),
@@ -300,7 +317,12 @@ impl Draw {
         }
         let slowest = if self.profile == Profile::Rest { Link::default().delay.max } else { slowest };
         // 10 or 100 Mbit/s, which only state transfers can saturate.
-        let ordinary = random.pick(&[1_250_000, 12_500_000]).copied().filter(|_| faults.contains_key("hand-over"));
+        let ordinary = random.pick(&[1_250_000, 12_500_000]).copied();
+        let bandwidth = match faults.get("bandwidth") {
+            Some(&bytes) => Some(bytes as u64),
+            None if faults.contains_key("hand-over") => ordinary,
+            None => None,
+        };
         Link {
             delay: Range::new(Duration::from_micros(300), round(slowest)),
             tail: get("tail"),
@@ -315,7 +337,7 @@ impl Draw {
             corrupt: get("corrupt"),
             truncate: get("truncate"),
             reset: get("reset"),
-            bandwidth: faults.get("bandwidth").map(|&bytes| bytes as u64).or(ordinary),
+            bandwidth,
             mtu: faults.get("mtu").map(|&bytes| bytes as usize),
             ..Link::default()
         }
@@ -359,18 +381,25 @@ impl Draw {
     /// Returns the kinds that the children of this seed can have.
     fn kinds(&self, faults: &BTreeMap<String, f64>) -> BTreeMap<String, KindPlan> {
         let has = |name: &str| faults.contains_key(name);
-        let run = |odds: u32, ends: (u64, u64), outcome: OutcomePlan| RunPlan {
+        let run = |odds: u32, ends_after: Range, outcome: OutcomePlan| RunPlan {
             odds,
-            ends_after: Some(Range::millis(ends.0, ends.1)),
+            ends_after: Some(ends_after),
             outcome,
             ..RunPlan::default()
         };
         let start = |odds: u32, start: StartPlan| RunPlan { odds, start, ..RunPlan::default() };
         let mut flaky = vec![RunPlan::default()];
-        flaky.extend(has("fail-start").then(|| start(1, StartPlan::Fails)));
-        flaky.extend(has("panic").then(|| run(1, (0, 2_000), OutcomePlan::Panic)));
-        flaky.extend(has("panic").then(|| start(1, StartPlan::Panics)));
-        flaky.extend(has("exit").then(|| run(2, (0, 20), OutcomePlan::Error)));
+        if has("fail-start") {
+            flaky.push(start(1, StartPlan::Fails));
+        }
+        if has("panic") {
+            flaky.push(run(1, Range::millis(0, 2_000), OutcomePlan::Panic));
+            flaky.push(start(1, StartPlan::Panics));
+        }
+        if has("exit") {
+            flaky.push(run(2, Range::millis(0, 20), OutcomePlan::Error));
+        }
+
         let slow =
             RunPlan { start_delay: Range::millis(0, 200), stop_delay: Range::millis(0, 1_000), ..RunPlan::default() };
         let stubborn = RunPlan {
@@ -378,10 +407,11 @@ impl Draw {
             abort_delay: Duration::from_millis(150),
             ..RunPlan::default()
         };
+
         let plan = |for_ever: bool, runs: Vec<RunPlan>| KindPlan { for_ever, runs };
         let mut kinds = BTreeMap::from([
             ("steady".to_owned(), plan(true, vec![RunPlan::default()])),
-            ("job".to_owned(), plan(true, vec![run(1, (100, 3_000), OutcomePlan::Success)])),
+            ("job".to_owned(), plan(true, vec![run(1, Range::millis(100, 3_000), OutcomePlan::Success)])),
         ]);
         let mut add = |name: &str, wanted: bool, kind: KindPlan| {
             if wanted {
@@ -402,7 +432,7 @@ impl Draw {
         add(
             "fleeting",
             has("temporary"),
-            plan(true, vec![run(1, (1_000, 8_000), OutcomePlan::Success), RunPlan::default()]),
+            plan(true, vec![run(1, Range::millis(1_000, 8_000), OutcomePlan::Success), RunPlan::default()]),
         );
         let lingering =
             RunPlan { start_delay: Range::millis(0, 30), stop_delay: Range::millis(0, 1_000), ..RunPlan::default() };
@@ -414,13 +444,19 @@ impl Draw {
     fn end(&self, nodes: &nodes::Nodes) -> EndPlan {
         let mut random = self.stream("end");
         let names = nodes.names();
-        let stay_down = names[2.min(names.len())..].iter().filter(|_| random.chance(0.2)).cloned().collect();
+        let mut stay_down = Vec::new();
+        for name in names.iter().skip(2) {
+            if random.chance(0.2) {
+                stay_down.push(name.clone());
+            }
+        }
         // The seeds stay in the core, so that returning nodes can find it.
         let alone = random.chance(0.15) && self.profile != Profile::Gentle;
         let who = random.below(names.len());
         let joins = random.chance(0.5);
         let leaves = random.chance(0.5);
         let leaver = names.get(2 + random.below(names.len().saturating_sub(2))).cloned();
+
         if self.profile == Profile::Rest {
             return EndPlan::default();
         }
@@ -502,8 +538,11 @@ impl Draw {
     /// Like [`options`](Self::options), for the [`store_scenario`](Self::store_scenario).
     pub fn store_options(&self) -> Vec<(String, String)> {
         let scenario = self.store_scenario();
-        let lease = scenario.store().map(|store| ("lease".into(), span::format(store.lease)));
-        Draw::options_of(&scenario, "store", &self.store_faults()).into_iter().chain(lease).collect()
+        let mut options = Draw::options_of(&scenario, "store", &self.store_faults());
+        if let Some(store) = scenario.store() {
+            options.push(("lease".into(), span::format(store.lease)));
+        }
+        options
     }
 
     fn options_of(scenario: &Scenario, profile: &str, faults: &BTreeMap<String, f64>) -> Vec<(String, String)> {

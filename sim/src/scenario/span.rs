@@ -45,7 +45,10 @@ pub fn parse(text: &str) -> Result<Duration, String> {
         _ => return Err(wrong()),
     };
     let whole: u64 = whole.parse().map_err(|_| wrong())?;
-    let part: u64 = if fraction.len() > 12 { return Err(wrong()) } else { fraction.parse().map_err(|_| wrong())? };
+    if fraction.len() > 12 {
+        return Err(wrong());
+    }
+    let part: u64 = fraction.parse().map_err(|_| wrong())?;
     let nanos = u128::from(part) * u128::from(size) / 10u128.pow(fraction.len() as u32);
     let nanos = u128::from(whole) * u128::from(size) + nanos;
     u64::try_from(nanos).map(Duration::from_nanos).map_err(|_| wrong())

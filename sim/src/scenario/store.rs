@@ -28,8 +28,10 @@ impl NodePlan {
 
     /// Returns the store of this node, given that of the others.
     pub(crate) fn store(&self, usual: StoreSetup) -> Result<Option<StoreSetup>, ScenarioError> {
-        let lease = self.labels.get(LEASE_LABEL).map_or(Ok(usual.lease), |lease| span::parse(lease));
-        let lease = lease.map_err(ScenarioError)?;
+        let lease = match self.labels.get(LEASE_LABEL) {
+            Some(lease) => span::parse(lease).map_err(ScenarioError)?,
+            None => usual.lease,
+        };
         if !LEASE_RANGE.contains(&lease) {
             return Err(ScenarioError(format!("the lease of {} must be from a second to an hour", self.name)));
         }
@@ -82,8 +84,9 @@ impl Scenario {
 
     /// Returns the longest lease of any node; zero without a store.
     pub(crate) fn lease_max(&self) -> Duration {
-        let of = |node: &NodePlan| Some(node.store(self.store()?).ok()??.lease);
-        self.cluster.nodes.iter().filter_map(of).max().unwrap_or_default()
+        let Some(usual) = self.store() else { return Duration::ZERO };
+        let stores = self.cluster.nodes.iter().filter_map(|node| node.store(usual).ok().flatten());
+        stores.map(|store| store.lease).max().unwrap_or_default()
     }
 
     /// Whether the main scope uses durable messages.
@@ -113,7 +116,8 @@ impl Scenario {
                 "messages from outside need {MESSAGES_LABEL}, and {OUTSIDE_LABEL} with a time, on {STORE_HOST}"
             );
             return Err(ScenarioError(why));
-        } else if labels().any(|(name, value)| name != STORE_HOST && value != "off") {
+        }
+        if labels().any(|(name, value)| name != STORE_HOST && value != "off") {
             return Err(ScenarioError(format!("on a node, the label {OUTSIDE_LABEL} can only be `off`")));
         }
         Ok(())
@@ -122,7 +126,9 @@ impl Scenario {
     fn check_messages(&self) -> Result<(), ScenarioError> {
         self.check_outside()?;
         let labels = || self.cluster.nodes.iter().filter_map(|node| node.labels.get(MESSAGES_LABEL));
-        labels().try_for_each(|since| span::parse(since).map(drop)).map_err(ScenarioError)?;
+        for since in labels() {
+            span::parse(since).map_err(ScenarioError)?;
+        }
         let mut actions = self.events.iter().filter_map(|timed| timed.act.action());
         if !self.has_messages() && (labels().next().is_some() || actions.any(|action| !action.steps().is_empty())) {
             return Err(ScenarioError(format!("durable messages need the label {MESSAGES_LABEL} on {STORE_HOST}")));
@@ -135,7 +141,9 @@ impl Scenario {
         if self.store_host().is_none() {
             return Ok(());
         }
-        self.cluster.nodes.iter().try_for_each(|node| node.store(STORE).map(drop))?;
+        for node in &self.cluster.nodes {
+            node.store(STORE)?;
+        }
         for timed in self.events.iter().filter(|timed| timed.act.nodes().contains(&STORE_HOST)) {
             match timed.act {
                 Act::Cut { class: Class::All, .. }

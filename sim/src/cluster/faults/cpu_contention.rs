@@ -19,6 +19,13 @@ const ENOUGH: Duration = Duration::from_micros(20);
 /// Every this many bytes add the cost of one more small input.
 const BYTES_PER_COST: usize = 400;
 
+/// An input that waits for the processor.
+struct Waiting {
+    node: NodeIdx,
+    boot: u32,
+    input: Input,
+}
+
 /// The processor that some nodes share.
 #[derive(Default)]
 pub(in crate::cluster) struct Processor {
@@ -27,7 +34,7 @@ pub(in crate::cluster) struct Processor {
     cost: Option<Duration>,
     /// When the input that has the processor is done.
     next_turn: Time,
-    waiting: VecDeque<(NodeIdx, u32, Input)>,
+    waiting: VecDeque<Waiting>,
     /// The number of waiting inputs of each node.
     owed: BTreeMap<NodeIdx, usize>,
     /// The second and node of each recent input.
@@ -56,15 +63,15 @@ impl Processor {
 
     fn push(&mut self, node: NodeIdx, boot: u32, input: Input) {
         *self.owed.entry(node).or_default() += 1;
-        self.waiting.push_back((node, boot, input));
+        self.waiting.push_back(Waiting { node, boot, input });
     }
 
-    fn pop(&mut self) -> Option<(NodeIdx, u32, Input)> {
+    fn pop(&mut self) -> Option<Waiting> {
         let next = self.waiting.pop_front()?;
-        if let Some(owed) = self.owed.get_mut(&next.0) {
+        if let Some(owed) = self.owed.get_mut(&next.node) {
             *owed -= 1;
             if *owed == 0 {
-                self.owed.remove(&next.0);
+                self.owed.remove(&next.node);
             }
         }
         Some(next)
@@ -91,7 +98,8 @@ fn saved(codec: &Codec, packet: &[u8]) -> usize {
     let mut saved = 0;
     let mut rest = codec.peek(packet, &mut opened).map_or(&[][..], |packet| packet.messages);
     while let Ok((message, after)) = postcard::take_from_bytes(rest) {
-        let bytes = std::mem::replace(&mut rest, after).len() - after.len();
+        let bytes = rest.len() - after.len();
+        rest = after;
         match message {
             Message::Delta(_) => saved += whole.saturating_sub(bytes),
             _ => whole = bytes,
@@ -111,13 +119,16 @@ impl Cluster {
         let shared = std::mem::take(&mut self.processor.sharers);
         let is_over = |node: NodeIdx| shared.contains(&node) && self.slots[node.0].slow.is_none();
         self.history.end_faults(self.now, |kind| matches!(kind, FaultKind::Slow(node) if is_over(node)));
+
         let this = second(self.now);
         let taken = &self.processor.taken;
         let needed = taken.iter().filter(|(second, node)| *second < this && sharers.contains(node)).count();
         let is_idle = self.processor.cost.is_none();
         self.trace.show(self.now, NodeIdx(0), "processor", &(sharers, part, needed));
         if needed == 0 || part <= 0.0 {
-            self.processor.cost = self.processor.cost.map(|_| ENOUGH);
+            if !is_idle {
+                self.processor.cost = Some(ENOUGH);
+            }
             self.processor.sharers = shared;
             // An input that began under contention may have cost minutes, and now finishes at full speed.
             if !is_idle && self.processor.next_turn > self.now + ENOUGH {
@@ -125,6 +136,7 @@ impl Cluster {
             }
             return;
         }
+
         for &node in sharers {
             self.history.begin_fault(FaultKind::Slow(node), self.now);
         }
@@ -156,15 +168,20 @@ impl Cluster {
             return;
         }
         let next = self.processor.pop();
-        self.processor.cost = self.processor.cost.filter(|cost| next.is_some() || *cost != ENOUGH);
+        if next.is_none() && self.processor.cost == Some(ENOUGH) {
+            self.processor.cost = None;
+        }
         if let Some(cost) = self.processor.cost {
-            let weight = next.as_ref().map_or(1, |(.., input)| weight(&self.observer, input));
+            let weight = next.as_ref().map_or(1, |next| weight(&self.observer, &next.input));
             self.schedule_turn(cost * weight);
         }
-        let Some((at, boot, input)) = next else { return };
+
+        let Some(Waiting { node: at, boot, input }) = next else { return };
         let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut().filter(|process| process.boot == boot) else { return };
-        process.timer_is_late &= !matches!(input, Input::Timer);
+        if matches!(input, Input::Timer) {
+            process.timer_is_late = false;
+        }
         if slot.state == NodeState::Paused {
             process.keep(input, self.options.socket_buffer_bytes);
         } else {

@@ -32,6 +32,7 @@ impl Cluster {
         let random = || Random::numbered(options.seed, "twins", of.0 as u64);
         let twins = slots[of.0].twins.get_or_insert_with(|| Box::new(Twins { nodes: Vec::new(), random: random() }));
         twins.nodes.push(twin);
+
         self.network.share_machine(twin, of);
         let host_network = self.slots[of.0].host_network.clone();
         self.push_slot(&name, addr, node_options, host_network);
@@ -42,7 +43,8 @@ impl Cluster {
 
     /// Returns the node of which this one is a twin, if any.
     pub fn twin_of(&self, node: NodeIdx) -> Option<NodeIdx> {
-        Some(self.network.machine(node)).filter(|&machine| machine != node)
+        let machine = self.network.machine(node);
+        (machine != node).then_some(machine)
     }
 
     /// Returns every process that was ever on the machine of a node.

@@ -48,7 +48,7 @@ impl Cluster {
     /// Cuts every link between these nodes and all others.
     pub fn split(&mut self, side: &[NodeIdx]) {
         for other in self.nodes().filter(|node| !side.contains(node)) {
-            for &node in side.iter() {
+            for &node in side {
                 self.cut(node, other);
             }
         }
@@ -106,7 +106,8 @@ impl Cluster {
         }
         self.trace.show(self.now, from, "unclogged", &to);
         self.history.end_faults(self.now, |kind| kind == FaultKind::Clogged(from, to));
-        for Waiting { from, to, origin, bytes } in self.clogs.remove(&self.machines(from, to)).unwrap_or_default() {
+        let waiting = self.clogs.remove(&self.machines(from, to)).unwrap_or_default();
+        for Waiting { from, to, origin, bytes } in waiting {
             self.queue.push(self.now, Scheduled::Arrival { from, to, origin, bytes });
         }
         self.with_streams(|streams, world| streams.unclogged(world, from, to));

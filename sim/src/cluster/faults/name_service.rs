@@ -62,18 +62,21 @@ impl Cluster {
         let local = process.local(now);
         let seeds = &slot.options.config.seeds;
         let names = &slot.host_network.names;
-        let lookup = |seed: usize| names.knows(seed, now).then(|| seeds[seed].parse().ok()).flatten();
+        let lookup = |seed: usize| if names.knows(seed, now) { seeds[seed].parse().ok() } else { None };
         let found: Vec<Option<SocketAddr>> = (0..seeds.len()).map(lookup).collect();
         let addrs: Vec<SocketAddr> = found.iter().flatten().copied().collect();
         let is_complete = (0..seeds.len()).all(|seed| names.knows(seed, now));
+
         match addrs.is_empty() && !is_complete {
             true => self.trace.show(now, at, "seeds", &"missing"),
             false => self.trace.show(now, at, "seeds", &addrs),
         }
+
         // Once a node has received all seeds in one list, it keeps receiving them that way.
         if is_complete || process.knows_seeds && !addrs.is_empty() {
             process.knows_seeds = true;
-            return process.node.handle_seeds(local, &addrs);
+            process.node.handle_seeds(local, &addrs);
+            return;
         }
         for (seed, addr) in found.into_iter().enumerate() {
             let lookup = addr.map_or(Lookup::Missing, |addr| Lookup::Found(vec![addr]));

@@ -120,10 +120,15 @@ impl Cluster {
         let mut links = Vec::new();
         for sieve in sieves.iter().filter(|sieve| !sieve.is_mild()) {
             let ends = |wanted: Option<NodeIdx>| wanted.map_or_else(|| nodes.clone(), |node| vec![node]);
-            let pairs =
-                ends(sieve.from).into_iter().flat_map(|from| ends(sieve.to).into_iter().map(move |to| (from, to)));
-            links.extend(pairs.filter(|(from, to)| from != to));
+            for from in ends(sieve.from) {
+                for to in ends(sieve.to) {
+                    if from != to {
+                        links.push((from, to));
+                    }
+                }
+            }
         }
+
         let goes_on = |kind: FaultKind| matches!(kind, FaultKind::Sifted(from, to) if links.contains(&(from, to)));
         let is_over = |kind: FaultKind| matches!(kind, FaultKind::Sifted(..)) && !goes_on(kind);
         self.history.end_faults(self.now, is_over);
@@ -156,7 +161,11 @@ fn read(mut messages: &[u8], topics: &mut Vec<Topic>) {
         match &message {
             Message::Table(_) => topics.push(Topic::Tables),
             Message::Relay(_, bytes) | Message::Relayed(_, bytes) => read(bytes, topics),
-            Message::Scoped(message) => topics.extend(topic(message)),
+            Message::Scoped(message) => {
+                if let Some(topic) = topic(message) {
+                    topics.push(topic);
+                }
+            }
             _ => {}
         }
     }

@@ -14,7 +14,8 @@ impl Cluster {
         self.slots[node.0].slow = range;
         self.trace.show(self.now, node, "slow", &range);
         // The fault lasts until the last input that it has delayed.
-        let caught_up = self.slots[node.0].process.as_ref().map_or(self.now, |it| it.late_until.max(self.now));
+        let caught_up =
+            self.slots[node.0].process.as_ref().map_or(self.now, |process| process.late_until.max(self.now));
         self.history.end_faults(caught_up, |kind| kind == FaultKind::Slow(node));
         if range.is_some() || self.processor.slows(node) {
             self.history.begin_fault(FaultKind::Slow(node), self.now);
@@ -54,7 +55,9 @@ impl Cluster {
         let slot = &mut self.slots[at.0];
         let Some(process) = slot.process.as_mut().filter(|process| process.boot == boot) else { return };
         process.late -= 1;
-        process.timer_is_late &= !matches!(input, Input::Timer);
+        if matches!(input, Input::Timer) {
+            process.timer_is_late = false;
+        }
         if slot.state == NodeState::Paused {
             process.keep(input, self.options.socket_buffer_bytes);
         } else {

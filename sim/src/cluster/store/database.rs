@@ -70,7 +70,9 @@ impl Cluster {
         let offset = &mut self.stores.databases.clock_offset_us;
         *offset = offset.saturating_add(by_ms.saturating_mul(1_000));
         self.stores.databases.clock_offset_us_max = self.stores.databases.clock_offset_us_max.max(*offset);
-        self.stores.log.clock_steps_back.extend((by_ms < 0).then_some(self.now));
+        if by_ms < 0 {
+            self.stores.log.clock_steps_back.push(self.now);
+        }
     }
 
     /// Returns what the clock of the database shows, in microseconds since 1970.
@@ -126,7 +128,8 @@ impl Cluster {
     /// Carries out a request that an instance has sent at `sent`.
     pub(super) fn execute(
         &mut self,
-        (instance, sent): (InstanceId, Time),
+        instance: InstanceId,
+        sent: Time,
         scope: ScopeId,
         operation: &Operation,
     ) -> Answer {
@@ -137,6 +140,7 @@ impl Cluster {
         let token_of = |tables: &MemoryScope, key| tables.slots.get(key).map(|(slot, _)| slot.token);
         let loads = if let Operation::Load { loads, .. } = operation { &loads[..] } else { &[] };
         let tokens_before: Vec<_> = loads.iter().map(|load| token_of(tables, &load.key)).collect();
+
         let clock = self.store_clock() - TOKEN_EPOCH;
         let databases = &mut self.stores.databases;
         let store = databases.by_id.entry(id).or_default();
@@ -146,13 +150,17 @@ impl Cluster {
         if databases.main != Some(id) {
             return answer;
         }
-        self.note_served((instance, sent), scope, operation);
+
+        self.note_served(instance, sent, scope, operation);
         let at = self.now;
         let issue =
             |key: &ChildKey, token, grant| Issue { scope, id: key.id().clone(), token, sent, at, instance, grant };
         for (load, before) in loads.iter().zip(tokens_before) {
-            let token = token_of(self.tables(id, scope), &load.key).filter(|token| Some(*token) != before);
-            self.stores.log.issues.extend(token.map(|token| issue(&load.key, token, None)));
+            if let Some(token) = token_of(self.tables(id, scope), &load.key)
+                && Some(token) != before
+            {
+                self.stores.log.issues.push(issue(&load.key, token, None));
+            }
         }
         if let (Operation::Renew(renewal), Answer::Renewed(renewed)) = (operation, &answer) {
             for ((key, version), grant) in renewal.acquire.iter().zip(&renewed.grants) {
@@ -161,32 +169,38 @@ impl Cluster {
                 }
             }
         }
-        self.note_commit((id, scope), instance, operation, &answer);
+        self.note_commit(id, scope, instance, operation, &answer);
         answer
     }
 
     /// Records what a request has done to rows and sessions.
-    fn note_commit(
-        &mut self,
-        (id, scope): (u64, ScopeId),
-        instance: InstanceId,
-        operation: &Operation,
-        answer: &Answer,
-    ) {
+    fn note_commit(&mut self, id: u64, scope: ScopeId, instance: InstanceId, operation: &Operation, answer: &Answer) {
         let now = self.now;
         let log = &mut self.stores.log;
-        let mut end_session =
-            |id: &u64| log.sessions.get_mut(id).into_iter().for_each(|it| it.ended = it.ended.min(now));
+        let mut end_session = |id: &u64| {
+            if let Some(session) = log.sessions.get_mut(id) {
+                session.ended = session.ended.min(now);
+            }
+        };
+
         match (operation, answer) {
             (Operation::Write { changes, .. }, _) => {
                 for change in changes {
                     let versions = self.stores.log.versions.entry((scope, change.key.id().clone())).or_default();
-                    versions.extend(change.record.clone().filter(|new| versions.iter().all(|it| it.dot != new.dot)));
+                    if let Some(new) = &change.record
+                        && versions.iter().all(|version| version.dot != new.dot)
+                    {
+                        versions.push(new.clone());
+                    }
+
                     // An update that another row has kept out has not taken effect, and its node has yet to repeat it.
                     let stored = self.tables(id, scope).rows.get(&change.key).map(|row| row.record.dot);
-                    if change.record.as_ref().zip(stored).is_none_or(|(new, stored)| new.dot == stored) {
-                        let removals = &mut self.stores.log.removals;
-                        change.removed.iter().for_each(|dot| _ = removals.entry((scope, *dot)).or_insert(now));
+                    let is_kept_out =
+                        matches!((&change.record, stored), (Some(new), Some(stored)) if new.dot != stored);
+                    if !is_kept_out {
+                        for dot in &change.removed {
+                            self.stores.log.removals.entry((scope, *dot)).or_insert(now);
+                        }
                     }
                     self.note_row(id, scope, &change.key);
                 }
@@ -195,10 +209,14 @@ impl Cluster {
                 log.sessions.insert(*id, SessionLog { scope, instance, renewals: Vec::new(), ended: NEVER });
             }
             (Operation::Renew(renewal), Answer::Renewed(renewed)) => {
-                let named = renewal.expire.iter().map(|(id, _)| id);
-                named.filter(|id| renewed.sessions.iter().all(|it| it.id != **id)).for_each(end_session);
-                let own = log.sessions.get_mut(&renewal.session).filter(|_| renewal.is_settled);
-                if let Some(own) = own {
+                for (id, _) in &renewal.expire {
+                    if renewed.sessions.iter().all(|session| session.id != *id) {
+                        end_session(id);
+                    }
+                }
+                if renewal.is_settled
+                    && let Some(own) = log.sessions.get_mut(&renewal.session)
+                {
                     own.renewals.push(now);
                 }
             }

@@ -41,6 +41,7 @@ fn confirmed_by<'a>(operation: &'a Operation, answer: &Answer) -> Vec<(&'a Child
             }
         }
     }
+
     let verdicts = match answer {
         Answer::Saved(verdicts) => verdicts.clone(),
         Answer::Committed { results, .. } => results.iter().map(|result| result.saved).collect(),
@@ -58,18 +59,19 @@ impl Cluster {
     /// Notes an answer that reaches its node.
     pub(super) fn note_delivery(
         &mut self,
-        sender: (InstanceId, Time),
+        instance: InstanceId,
+        sent: Time,
         scope: ScopeId,
         operation: &Operation,
         answer: &Answer,
     ) {
-        let (instance, sent) = sender;
         for (key, position) in confirmed_by(operation, answer) {
-            let latest =
-                self.stores.confirmations.delivered.entry((instance, scope, key.clone())).or_insert((position, sent));
-            let is_later = if latest.0.token == position.token { position > latest.0 } else { sent >= latest.1 };
+            let delivered = self.stores.confirmations.delivered.entry((instance, scope, key.clone()));
+            let (latest, latest_sent) = delivered.or_insert((position, sent));
+            let is_later = if latest.token == position.token { position > *latest } else { sent >= *latest_sent };
             if is_later {
-                *latest = (position, sent);
+                *latest = position;
+                *latest_sent = sent;
             }
         }
     }
@@ -153,9 +155,9 @@ impl Cluster {
     }
 
     /// Ends the leads that a request has made up for, and notes the states that it may have deleted.
-    pub(super) fn note_served(&mut self, sender: (InstanceId, Time), scope: ScopeId, operation: &Operation) {
-        let (instance, sent) = sender;
+    pub(super) fn note_served(&mut self, instance: InstanceId, sent: Time, scope: ScopeId, operation: &Operation) {
         self.stores.confirmations.served.insert(instance, self.now);
+
         let deleted = match operation {
             Operation::Erase { slots, .. } | Operation::Forget(slots) => slots.iter().map(|(key, _)| key).collect(),
             Operation::Renew(renewal) => renewal.release.iter().collect(),
@@ -166,6 +168,7 @@ impl Cluster {
                 self.stores.log.deleted_slots.insert((scope, key.id().clone()));
             }
         }
+
         for index in 0..self.stores.log.leads.len() {
             let Lead { run, position, to, failed, is_evident, .. } = self.stores.log.leads[index];
             if to != NEVER && !is_evident {

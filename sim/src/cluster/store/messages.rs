@@ -39,14 +39,18 @@ impl Cluster {
     fn read_accounts(&mut self, operation: &Operation) -> (Vec<usize>, Vec<Books>) {
         let pending = self.pending_messages();
         let tables = self.main_tables();
-        let books = |save: &Save| Books::decode(tables.slots.get(&save.key)?.1.as_ref()?);
+        let books = |save: &Save| {
+            let (_, state) = tables.slots.get(&save.key)?;
+            Books::decode(state.as_ref()?)
+        };
         (pending, saves_of(operation).into_iter().map(|save| books(save).unwrap_or_default()).collect())
     }
 
     /// Carries out a request that was sent at `sent` with `execute`, and records what it does to accounts.
     pub(super) fn record_messages(
         &mut self,
-        (scope, sent): (ScopeId, Time),
+        scope: ScopeId,
+        sent: Time,
         operation: &Operation,
         execute: impl FnOnce(&mut Self) -> Answer,
     ) -> Answer {
@@ -54,6 +58,7 @@ impl Cluster {
         if self.messages.sent.is_empty() || scope != self.scope() {
             return execute(self);
         }
+
         if let Load { loads, .. } = operation
             && self.stores.log.restores.iter().any(|restore| sent <= restore.at)
         {
@@ -66,13 +71,16 @@ impl Cluster {
         ) {
             return execute(self);
         }
+
         let waiting = self.waiting_outside();
         let whole = self.accounts_with_right_rows(operation);
-        let before = self.read_accounts(operation);
+        let (pending_before, books_before) = self.read_accounts(operation);
         let answer = execute(self);
-        let after = self.read_accounts(operation);
+        let (pending_after, books_after) = self.read_accounts(operation);
         let left = self.waiting_outside();
         let still_whole = self.accounts_with_right_rows(operation);
+
+        let released = self.record_answer(&pending_before, operation, &answer);
         let moved = waiting.iter().filter(|(number, _)| !left.contains_key(number));
         let transaction = Transaction {
             moved: moved.map(|(_, index)| *index).collect(),
@@ -80,9 +88,9 @@ impl Cluster {
             with_right_rows: whole.len(),
             wrong_rows: whole.into_iter().find(|id| !still_whole.contains(id)),
             at: self.now,
-            released: self.record_answer(&before.0, operation, &answer),
-            pending: [before.0, after.0],
-            books: before.1.into_iter().zip(after.1).map(Into::into).collect(),
+            released,
+            pending: [pending_before, pending_after],
+            books: books_before.into_iter().zip(books_after).map(Into::into).collect(),
             without_wake: self.message_without_wake(),
             is_restore_hidden: saves_of(operation).iter().any(|save| self.is_restore_hidden(save.token)),
         };
@@ -129,7 +137,7 @@ impl Cluster {
         let mut released = Vec::new();
         match (operation, answer) {
             (Operation::Commit(commits), Answer::Committed { results, .. }) => {
-                for (commit, result) in commits.iter().zip(results).filter(|(_, it)| it.saved == Saved::Done) {
+                for (commit, result) in commits.iter().zip(results).filter(|(_, result)| result.saved == Saved::Done) {
                     self.record_failures(commit);
                     self.record_fetch(&commit.save, &result.fetched.messages);
                     self.record_returns(commit);
@@ -154,7 +162,8 @@ impl Cluster {
     fn record_changes(&mut self, pending: &[usize], commit: &Commit) -> Vec<usize> {
         let changes = &commit.exchange.changes;
         // A repeated commit finds its own alarms.
-        let is_own = |index: usize| changes.sends.iter().any(|it| it.content.body[..] == (index as u64).to_le_bytes());
+        let is_own =
+            |index: usize| changes.sends.iter().any(|send| send.content.body[..] == (index as u64).to_le_bytes());
         let cancels = |index, name: &str| commit.deletes() || changes.cancels.contains(name) && !is_own(index);
         let mut released = self.record_cancels(pending, &commit.save.key, cancels);
         let is_handled = |index: &&usize| {
@@ -173,10 +182,10 @@ impl Cluster {
     ) -> Vec<usize> {
         let sent = &mut self.messages.sent;
         let is_named = |&index: &usize| {
-            sent[index].to == *of.id() && sent[index].alarm.as_ref().is_some_and(|it| cancels(index, it))
+            sent[index].to == *of.id() && sent[index].alarm.as_ref().is_some_and(|name| cancels(index, name))
         };
         let cancelled: Vec<usize> = pending.iter().copied().filter(is_named).collect();
-        for index in cancelled.iter() {
+        for index in &cancelled {
             sent[*index].fate.cancelled = Some(self.now);
         }
         cancelled
@@ -206,9 +215,10 @@ impl Cluster {
     fn record_returns(&mut self, commit: &Commit) {
         for id in &commit.exchange.returns {
             let Some(index) = self.main_tables().messages.rows().get(id).map(index_of) else { continue };
-            let last = self.messages.sent[index].fate.fetches.last_mut();
-            if let Some(it) = last.filter(|fetch| fetch.request.0 == commit.save.token) {
-                it.is_returned = true;
+            let Some(last) = self.messages.sent[index].fate.fetches.last_mut() else { continue };
+            let (token, _) = last.request;
+            if token == commit.save.token {
+                last.is_returned = true;
             }
         }
     }
@@ -217,7 +227,7 @@ impl Cluster {
         let latest = self.store_clock() + self.store_clock_lag_us() + micros(WAKE_MAX);
         let messages = &self.main_tables().messages;
         let is_late =
-            |row: &&MessageRow| messages.wakes().get(&row.to).is_none_or(|it| it.at > row.next_at.max(latest));
+            |row: &&MessageRow| messages.wakes().get(&row.to).is_none_or(|wake| wake.at > row.next_at.max(latest));
         messages.rows().values().find(is_late).map(index_of)
     }
 
@@ -242,7 +252,7 @@ impl Cluster {
     fn upcoming_messages(&mut self) -> (Vec<MessageRow>, Vec<MessageRow>) {
         let until = self.store_clock() + micros(HORIZON);
         let tables = self.main_tables();
-        let exists = |row: &MessageRow| tables.rows.get(&row.to).is_some_and(|it| !it.record.is_ended());
+        let exists = |row: &MessageRow| tables.rows.get(&row.to).is_some_and(|child| !child.record.is_ended());
         let rows = tables.messages.rows().values().filter(|row| row.due <= until);
         let (mut awaited, mut others): (Vec<_>, Vec<_>) = rows.cloned().partition(exists);
         awaited.extend(others.extract_if(.., |row| self.messages.sent[index_of(row)].spec.is_some()));
@@ -261,12 +271,20 @@ impl Cluster {
             let is_late = |row: &&MessageRow| {
                 now > row.next_at.max(from) + micros(healing + WAKE_MAX) || row.attempts > ATTEMPTS_MAX
             };
+
             let mut late: Vec<usize> = awaited.iter().filter(is_late).map(index_of).collect();
             let waiting = self.waiting_outside();
-            late.extend(waiting.values().filter(|_| now > from + micros(healing + WAKE_MAX)));
-            if awaited.is_empty() && waiting.is_empty() || !late.is_empty() {
+            if now > from + micros(healing + WAKE_MAX) {
+                late.extend(waiting.values());
+            }
+
+            let are_delivered = awaited.is_empty() && waiting.is_empty();
+            if are_delivered || !late.is_empty() {
                 self.messages.undelivered = Some(late);
-                return others.iter().for_each(|row| self.edit_messages(row.to.id(), Edit::Delete));
+                for row in &others {
+                    self.edit_messages(row.to.id(), Edit::Delete);
+                }
+                return;
             }
             self.run_for(Duration::from_millis(500));
         }

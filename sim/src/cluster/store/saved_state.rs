@@ -56,7 +56,7 @@ impl Savers {
 }
 
 fn encode(save: usize, predecessor: Option<usize>, bytes: usize) -> Vec<u8> {
-    let mut state = [save as u64, predecessor.map_or(u64::MAX, |it| it as u64)].map(u64::to_le_bytes).concat();
+    let mut state = [save as u64, predecessor.map_or(u64::MAX, |index| index as u64)].map(u64::to_le_bytes).concat();
     state.resize(bytes.max(state.len()), 0);
     state
 }
@@ -80,24 +80,26 @@ impl Cluster {
             let is_much = self.journal.runs()[entry].spec.args.starts_with(SAVES_MUCH.as_bytes());
             let state_bytes = if is_much { MUCH_BYTES } else { 0 };
             self.stores.savers.runs.insert(entry, Saver { state_bytes, ..Saver::default() });
-            self.access_after(Duration::ZERO, (at, boot, run));
+            self.access_after(Duration::ZERO, at, boot, run);
         }
     }
 
     /// Records a stop signal, and lets the run save once more.
     pub(in crate::cluster) fn note_stop(
         &mut self,
-        place: (NodeIdx, u32, RunId),
+        at: NodeIdx,
+        boot: u32,
+        run: RunId,
         shutdown: Shutdown,
         reason: &StopReason,
     ) {
-        let (at, _, run) = place;
         let now = self.now;
         let Some(entry) = self.entry_of(at, run) else { return };
         let Stores { savers, log, .. } = &mut self.stores;
         if *reason == StopReason::LeaseEnding {
             log.lease_stops.entry(entry).or_insert(now);
         }
+
         let Some(saver) = savers.runs.get_mut(&entry).filter(|saver| !saver.has_signal) else { return };
         saver.has_signal = true;
         let has_loaded = saver.token.is_some();
@@ -106,18 +108,22 @@ impl Cluster {
             let committed = log.last_commits.get(&(run.scope, run.instance)).copied();
             log.own_stops.insert(entry, OwnStop { at: now, committed, last_save: None, has_loaded });
         }
+
         let simulated = self.slots[at.0].process.as_mut().and_then(|process| process.run_mut(run));
-        saver.is_last_due = has_loaded
-            && savers.interval.is_some()
-            && shutdown != Shutdown::Brutal
-            && simulated.is_some_and(|it| it.await_last_save(now));
-        self.access_after(Duration::ZERO, place);
+        let may_save = has_loaded && savers.interval.is_some() && shutdown != Shutdown::Brutal;
+        saver.is_last_due = match simulated {
+            Some(simulated) if may_save => simulated.await_last_save(now),
+            _ => false,
+        };
+        self.access_after(Duration::ZERO, at, boot, run);
     }
 
     /// Changes how a run stops, and schedules its end.
     pub(in crate::cluster) fn change_stop(
         &mut self,
-        (at, boot, run): (NodeIdx, u32, RunId),
+        at: NodeIdx,
+        boot: u32,
+        run: RunId,
         change: impl FnOnce(&mut SimulatedRun, Time),
     ) {
         let Some(simulated) = self.slots[at.0].process.as_mut().and_then(|process| process.run_mut(run)) else {
@@ -129,7 +135,7 @@ impl Cluster {
         }
     }
 
-    fn access_after(&mut self, after: Duration, (at, boot, run): (NodeIdx, u32, RunId)) {
+    fn access_after(&mut self, after: Duration, at: NodeIdx, boot: u32, run: RunId) {
         self.schedule_store(after, StoreEvent::Input(at, boot, StoreInput::Access(run)));
     }
 
@@ -148,8 +154,10 @@ impl Cluster {
     pub(super) fn access(&mut self, at: NodeIdx, boot: u32, run: RunId) {
         let Some(entry) = self.entry_of(at, run) else { return };
         if !self.is_authorised(entry) {
-            return self.change_stop((at, boot, run), SimulatedRun::end_last_save);
+            self.change_stop(at, boot, run, SimulatedRun::end_last_save);
+            return;
         }
+
         let Savers { random, interval, runs } = &mut self.stores.savers;
         let accesses = &mut self.stores.log.accesses;
         let Some(saver) = runs.get_mut(&entry).filter(|saver| saver.pending.is_none()) else { return };
@@ -163,13 +171,14 @@ impl Cluster {
             2 => (AccessKind::Delete, ChildEvent::Save(None)),
             _ => (AccessKind::Save, save()),
         };
+
         if is_last {
             saver.last = Some(accesses.len());
             self.stores.log.own_stops.entry(entry).and_modify(|stop| stop.last_save = saver.last);
         }
         self.trace.numbered(self.now, at, "access", accesses.len() as u64, &(run, kind));
         saver.pending = Some(accesses.len());
-        let token = saver.token.filter(|_| kind != AccessKind::Load);
+        let token = if kind == AccessKind::Load { None } else { saver.token };
         accesses.push(Access {
             run: entry,
             kind,
@@ -187,16 +196,19 @@ impl Cluster {
     /// Ends the load or save of a run. Returns its index with the run's record, unless the run has ended.
     fn end_access(
         &mut self,
-        place @ (at, _, run): (NodeIdx, u32, RunId),
+        at: NodeIdx,
+        boot: u32,
+        run: RunId,
         result: AccessResult,
         has_store_failed: bool,
     ) -> Option<(usize, &mut Saver)> {
         let entry = self.entry_of(at, run)?;
         match self.stores.savers.runs.get(&entry)? {
-            saver if saver.is_last_due => self.access_after(Duration::ZERO, place),
-            saver if saver.last == saver.pending => self.change_stop(place, SimulatedRun::end_last_save),
+            saver if saver.is_last_due => self.access_after(Duration::ZERO, at, boot, run),
+            saver if saver.last == saver.pending => self.change_stop(at, boot, run, SimulatedRun::end_last_save),
             _ => {}
         }
+
         let saver = self.stores.savers.runs.get_mut(&entry)?;
         let index = saver.pending.take().unwrap_or_else(|| panic!("{at} answered {run:?}, which has not asked"));
         self.trace.numbered(self.now, at, "accessed", index as u64, &(run, result));
@@ -216,10 +228,11 @@ impl Cluster {
         }
     }
 
-    fn access_later(&mut self, place: (NodeIdx, u32, RunId)) {
+    fn access_later(&mut self, at: NodeIdx, boot: u32, run: RunId) {
         let Savers { random, interval, .. } = &mut self.stores.savers;
-        if let Some(after) = interval.map(|interval| random.duration(interval)) {
-            self.access_after(after, place);
+        if let Some(interval) = *interval {
+            let after = random.duration(interval);
+            self.access_after(after, at, boot, run);
         }
     }
 
@@ -233,20 +246,19 @@ impl Cluster {
         match result {
             Ok((token, state)) => {
                 let state = state.map(|state| decode(state.as_ref()));
-                let Some((index, saver)) = self.end_access((at, boot, run), AccessResult::Loaded(state), false) else {
+                let Some((index, saver)) = self.end_access(at, boot, run, AccessResult::Loaded(state), false) else {
                     return;
                 };
                 saver.token = Some(token);
                 saver.state = state;
                 self.stores.log.accesses[index].token = Some(token);
-                self.access_later((at, boot, run));
+                self.access_later(at, boot, run);
             }
             Err(error) => {
                 let has_store_failed = matches!(error, LoadError::Store(_));
-                if self.end_access((at, boot, run), AccessResult::Failed, has_store_failed).is_some()
-                    && has_store_failed
-                {
-                    self.access_after(LOAD_RETRY, (at, boot, run));
+                let is_alive = self.end_access(at, boot, run, AccessResult::Failed, has_store_failed).is_some();
+                if is_alive && has_store_failed {
+                    self.access_after(LOAD_RETRY, at, boot, run);
                 }
             }
         }
@@ -262,12 +274,15 @@ impl Cluster {
             }
             Err(_) => AccessResult::Failed,
         };
+
         let has_store_failed = matches!(result, Err(SaveError::Store { .. }));
-        let Some((index, saver)) = self.end_access((at, boot, run), outcome, has_store_failed) else { return };
-        saver.state = if result.is_ok() { Some(index) } else { saver.state };
+        let Some((index, saver)) = self.end_access(at, boot, run, outcome, has_store_failed) else { return };
+        if result.is_ok() {
+            saver.state = Some(index);
+        }
         self.note_save_of_job(at, boot, self.stores.log.accesses[index].run, index);
         if !matches!(result, Err(SaveError::Superseded { .. })) {
-            self.access_later((at, boot, run));
+            self.access_later(at, boot, run);
         }
     }
 }

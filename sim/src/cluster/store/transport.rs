@@ -97,7 +97,9 @@ type Hook = Box<dyn FnMut(StoreMessage<'_>) -> Treatment>;
 pub(in crate::cluster) struct Message {
     node: NodeIdx,
     boot: u32,
-    sender: (InstanceId, Time),
+    instance: InstanceId,
+    /// When the request was sent.
+    sent: Time,
     request: Rc<StoreRequest>,
     result: Option<Result<Answer, StoreError>>,
 }
@@ -106,9 +108,11 @@ impl Message {
     /// Returns the size of the states in it.
     fn bytes(&self) -> usize {
         match (&self.request.operation, &self.result) {
-            (operation, None) => saves_of(operation).into_iter().flat_map(|save| &save.state).map(|it| it.len()).sum(),
+            (operation, None) => {
+                saves_of(operation).into_iter().flat_map(|save| &save.state).map(|state| state.len()).sum()
+            }
             (_, Some(Ok(Answer::Loaded(loads)))) => {
-                let bytes = |it: &Loaded| if let Loaded::State(_, Some(state)) = it { state.len() } else { 0 };
+                let bytes = |loaded: &Loaded| if let Loaded::State(_, Some(state)) = loaded { state.len() } else { 0 };
                 loads.iter().map(bytes).sum()
             }
             _ => 0,
@@ -155,15 +159,18 @@ impl Cluster {
         if transport.path(node) == path {
             return;
         }
+
         if let Some((old, fault)) = transport.paths.remove(&node) {
             // The fault lasts until its last copy has arrived.
             let Link { delay, tail, tail_delay, replay, replay_after, .. } = old.link;
             let late = [(tail, tail_delay), (replay, replay_after)].into_iter().filter(|(chance, _)| *chance > 0.0);
             let is_outage = faults[fault].effect == Effect::Outage;
             let transferred = transport.busy_until.remove(&node).unwrap_or_default().max(self.now);
-            faults[fault].to = transferred + if is_outage { Duration::ZERO } else { delay.max * 2 };
-            faults[fault].to = faults[fault].to + late.map(|(_, by)| by.max * 2).sum::<Duration>();
+            let round_trip = if is_outage { Duration::ZERO } else { delay.max * 2 };
+            let lateness: Duration = late.map(|(_, by)| by.max * 2).sum();
+            faults[fault].to = transferred + round_trip + lateness;
         }
+
         if path != StorePath::default() {
             transport.paths.insert(node, (path, faults.len()));
             faults.push(StoreFault { node: Some(node), effect: path.effect(), from: self.now, to: NEVER });
@@ -201,20 +208,31 @@ impl Cluster {
         ) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
         }
-        self.dispatch(Message { node, boot, sender: (instance, self.now), request: Rc::new(request), result: None });
+        self.dispatch(Message { node, boot, instance, sent: self.now, request: Rc::new(request), result: None });
     }
 
     fn dispatch(&mut self, message: Message) {
         let answer = message.result.as_ref().and_then(|result| result.as_ref().ok());
         let seen = StoreMessage { node: message.node, operation: &message.request.operation, answer };
-        let delays = match self.stores.transport.hook.as_mut().map_or(Treatment::Pass, |hook| hook(seen)) {
-            Treatment::Pass => return self.travel_store_path(message, Duration::ZERO),
-            Treatment::Hold => return self.stores.transport.held.push(message),
+        let treatment = match &mut self.stores.transport.hook {
+            Some(hook) => hook(seen),
+            None => Treatment::Pass,
+        };
+        let delays = match treatment {
+            Treatment::Pass => {
+                self.travel_store_path(message, Duration::ZERO);
+                return;
+            }
+            Treatment::Hold => {
+                self.stores.transport.held.push(message);
+                return;
+            }
             Treatment::Drop => Vec::new(),
             Treatment::Delay(delay) => vec![delay],
             Treatment::Duplicate(copies) => vec![Duration::ZERO; copies + 1],
             Treatment::Again(after) => vec![Duration::ZERO, after],
         };
+
         if delays.len() > 1 && message.result.is_none() {
             self.note_repeated(&message.request.operation);
         }
@@ -230,7 +248,8 @@ impl Cluster {
         let passage = if message.result.is_some() { answers } else { requests };
         let random = &mut transport.random;
         if passage == Passage::Held {
-            return transport.clogged.push(message);
+            transport.clogged.push(message);
+            return;
         }
         if passage == Passage::Cut || random.chance(link.loss) {
             return;
@@ -238,12 +257,16 @@ impl Cluster {
         if passage == Passage::Refused || random.chance(link.reset) {
             message.result = Some(Err(StoreError::Unreachable("the connection was reset".into())));
         }
+
         let tail = if random.chance(link.tail) { random.duration(link.tail_delay) } else { Duration::ZERO };
-        let delay = extra + random.duration(link.delay) + tail;
-        let copies = [(link.duplicate, link.delay), (link.replay, link.replay_after)]
-            .map(|(chance, after)| random.chance(chance).then(|| random.duration(after)));
-        let delay = delay + link.bandwidth.map_or(Duration::ZERO, |bandwidth| self.transfer(&message, bandwidth));
-        for after in copies.into_iter().flatten() {
+        let mut delay = extra + random.duration(link.delay) + tail;
+        let duplicate = random.chance(link.duplicate).then(|| random.duration(link.delay));
+        let replay = random.chance(link.replay).then(|| random.duration(link.replay_after));
+        if let Some(bandwidth) = link.bandwidth {
+            delay += self.transfer(&message, bandwidth);
+        }
+
+        for after in [duplicate, replay].into_iter().flatten() {
             if message.result.is_none() {
                 self.note_repeated(&message.request.operation);
             }
@@ -269,23 +292,20 @@ impl Cluster {
     }
 
     pub(super) fn store_message_arrives(&mut self, message: Message) {
-        let Message { node, boot, sender, request, result } = message;
+        let Message { node, boot, instance, sent, request, result } = message;
         match result {
             Some(result) => {
                 if let Ok(answer) = &result {
-                    self.note_delivery(sender, request.scope, &request.operation, answer);
+                    self.note_delivery(instance, sent, request.scope, &request.operation, answer);
                 }
-                self.store_event(StoreEvent::Input(
-                    node,
-                    boot,
-                    StoreInput::Result(request.scope, request.ticket, result),
-                ));
+                let input = StoreInput::Result(request.scope, request.ticket, result);
+                self.store_event(StoreEvent::Input(node, boot, input));
             }
             None => {
-                let execute = |cluster: &mut Self| cluster.execute(sender, request.scope, &request.operation);
-                let answer = self.record_messages((request.scope, sender.1), &request.operation, execute);
+                let execute = |cluster: &mut Self| cluster.execute(instance, sent, request.scope, &request.operation);
+                let answer = self.record_messages(request.scope, sent, &request.operation, execute);
                 self.trace.numbered(self.now, node, "store commit", request.ticket, &());
-                self.dispatch(Message { node, boot, sender, request, result: Some(Ok(answer)) });
+                self.dispatch(Message { node, boot, instance, sent, request, result: Some(Ok(answer)) });
             }
         }
     }

@@ -86,7 +86,9 @@ impl Cluster {
         self.trace.show(self.now, call.node, "init called", &(&call.to, reply));
         call.ended.get_or_insert(self.now);
         let simulated = self.slots[call.node.0].process.as_mut().and_then(|process| process.run_mut(call.run));
-        if let Some(due) = simulated.and_then(|simulated| simulated.unblock(self.now)) {
+        if let Some(simulated) = simulated
+            && let Some(due) = simulated.unblock(self.now)
+        {
             self.queue.push(due, Scheduled::Child(call.node, call.boot, call.run));
         }
         true

@@ -62,7 +62,8 @@ impl Cluster {
     pub(crate) fn ask_for_plan(&mut self, at: NodeIdx, change: Change) {
         let Some(node) = self.node(at) else { return };
         let plan = match &change {
-            Change::With { name, like } => like.iter().fold(Plan::default().with(name), Plan::like),
+            Change::With { name, like: Some(like) } => Plan::default().with(name).like(like),
+            Change::With { name, like: None } => Plan::default().with(name),
             Change::Without(name) => Plan::default().without(name),
         };
         let moves = node.plan(self.scope(), &plan, None, usize::MAX).and_then(Result::ok).map(|page| page.children);
@@ -73,15 +74,21 @@ impl Cluster {
     pub(crate) fn inspect(&mut self, at: NodeIdx) {
         let scope = self.scope();
         let children = self.listing(at);
-        let Some((node, children)) = self.node(at).zip(children) else { return };
+        let (Some(node), Some(children)) = (self.node(at), children) else { return };
+
         let explain = |id: ChildId| Explained {
             stays: node.spec(scope, &id).is_some_and(|spec| spec.stays() || spec.restart == Restart::Temporary),
-            candidates: node.explanation(scope, &id).flatten().map(|it| it.candidates).unwrap_or_default(),
+            candidates: node
+                .explanation(scope, &id)
+                .flatten()
+                .map(|explanation| explanation.candidates)
+                .unwrap_or_default(),
             id,
         };
         let explained = children.into_iter().map(|child| explain(child.id)).collect();
+
         let remaining = |node: NodeIdx| {
-            let page = self.node(node).and_then(|it| it.remaining(scope, None, usize::MAX));
+            let page = self.node(node).and_then(|machine| machine.remaining(scope, None, usize::MAX));
             (node, page.into_iter().flat_map(|page| page.children).collect())
         };
         let drained = self.up().into_iter().filter(|node| self.is_drained(*node)).map(remaining).collect();

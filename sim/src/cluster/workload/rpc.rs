@@ -140,6 +140,18 @@ struct Reader {
     stops: bool,
 }
 
+/// A request that a run has just taken.
+struct TakenRequest {
+    /// The index of the call.
+    number: usize,
+    /// The index of the run in the journal.
+    entry: usize,
+    /// How long the run works on it.
+    lasting: Duration,
+    /// Where the items go, if it is a subscription.
+    stream: Option<ReplyAddress>,
+}
+
 impl RpcState {
     fn new(node: &Node, instance: InstanceId, rules: haulout::proto::Rules) -> Self {
         RpcState {
@@ -190,7 +202,8 @@ impl Cluster {
 
     /// Calls a child through a node, with timeout `within`. The first call from an instance also starts a watch on the child.
     pub fn ask(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId, within: Duration) {
-        let (Some(instance), to) = (self.instance(node), (scope, id.clone())) else { return };
+        let Some(instance) = self.instance(node) else { return };
+        let to = (scope, id.clone());
         if !self.watches.iter().any(|watch| watch.instance == instance && watch.of == to) {
             self.watch_child(node, scope, id);
         }
@@ -228,6 +241,7 @@ impl Cluster {
         let local = process.local(self.now);
         let Some(rpc_state) = &mut process.rpc_state else { return };
         act(rpc_state, local, &knows(&process.node));
+
         while let Some(process) = self.slots[at.0].process.as_mut()
             && let Some(output) = process.rpc_state.as_mut().and_then(|rpc_state| rpc_state.calls.poll_output())
         {
@@ -255,12 +269,15 @@ impl Cluster {
                 self.queue.push(now, due(Due::Woken(caller, Box::new(result.map(drop)))));
             }
             CallOutput::Ended { caller, result } => {
-                // A stream opens without a body.
-                let opened_by = self.asks[caller].taken.first().filter(|_| self.subscriptions.contains_key(&caller));
-                let result = result.map(|body| opened_by.map_or_else(|| number_in(&body), |(_, entry)| *entry));
+                let result = result.map(|body| match self.asks[caller].taken.first() {
+                    // A stream opens without a body.
+                    Some(&(_, entry)) if self.subscriptions.contains_key(&caller) => entry,
+                    _ => number_in(&body),
+                });
                 if result.is_ok() {
                     self.begin_reading(at, boot, caller);
                 }
+
                 self.trace.show(now, at, "asked", &(caller, &result));
                 if result.as_ref().is_ok_and(|entry| self.has_declared_down(at, self.journal.runs()[*entry].instance)) {
                     self.replies_of_the_down.push(caller);
@@ -320,17 +337,19 @@ impl Cluster {
     }
 
     fn send_calls(&mut self, at: NodeIdx, conn: ConnId) {
-        while let Some(process) = self.slots[at.0].process.as_mut()
-            && let (local, boot) = (process.local(self.now), process.boot)
-            && let Some(rpc_state) = &mut process.rpc_state
-            && let Some(mut frame) = rpc_state.calls.next_frame(local, conn, || Waits::Sender(conn))
-            && let Some((ciphers, _)) = rpc_state.lines.get_mut(&conn)
-        {
+        while let Some(process) = self.slots[at.0].process.as_mut() {
+            let local = process.local(self.now);
+            let boot = process.boot;
+            let Some(rpc_state) = &mut process.rpc_state else { return };
+            let Some(mut frame) = rpc_state.calls.next_frame(local, conn, || Waits::Sender(conn)) else { return };
+            let Some((ciphers, _)) = rpc_state.lines.get_mut(&conn) else { return };
+
             ciphers.sending.seal(&mut frame);
             let is_full = frame.len() >= FULL_FRAME_BYTES;
             self.send_frame(End { node: at, boot, conn }, frame);
             if is_full {
-                return self.queue.push(self.now + FRAME_TIME, Scheduled::Call(at, boot, Due::Send(conn)));
+                self.queue.push(self.now + FRAME_TIME, Scheduled::Call(at, boot, Due::Send(conn)));
+                return;
             }
         }
     }
@@ -356,10 +375,11 @@ impl Cluster {
             Output::MemberDown { member, has_left } => {
                 let mut lingering = Vec::new();
                 self.with_calls(at, |rpc_state, local, _| {
-                    match has_left {
-                        true => rpc_state.declared_down.remove(&member),
-                        false => rpc_state.declared_down.insert(member),
-                    };
+                    if has_left {
+                        rpc_state.declared_down.remove(&member);
+                    } else {
+                        rpc_state.declared_down.insert(member);
+                    }
                     lingering = rpc_state.calls.member_down(local, member, has_left);
                 });
                 for conn in lingering {
@@ -368,7 +388,10 @@ impl Cluster {
             }
             Output::DrainCalls => {
                 let mut accepted = Vec::new();
-                self.with_calls(at, |rpc_state, _, _| (rpc_state.drains, accepted) = (true, rpc_state.calls.drain()));
+                self.with_calls(at, |rpc_state, _, _| {
+                    accepted = rpc_state.calls.drain();
+                    rpc_state.drains = true;
+                });
                 for conn in accepted {
                     self.drain_if_for_calls(End { node: at, boot, conn });
                 }
@@ -390,8 +413,10 @@ impl Cluster {
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
             is_broken = read.is_err();
-            has_wake_call =
-                questions.iter().any(|it| matches!(it, Question::Ask { request, .. } if request.is_wake_call()));
+            has_wake_call = questions
+                .iter()
+                .any(|question| matches!(question, Question::Ask { request, .. } if request.is_wake_call()));
+
             for question in questions {
                 rpc_state.calls.handle_question(local, conn, question, check_mark);
             }
@@ -399,6 +424,7 @@ impl Cluster {
                 rpc_state.calls.handle_answer(local, conn, answer);
             }
         });
+
         if has_wake_call {
             self.note_wake_call_received(at);
         }
@@ -436,7 +462,8 @@ impl Cluster {
         let Some(rpc_state) = rpc_state.filter(|rpc_state| rpc_state.lines.contains_key(&conn)) else { return };
         let is_idle = rpc_state.calls.is_idle(conn);
         if is_idle && was_idle {
-            return self.end_calls_on(node, boot, conn);
+            self.end_calls_on(node, boot, conn);
+            return;
         }
         let pause = if is_idle { LINGER } else { LINGER / 10 };
         self.queue.push(self.now + pause, Scheduled::Call(node, boot, Due::Linger(conn, is_idle)));
@@ -456,21 +483,20 @@ impl Cluster {
                     rpc_state.calls.give_up(local, call);
                 }
             }),
-            Due::Seek(to, not, start) => self.seek_child(at, boot, (to, not), start),
+            Due::Seek(to, not, start) => self.seek_child(at, boot, to, not, start),
             Due::Await(to, by) => {
                 self.with_node(at, |node, local| node.note_dependency(local, by, to.scope(), to.id()))
             }
-            Due::Idle(run, to, timeout) => self.check_idle(at, boot, (run, to, timeout)),
+            Due::Idle(run, to, timeout) => self.check_idle(at, boot, run, to, timeout),
             Due::SendItems(number) => self.send_items(at, number),
             Due::TakeItem(number) => self.take_item(at, boot, number),
             Due::Unsubscribe(number) => self.unsubscribe(at, number),
-            Due::WakeCall(number, request, within) => self.send_wake_call((at, boot), number, *request, within),
+            Due::WakeCall(number, request, within) => self.send_wake_call(at, boot, number, *request, within),
             Due::Woken(number, result) => self.end_wake_call(at, number, *result),
             Due::SeekAgain(request) => {
-                let process = self.slots[at.0].process.as_mut();
-                let sought =
-                    process.and_then(|process| Some((process.rpc_state.as_mut()?.seeks.remove(&request)?, process)));
-                if let Some((to, process)) = sought {
+                let Some(process) = &mut self.slots[at.0].process else { return };
+                let Some(rpc_state) = &mut process.rpc_state else { return };
+                if let Some(to) = rpc_state.seeks.remove(&request) {
                     process.node.cancel(request);
                     self.with_calls(at, |rpc_state, local, _| rpc_state.calls.lookup_timed_out(local, &to));
                 }
@@ -512,8 +538,10 @@ impl Cluster {
         self.asks_heard += 1;
         self.asks[number].heard = self.asks_heard;
         self.trace.show(self.now, at, "ask", &(number, &to));
+
         self.with_calls(at, |rpc_state, local, check_mark| {
-            let to = Target::new(to.0, to.1);
+            let (scope, id) = to;
+            let to = Target::new(scope, id);
             if rpc_state.held.insert(to.clone()) {
                 rpc_state.calls.hold(&to);
             }
@@ -522,12 +550,15 @@ impl Cluster {
         });
     }
 
-    fn seek_child(&mut self, at: NodeIdx, boot: u32, (to, not): (Target, Option<Epoch>), start: Option<Start>) {
+    fn seek_child(&mut self, at: NodeIdx, boot: u32, to: Target, not: Option<Epoch>, start: Option<Start>) {
         let Some(process) = self.slots[at.0].process.as_mut() else { return };
-        if let Some(found) = process.node.host_of(to.scope(), to.id(), not).filter(|it| it.is_ok() || start.is_none()) {
-            return self
-                .with_calls(at, |rpc_state, local, check_mark| rpc_state.calls.found(local, &to, found, check_mark));
+        if let Some(found) = process.node.host_of(to.scope(), to.id(), not)
+            && (found.is_ok() || start.is_none())
+        {
+            self.with_calls(at, |rpc_state, local, check_mark| rpc_state.calls.found(local, &to, found, check_mark));
+            return;
         }
+
         let local = process.local(self.now);
         let Some(rpc_state) = &mut process.rpc_state else { return };
         let request = RequestId(SEEKS + rpc_state.sought);
@@ -561,11 +592,11 @@ impl Cluster {
         if !self.serve_account(at, boot, &to) {
             return;
         }
+
         let Some(process) = &self.slots[at.0].process else { return };
         let mut taken = None;
         let allowed_until = process.node.requests_allowed_until();
         let reply_bytes = self.reply_bytes;
-        let mut stream = None;
         self.with_calls(at, |rpc_state, local, _| {
             let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops)
             else {
@@ -573,30 +604,35 @@ impl Cluster {
             };
             if local >= allowed_until {
                 rpc_state.is_held = true;
-                return rpc_state.calls.hold_requests(&to, reader.mark, Waits::Run(to.clone()));
+                rpc_state.calls.hold_requests(&to, reader.mark, Waits::Run(to.clone()));
+                return;
             }
-            if let Some(Taken { back, request }) =
-                rpc_state.calls.take(local, &to, reader.mark, || Waits::Run(to.clone()))
-            {
-                let usual = if number_in(&request.body) % 5 == 4 { LARGE_BYTES } else { 0 };
-                stream = request.options.is_subscription.then_some(back);
-                reader.busy = stream.is_none().then_some((back, reply_bytes.unwrap_or(usual)));
-                let range = if rpc_state.random.chance(0.03) { LONG_WORK } else { WORK };
-                taken = Some((number_in(&request.body), reader.entry, rpc_state.random.duration(range)));
+
+            let next = rpc_state.calls.take(local, &to, reader.mark, || Waits::Run(to.clone()));
+            let Some(Taken { back, request }) = next else { return };
+            let number = number_in(&request.body);
+            let stream = request.options.is_subscription.then_some(back);
+            if stream.is_none() {
+                let usual = if number % 5 == 4 { LARGE_BYTES } else { 0 };
+                reader.busy = Some((back, reply_bytes.unwrap_or(usual)));
             }
+            let range = if rpc_state.random.chance(0.03) { LONG_WORK } else { WORK };
+            let lasting = rpc_state.random.duration(range);
+            taken = Some(TakenRequest { number, entry: reader.entry, lasting, stream });
         });
-        if let Some((number, entry, lasting)) = taken {
-            self.trace.show(self.now, at, "took", &(number, entry));
-            self.asks[number].taken.push((self.now, entry));
-            self.follow_steps(entry, number);
-            self.ask_for_job(at, boot, entry);
-            if let Some(back) = stream {
-                self.open_stream(at, number, back);
-            }
-            if stream.is_some() || !self.call_from_run(entry) {
-                self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
-            }
+        let Some(TakenRequest { number, entry, lasting, stream }) = taken else { return };
+
+        self.trace.show(self.now, at, "took", &(number, entry));
+        self.asks[number].taken.push((self.now, entry));
+        self.follow_steps(entry, number);
+        self.ask_for_job(at, boot, entry);
+        if let Some(back) = stream {
+            self.open_stream(at, number, back);
+        } else if self.call_from_run(entry) {
+            // The run replies when its own call has ended.
+            return;
         }
+        self.queue.push(self.now + lasting, Scheduled::Call(at, boot, Due::Reply(to, entry)));
     }
 
     /// Opens the inbox of a run that has started.
@@ -609,6 +645,7 @@ impl Cluster {
         let Some(mark) = process.node.own_run(*scope, id) else { return };
         let to = Target::new(*scope, id.clone());
         let spec = spec.clone();
+
         self.with_calls(at, |rpc_state, local, _| {
             rpc_state.runs.insert(to.clone(), Reader { entry, mark, busy: None, stops: false });
             match spec.is_on_demand() {
@@ -617,9 +654,10 @@ impl Cluster {
             }
             rpc_state.calls.set_kind(&to, &spec.kind);
         });
+
         self.open_account(entry, run);
-        self.open_jobs((at, run), entry, &spec);
-        self.begin_idle_timer((at, boot, run), &to, &spec);
+        self.open_jobs(at, run, entry, &spec);
+        self.begin_idle_timer(at, boot, run, &to, &spec);
         self.work(at, boot, to);
     }
 
@@ -648,6 +686,7 @@ impl Cluster {
         // An on-demand run finishes its request before it stops, so that any failed call is the fault of the library.
         let finishes = run.spec.is_on_demand() && run.ending == Some(Ending::Exited(Outcome::Stopped));
         let error = self.stop_reason(entry).cloned().map_or(StreamError::Crashed, StreamError::from);
+
         self.with_calls(at, |rpc_state, local, _| {
             let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.entry == entry) else { return };
             reader.stops = true;
@@ -656,9 +695,9 @@ impl Cluster {
                 let busy = reader.busy.take();
                 rpc_state.calls.end_streams(local, &to, reader.mark.epoch, &error);
                 rpc_state.runs.remove(&to);
-                let reply = |bytes| if finishes { Ok(body(entry, bytes).into()) } else { Err(Ended::Dropped) };
                 if let Some((back, bytes)) = busy {
-                    rpc_state.calls.reply(local, back, reply(bytes));
+                    let reply = if finishes { Ok(body(entry, bytes).into()) } else { Err(Ended::Dropped) };
+                    rpc_state.calls.reply(local, back, reply);
                 }
             }
         });

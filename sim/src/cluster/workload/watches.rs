@@ -52,7 +52,8 @@ impl Cluster {
     /// Waits for the next change of a watched child.
     pub(in crate::cluster) fn watch_on(&mut self, number: usize) {
         let watch = &self.watches[number];
-        let command = Command::Watch { scope: watch.of.0, id: watch.of.1.clone(), known: watch.last().cloned() };
+        let (scope, id) = watch.of.clone();
+        let command = Command::Watch { scope, id, known: watch.last().cloned() };
         self.with_node(watch.node, |node, local| node.command(local, RequestId(WATCHES + number as u64), command));
     }
 
@@ -62,7 +63,8 @@ impl Cluster {
             return false;
         };
         let Some(watch) = self.watches.get_mut(number) else { return false };
-        self.trace.show(self.now, watch.node, "watched", &(&watch.of.1, reply));
+        let (_, id) = &watch.of;
+        self.trace.show(self.now, watch.node, "watched", &(id, reply));
         if let Reply::Status(status) = reply {
             watch.told.push((self.now, ChildStatus::clone(status)));
             self.queue.push(self.now, Scheduled::Call(watch.node, watch.boot, Due::Watch(number)));

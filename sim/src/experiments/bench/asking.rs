@@ -102,6 +102,7 @@ pub fn measure(nodes: usize, mut over: impl FnMut(&str)) -> Asking {
     }
     cluster.converge(CONVERGE_TIMEOUT);
     over("formed");
+
     let children = 2 * nodes;
     for child in 0..children {
         let _ = cluster.start(NodeIdx(child % nodes), spec(child));
@@ -109,12 +110,15 @@ pub fn measure(nodes: usize, mut over: impl FnMut(&str)) -> Asking {
     until_running(&mut cluster, children);
     settle(&mut cluster);
     over("all children run");
+
     let silent = starts_beside_silent(&mut cluster, nodes, children);
     settle(&mut cluster);
     over("starts with one silent member");
+
     let one = fail_over(&mut cluster, &[heavy]);
     settle(&mut cluster);
     over("one node lost");
+
     let tenth: Vec<NodeIdx> = (1..nodes).step_by(10).map(NodeIdx).collect();
     let tenth = fail_over(&mut cluster, &tenth);
     Asking { nodes, silent, one, tenth }
@@ -140,6 +144,7 @@ fn starts_beside_silent(cluster: &mut Cluster, nodes: usize, first: usize) -> Ve
         let _ = cluster.start(NodeIdx(1 + number), spec(first + number));
         cluster.run_for(START_INTERVAL);
     }
+
     until_running(cluster, first + STARTS);
     let started = |number: usize| cluster.journal().of(spec(first + number).id()).find_map(|run| run.started);
     let mut took: Vec<Duration> =
@@ -149,46 +154,57 @@ fn starts_beside_silent(cluster: &mut Cluster, nodes: usize, first: usize) -> Ve
     took
 }
 
+/// The number of datagrams that were sent to one node.
+#[derive(Clone, Copy, Default)]
+struct Sent {
+    total: u32,
+    /// Within the current [`BURST`].
+    lately: u32,
+}
+
 fn fail_over(cluster: &mut Cluster, lost: &[NodeIdx]) -> Failover {
     let running = cluster.journal().alive().count();
     let children = cluster.journal().alive().filter(|run| lost.contains(&run.node)).count();
-    let sent = Rc::new(RefCell::new(vec![(0u32, 0u32); cluster.nodes().count()]));
+    let sent = Rc::new(RefCell::new(vec![Sent::default(); cluster.nodes().count()]));
     let seen = sent.clone();
     cluster.on_packet(move |packet| {
         if !packet.is_stream {
-            let (all, lately) = &mut seen.borrow_mut()[packet.to.0];
-            *all = *all + 1;
-            *lately = *lately + 1;
+            let count = &mut seen.borrow_mut()[packet.to.0];
+            count.total += 1;
+            count.lately += 1;
         }
         Treatment::Pass
     });
+
     let from = cluster.now();
     let voided = cluster.total_stats().rounds_voided;
     let mut burst_max = 0;
-    for &node in lost.iter() {
+    for &node in lost {
         cluster.crash(node);
     }
+
     let up = cluster.up();
     while cluster.journal().alive().filter(|run| run.started.is_some()).count() < running {
         assert!(cluster.now().since(from) < CONVERGE_TIMEOUT, "not all children run again");
         cluster.run_for(BURST);
         let mut sent = sent.borrow_mut();
-        for node in up.iter() {
-            burst_max = burst_max.max(sent[node.0].1);
+        for node in &up {
+            burst_max = burst_max.max(sent[node.0].lately);
         }
-        for (_, lately) in sent.iter_mut() {
-            *lately = 0;
+        for count in sent.iter_mut() {
+            count.lately = 0;
         }
     }
+
     cluster.no_hook();
     let sent = sent.borrow();
-    let datagrams_total: u64 = sent.iter().map(|(all, _)| u64::from(*all)).sum();
+    let datagrams_total: u64 = sent.iter().map(|count| u64::from(count.total)).sum();
     Failover {
         children,
         took: cluster.now().since(from),
         datagrams_total,
         datagrams: datagrams_total as f64 / cluster.up().len() as f64,
-        datagrams_max: up.iter().map(|node| sent[node.0].0).max().unwrap_or(0),
+        datagrams_max: up.iter().map(|node| sent[node.0].total).max().unwrap_or(0),
         burst_max,
         rounds_voided: cluster.total_stats().rounds_voided - voided,
     }

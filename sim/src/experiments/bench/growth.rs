@@ -140,6 +140,7 @@ pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) 
     });
     measured.settle();
     let rest = measured.phase("rest", |cluster| cluster.run_for(MEASURED));
+
     let mut failover = Duration::ZERO;
     let loss = measured.phase("loss", |cluster| {
         let from = cluster.now();
@@ -154,12 +155,14 @@ pub fn measure(nodes: usize, children: usize, report: impl FnMut(&str, &Phase)) 
         measured.cluster.restart(NodeIdx(node));
     }
     measured.settle();
+
     let rolling = measured.phase("rolling", |cluster| {
         for node in (1..nodes).step_by(10).take(ROLLED_MAX) {
             roll(cluster, NodeIdx(node));
         }
     });
     measured.settle();
+
     let load = measured.phase("load", |cluster| work(cluster, Case { nodes, children, duration: MEASURED }));
     let per_node = |phase: &Phase| phase.sent.datagrams as f64 / nodes as f64;
     Row {

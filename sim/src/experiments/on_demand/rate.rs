@@ -37,8 +37,11 @@ pub fn first_calls(nodes: usize, calls: usize, in_flight: usize) -> FirstCalls {
     cluster.let_children_reply();
     cluster.set_reply_bytes(0);
     cluster.set_idle_timeout(Some(IDLE_TIMEOUT));
-    (0..nodes).for_each(|number| _ = cluster.add_node(&format!("node-{number}")));
+    for number in 0..nodes {
+        cluster.add_node(&format!("node-{number}"));
+    }
     cluster.converge(Duration::from_secs(90));
+
     let packets = |cluster: &Cluster| cluster.total_stats().datagrams_sent + cluster.total_stats().frames_sent;
     let began = cluster.now();
     let packets_before = packets(&cluster);
@@ -48,18 +51,22 @@ pub fn first_calls(nodes: usize, calls: usize, in_flight: usize) -> FirstCalls {
         while open.len() < in_flight && cluster.asks().len() < calls {
             let number = cluster.asks().len();
             let spec = ChildSpec::raw(format!("child-{number}"), "kind", "").expect("a spec");
-            open.extend(cluster.ask_on_demand(NodeIdx(number % nodes), spec, CALL_TIMEOUT));
+            if let Some(call) = cluster.ask_on_demand(NodeIdx(number % nodes), spec, CALL_TIMEOUT) {
+                open.push(call);
+            }
         }
         cluster.run_for(Duration::from_micros(200));
         open.retain(|number| cluster.asks()[*number].ended.is_none());
     }
+
     let per_second = calls as f64 / cluster.now().since(began).as_secs_f64();
     cluster.run_for(IDLE_TIMEOUT * 5);
-    let replied = cluster
-        .asks()
-        .iter()
-        .filter_map(|ask| ask.ended.as_ref().filter(|(_, it)| it.is_ok()).map(|(at, _)| at.since(ask.asked)));
-    let mut times: Vec<Duration> = replied.collect();
+    let mut times = Vec::new();
+    for ask in cluster.asks() {
+        if let Some((at, Ok(_))) = &ask.ended {
+            times.push(at.since(ask.asked));
+        }
+    }
     times.sort_unstable();
     FirstCalls {
         per_second,

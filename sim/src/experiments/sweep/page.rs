@@ -82,30 +82,33 @@ fn plots(grid: &Grid, rows: &[Row], place: usize, measure: &Measure) -> String {
                     (row.case.nodes, row.case.loss, row.case.sync_interval) == (nodes, loss, grid.sync_intervals[at])
                 })
             };
-            let values = (0..grid.sync_intervals.len()).filter_map(|at| Some((at, row_at(at)?.median(place)?)));
-            let points: Vec<(f64, f64, f64)> = values
-                .map(|(at, value)| {
-                    (x(grid, left, at), bottom - value / most.max(f64::MIN_POSITIVE) * PLOT_HEIGHT, value)
-                })
-                .collect();
-            svg.push_str(&line(
-                &points,
-                colour(which),
-                &format!("{nodes} nodes, loss {}", percent(loss)),
-                measure.unit,
-            ));
+            let mut points = Vec::new();
+            for at in 0..grid.sync_intervals.len() {
+                let Some(value) = row_at(at).and_then(|row| row.median(place)) else { continue };
+                let y = bottom - value / most.max(f64::MIN_POSITIVE) * PLOT_HEIGHT;
+                points.push(Point { x: x(grid, left, at), y, value });
+            }
+            let what = format!("{nodes} nodes, loss {}", percent(loss));
+            svg.push_str(&line(&points, colour(which), &what, measure.unit));
         }
     }
     svg.push_str("</svg>\n");
     svg
 }
 
+/// A value and its position in a plot.
+struct Point {
+    x: f64,
+    y: f64,
+    value: f64,
+}
+
 /// Returns a line with a dot and a tooltip per value.
-fn line(points: &[(f64, f64, f64)], colour: &str, what: &str, unit: &str) -> String {
-    let path: Vec<String> = points.iter().map(|(x, y, _)| format!("{x:.1},{y:.1}")).collect();
+fn line(points: &[Point], colour: &str, what: &str, unit: &str) -> String {
+    let path: Vec<String> = points.iter().map(|Point { x, y, .. }| format!("{x:.1},{y:.1}")).collect();
     let mut svg =
         format!("<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" points=\"{}\"/>\n", path.join(" "));
-    for (x, y, value) in points {
+    for Point { x, y, value } in points {
         let value = format_value(Some(*value));
         add(
             &mut svg,
@@ -124,7 +127,7 @@ fn x(grid: &Grid, left: f64, at: usize) -> f64 {
 
 fn table(rows: &[Row]) -> String {
     let mut text = String::from("<table><tr><th>nodes<th>loss<th>sync_interval");
-    for measure in MEASURES.iter() {
+    for measure in &MEASURES {
         add(&mut text, format_args!("<th>{} ({})", measure.name, measure.unit));
     }
     for row in rows {

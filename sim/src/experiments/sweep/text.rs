@@ -13,7 +13,7 @@ const EIGHTHS: [char; 9] = [' ', '▏', '▎', '▍', '▌', '▋', '▊', '▉'
 /// Returns a Markdown table of medians, with one row per combination.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from("| nodes | loss | sync_interval |");
-    for measure in MEASURES.iter() {
+    for measure in &MEASURES {
         add(&mut text, format_args!(" {} ({}) |", measure.name, measure.unit));
     }
     text.push_str("\n|---:|---:|---:|");
@@ -50,18 +50,18 @@ pub fn bars(grid: &Grid, rows: &[Row]) -> String {
             ),
         );
         add(&mut text, format_args!("{:>10}", "nodes/loss"));
-        for (nodes, loss) in columns.iter() {
+        for (nodes, loss) in &columns {
             add(&mut text, format_args!(" {:<width$}", format!("{nodes}/{}", percent(*loss)), width = width - 1));
         }
         text.push('\n');
         for &sync_interval in &grid.sync_intervals {
             add(&mut text, format_args!("{:>10}", span::format(sync_interval)));
             for &(nodes, loss) in &columns {
-                let is_it = |row: &&Row| {
+                let is_wanted = |row: &&Row| {
                     let case = row.case;
                     (case.nodes, case.loss, case.sync_interval) == (nodes, loss, sync_interval)
                 };
-                let value = rows.iter().find(is_it).and_then(|row| row.median(place));
+                let value = rows.iter().find(is_wanted).and_then(|row| row.median(place));
                 let bar = value.map_or("never".into(), |value| bar(value, most, width - 2));
                 add(&mut text, format_args!(" {bar:<width$}", width = width - 1));
             }
@@ -76,7 +76,10 @@ pub fn bars(grid: &Grid, rows: &[Row]) -> String {
 fn bar(value: f64, most: f64, width: usize) -> String {
     let eighths = if most > 0.0 { (value / most * width as f64 * 8.0).round() as usize } else { 0 };
     let mut bar = "█".repeat(eighths / 8);
-    bar.extend((eighths % 8 > 0).then_some(EIGHTHS[eighths % 8]));
+    let rest = eighths % 8;
+    if rest > 0 {
+        bar.push(EIGHTHS[rest]);
+    }
     bar
 }
 

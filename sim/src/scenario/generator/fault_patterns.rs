@@ -48,10 +48,9 @@ pub(super) fn events(draw: &Draw, faults: &BTreeMap<String, f64>, nodes: &mut No
     for name in NAMES {
         let Some(&rate) = faults.get(*name) else { continue };
         let mut random = draw.stream(&format!("plot {name}"));
-        let all = times(&mut random, rate, draw.duration);
-        for (number, at) in
-            all.into_iter().filter(|at| (EARLIEST..draw.duration.saturating_sub(LATEST)).contains(at)).enumerate()
-        {
+        let mut starts = times(&mut random, rate, draw.duration);
+        starts.retain(|at| (EARLIEST..draw.duration.saturating_sub(LATEST)).contains(at));
+        for (number, at) in starts.into_iter().enumerate() {
             let random = random.fork();
             let name = format!("{name}-{number}");
             let mut pattern =
@@ -118,10 +117,12 @@ impl Pattern<'_> {
 
     fn newcomer(&mut self, after: Duration) -> Option<String> {
         let number = *self.newcomers;
-        (number < NEWCOMERS_MAX).then(|| {
-            *self.newcomers += 1;
-            self.nodes.newcomer(self.draw, self.faults, &format!("{}-{number}", self.name), self.at + after)
-        })
+        if number >= NEWCOMERS_MAX {
+            return None;
+        }
+        *self.newcomers += 1;
+        let name = format!("{}-{number}", self.name);
+        Some(self.nodes.newcomer(self.draw, self.faults, &name, self.at + after))
     }
 
     /// Adds a packet filter from one node to another. An empty name means all nodes.
@@ -133,9 +134,8 @@ impl Pattern<'_> {
     /// Starts several children at once, and terminates them a while later.
     fn start_many(&mut self, after: Duration, on: &str, count: usize, spec: SpecPlan) {
         let id = format!("{}-{}", self.name, self.events.len());
-        let (on, other) = (on.to_owned(), on.to_owned());
-        self.push(after, Act::StartMany { id: id.clone(), on, count, spec });
-        self.push(after + ms(20_000), Act::TerminateMany { id, on: other, count });
+        self.push(after, Act::StartMany { id: id.clone(), on: on.to_owned(), count, spec });
+        self.push(after + ms(20_000), Act::TerminateMany { id, on: on.to_owned(), count });
     }
 
     fn lingering() -> SpecPlan {
@@ -231,22 +231,32 @@ impl Pattern<'_> {
         }
     }
 
+    /// Marks the first of these nodes that can be spared as away for this interval, and returns it.
+    fn take_any_away<'n>(&mut self, names: &'n [String], from: Duration, to: Duration) -> Option<&'n String> {
+        for name in names {
+            let is_away = self.nodes.take_away(name, from, to);
+            if is_away {
+                return Some(name);
+            }
+        }
+        None
+    }
+
     /// The removal of newly started children arrives everywhere before their start, and their node is gone when the start arrives.
     fn overtaken(&mut self, up: &[String]) {
-        let Some(writer) =
-            up.iter().find(|name| up.len() > 2 && self.nodes.take_away(name, self.at + ms(150), self.at + ms(25_000)))
-        else {
+        if up.len() < 3 {
             return;
-        };
+        }
+        let Some(writer) = self.take_any_away(up, self.at + ms(150), self.at + ms(25_000)) else { return };
+
         let late = Range::millis(150, 250);
         self.sift(Duration::ZERO, [writer, ""], &[Topic::Starts, Topic::Asks], Sifting::Delay, late, ms(500));
         for id in self.ids(6) {
             let after = self.moment(1, 30);
-            let start = id.clone();
             let end = after + self.moment(1, 3);
             let on = writer.clone();
             let spec = Self::lingering();
-            self.push(after, Act::Start { id: start, on: on.clone(), replicated: 0, spec });
+            self.push(after, Act::Start { id: id.clone(), on: on.clone(), replicated: 0, spec });
             self.push(end, Act::Terminate { id, on, replicated: up.len() });
         }
         let gone = self.moment(150, 170);
@@ -268,22 +278,25 @@ impl Pattern<'_> {
         if !self.nodes.take_away(&updater, self.at + crash, self.at + ms(25_000)) {
             return;
         }
+
         let lasting = Some(self.moment(2_000, 5_000));
         let cut = |links| Act::Cut { links, class: Class::All, flap: None, lasting };
         let others = up.iter().filter(|name| **name != starter && **name != updater);
         let links = others.map(|other| LinkName::both(&starter, other)).collect();
         self.push(Duration::ZERO, cut(links));
         self.push(update, cut(vec![LinkName::both(&starter, &updater)]));
+
         for id in self.ids(12) {
-            let on = [&starter, &updater, &terminator].map(String::clone);
-            let [starter, updater, terminator] = on;
             let old = Self::variant("0");
             let new = Self::variant("1");
-            self.push(ms(5), Act::Start { id: id.clone(), on: starter, replicated: 0, spec: old });
-            self.push(update, Act::Update { id: id.clone(), on: updater, replicated: up.len(), spec: new.clone() });
+            self.push(ms(5), Act::Start { id: id.clone(), on: starter.clone(), replicated: 0, spec: old });
+            self.push(
+                update,
+                Act::Update { id: id.clone(), on: updater.clone(), replicated: up.len(), spec: new.clone() },
+            );
             // Where the update is known, this starts nothing, and its reply proves that.
             self.push(end, Act::Start { id: id.clone(), on: terminator.clone(), replicated: 0, spec: new });
-            self.push(end, Act::Terminate { id, on: terminator, replicated: 0 });
+            self.push(end, Act::Terminate { id, on: terminator.clone(), replicated: 0 });
         }
         self.push(crash, Act::Down { node: updater, how: How::Crash, lasting: Some(ms(24_000)) });
     }
@@ -331,6 +344,7 @@ impl Pattern<'_> {
             self.push(again, Act::Start { id, on, replicated: 0, spec });
         }
     }
+
     /// Children are terminated while they move to a new node, which learns of that late. Their old node dies before it has answered.
     fn taken_over(&mut self, up: &[String]) {
         let [ender, runner, ..] = up else { return };
@@ -338,8 +352,14 @@ impl Pattern<'_> {
         let end = join + self.moment(60, 900);
         let crash = end + self.moment(1, 15);
         let gone = self.moment(10, 60);
-        let is_enough = up.len() > 2 && self.nodes.take_away(runner, self.at + crash, self.at + crash + gone);
-        let Some(newcomer) = is_enough.then(|| self.newcomer(join)).flatten() else { return };
+        if up.len() < 3 {
+            return;
+        }
+        if !self.nodes.take_away(runner, self.at + crash, self.at + crash + gone) {
+            return;
+        }
+        let Some(newcomer) = self.newcomer(join) else { return };
+
         self.sift(join, ["", &newcomer], &[Topic::Removals], Sifting::Lose, Range::ZERO, ms(4_000));
         for id in self.ids(20) {
             let on = ender.clone();
@@ -354,9 +374,13 @@ impl Pattern<'_> {
     fn old_copy(&mut self, up: &[String]) {
         let [writer, reader, ..] = up else { return };
         let crash = self.moment(3_000, 5_000);
-        if up.len() < 3 || !self.nodes.take_away(writer, self.at + crash, self.at + ms(25_000)) {
+        if up.len() < 3 {
             return;
         }
+        if !self.nodes.take_away(writer, self.at + crash, self.at + ms(25_000)) {
+            return;
+        }
+
         let others = up.iter().filter(|name| *name != writer && *name != reader);
         let links = others.map(|other| LinkName::both(writer, other)).collect();
         self.push(Duration::ZERO, Act::Cut { links, class: Class::All, flap: None, lasting: Some(ms(8_000)) });
@@ -365,6 +389,7 @@ impl Pattern<'_> {
         let late = Range::millis(300, 3_000);
         self.sift(Duration::ZERO, ends, &[Topic::Starts, Topic::Asks], Sifting::Delay, late, ms(8_000));
         self.sift(Duration::ZERO, ends, &[Topic::Pulls], Sifting::Delay, Range::millis(150, 250), ms(8_000));
+
         for id in self.ids(8) {
             let after = self.moment(1, 1_000);
             let end = after + self.moment(1, 3);

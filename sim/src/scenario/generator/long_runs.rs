@@ -25,7 +25,9 @@ pub(super) struct Long {
 
 impl Long {
     pub(super) fn of(draw: &Draw, faults: &BTreeMap<String, f64>) -> Option<Self> {
-        faults.get("long")?;
+        if !faults.contains_key("long") {
+            return None;
+        }
         let mut random = draw.stream("long");
         let from = round(random.duration(Range::new(draw.duration / 4, draw.duration / 4 * 3)));
         let hours = *random.pick(&HOURS).unwrap_or(&1);
@@ -41,16 +43,20 @@ impl Long {
     /// Returns a pause of one node for the whole time, a split with nodes on both sides, or both.
     pub(super) fn events(self, draw: &Draw, plan: &mut Nodes) -> Vec<Timed> {
         let mut random = draw.stream("long faults");
-        let [before, after] =
-            [Range::millis(100, 3_000), Range::millis(100, 5_000)].map(|range| random.duration(range));
+        let before = random.duration(Range::millis(100, 3_000));
+        let after = random.duration(Range::millis(100, 5_000));
         let at = round(self.from.saturating_sub(before));
         let lasting = Some(round(before + after));
         let names = plan.names();
         let (pauses, splits) = *random.pick(&[(true, false), (false, true), (true, true)]).unwrap_or(&(true, true));
         let paused = names[random.below(names.len())].clone();
+
         let mut events = Vec::new();
-        if pauses && plan.take_away(&paused, at, at + before + after) {
-            events.push(Timed::new(at, Act::Pause { node: paused, resume: None, lasting }));
+        if pauses {
+            let is_away = plan.take_away(&paused, at, at + before + after);
+            if is_away {
+                events.push(Timed::new(at, Act::Pause { node: paused, resume: None, lasting }));
+            }
         }
         let sides = names.len().min(2) + random.below(names.len().saturating_sub(3).max(1));
         if splits && names.len() > 1 {
@@ -72,7 +78,10 @@ impl Long {
             }
             let left = self.from.saturating_sub(timed.at);
             let may_last = may_last(&timed.act, names.len());
-            if let Some(lasting) = timed.act.lasting_mut().filter(|lasting| may_last && **lasting > left) {
+            if may_last
+                && let Some(lasting) = timed.act.lasting_mut()
+                && *lasting > left
+            {
                 *lasting += self.lasts;
             }
         }
@@ -80,8 +89,10 @@ impl Long {
             node.at += self.lasts;
         }
         scenario.duration += self.lasts;
-        let calls = (0..CALLS).map(|_| self.call(&mut random, &names, children));
-        scenario.events.extend(calls);
+
+        for _ in 0..CALLS {
+            scenario.events.push(self.call(&mut random, &names, children));
+        }
         scenario.events.sort_by_key(|timed| timed.at);
         let replays = &mut scenario.network.replay_after;
         replays.max = replays.max.max(self.lasts);

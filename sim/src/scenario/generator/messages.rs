@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::on_demand::{FORMED, Faults, KINDS, Setup};
-use super::store::{exclusive_option, pick};
+use super::store::{node_selector, pick};
 use super::{Draw, round};
 use crate::base::random::{Random, Range};
 use crate::cluster::{ACCOUNT, STORE};
@@ -33,17 +33,18 @@ impl Draw {
             // Both sides of a lasting partition would keep taking an account from each other.
             scenario.end.cut_off.clear();
         }
-        set_label(&mut scenario, STORE_HOST, (MESSAGES_LABEL, Duration::ZERO));
+        set_label(&mut scenario, STORE_HOST, MESSAGES_LABEL, Duration::ZERO);
         if setup.faults == Faults::All {
             self.add_faults_of_messages(&mut scenario);
         }
+
         let mut random = self.stream("messages: users");
         let retention = self.retention();
-        let has_rows = self.retention().is_some();
-        let accounts: Vec<_> = (0..setup.ids).map(|number| account(&setup, &mut random, (number, has_rows))).collect();
+        let has_rows = retention.is_some();
+        let accounts: Vec<_> = (0..setup.ids).map(|number| account(&setup, &mut random, number, has_rows)).collect();
         scenario.events.extend(Users { setup: &setup, accounts: accounts.clone(), random }.events(self.duration));
         if let Some(retention) = retention {
-            set_label(&mut scenario, STORE_HOST, (OUTSIDE_LABEL, retention));
+            set_label(&mut scenario, STORE_HOST, OUTSIDE_LABEL, retention);
             let random = self.stream("messages: senders");
             let sends = Users { setup: &setup, accounts, random }.sends(self.duration);
             if setup.has_deletes {
@@ -52,6 +53,7 @@ impl Draw {
             }
             scenario.events.extend(sends);
         }
+
         scenario.events.sort_by_key(|timed| timed.at);
         scenario
     }
@@ -106,7 +108,7 @@ impl Draw {
         let during = Range::new(Duration::ZERO, self.duration);
         if random.chance(0.25) {
             let at = round(random.duration(during)).min(self.duration);
-            set_label(scenario, "node-0", (MESSAGES_LABEL, at));
+            set_label(scenario, "node-0", MESSAGES_LABEL, at);
             scenario.events.push(Timed::new(at, Act::leave("node-0", Duration::from_millis(100))));
         }
         for _ in 0..pick(&mut random, &[0, 0, 3]) {
@@ -130,7 +132,7 @@ fn key_deletes(sends: &[Timed], nodes: usize, mut random: Random) -> Vec<Timed> 
     events
 }
 
-fn set_label(scenario: &mut Scenario, host: &str, (label, time): (&str, Duration)) {
+fn set_label(scenario: &mut Scenario, host: &str, label: &str, time: Duration) {
     for host in scenario.cluster.nodes.iter_mut().filter(|node| node.name == host) {
         host.labels.insert(label.into(), span::format(time));
     }
@@ -143,14 +145,16 @@ struct Account {
     is_on_demand: bool,
 }
 
-fn account(setup: &Setup, random: &mut Random, (number, has_rows): (usize, bool)) -> Account {
+fn account(setup: &Setup, random: &mut Random, number: usize, has_rows: bool) -> Account {
     let is_on_demand = random.chance(0.7);
     let idle = if is_on_demand { format!("idle:{} ", span::format(setup.idle_timeout)) } else { String::new() };
     let rows = if has_rows { "rows " } else { "" };
+    let batch_ms = pick(random, &[0, 0, 10, 200]);
+    let is_exclusive = random.chance(0.3);
     let spec = SpecPlan {
         kind: KINDS[usize::from(!is_on_demand)].into(),
-        args: format!("{ACCOUNT} batch:{}ms {idle}{rows}", pick(random, &[0, 0, 10, 200])),
-        node_selector: random.chance(0.3).then(exclusive_option).into_iter().collect(),
+        args: format!("{ACCOUNT} batch:{batch_ms}ms {idle}{rows}"),
+        node_selector: node_selector(is_exclusive),
         ..SpecPlan::default()
     };
     Account { id: format!("account-{number}"), spec, is_on_demand }
@@ -170,10 +174,8 @@ impl Users<'_> {
         for Account { id, spec, .. } in self.accounts.clone().into_iter().filter(|account| !account.is_on_demand) {
             // A fault may defeat the first start.
             for at in [at, duration / 2] {
-                events.push(Timed::new(
-                    at,
-                    Act::Start { id: id.clone(), on: self.node(), replicated: 0, spec: spec.clone() },
-                ));
+                let start = Act::Start { id: id.clone(), on: self.node(), replicated: 0, spec: spec.clone() };
+                events.push(Timed::new(at, start));
             }
         }
         while at < duration {
@@ -190,12 +192,9 @@ impl Users<'_> {
         let mut at = FORMED.min(duration / 2);
         while at < duration {
             let Account { id, spec, is_on_demand } = pick(&mut self.random, &self.accounts);
-            let [after, within, again] = [
-                &[None, None, None, Some(700)],
-                &[None, None, Some(50), Some(2_000)],
-                &[None, Some(1), Some(300), Some(4_000)],
-            ]
-            .map(|times| pick(&mut self.random, times).map(Duration::from_millis));
+            let after = pick(&mut self.random, &[None, None, None, Some(700)]).map(Duration::from_millis);
+            let within = pick(&mut self.random, &[None, None, Some(50), Some(2_000)]).map(Duration::from_millis);
+            let again = pick(&mut self.random, &[None, Some(1), Some(300), Some(4_000)]).map(Duration::from_millis);
             let message = MessagePlan { spec: is_on_demand.then_some(spec), ..self.message(id, after, 1) };
             events.push(Action::Send { message, within, again }.at(at));
             let pause = pick(&mut self.random, &[5, 500, 4_000]);
@@ -231,9 +230,11 @@ impl Users<'_> {
         // Alarms with one due time share a fetch, so the handler of one may cancel another that is already fetched.
         let soon = Duration::from_millis(pick(&mut self.random, &[0, 5, 300, 2_000, 10_000]));
         let count = pick(&mut self.random, &[1, 1, 2, 4]);
-        let step = |_| {
+
+        let mut steps = Vec::with_capacity(count);
+        for _ in 0..count {
             let name = format!("alarm-{}", self.random.below(3));
-            match self.random.below(20) {
+            let step = match self.random.below(20) {
                 0 if self.setup.has_deletes => AccountStep::Delete,
                 1 | 2 => AccountStep::Cancel(name),
                 3 => AccountStep::Alarm(self.message(name, Some(NEXT_MONTH), depth)),
@@ -242,9 +243,10 @@ impl Users<'_> {
                     let message = self.message(id.clone(), (choice > 17).then_some(soon), depth);
                     AccountStep::Send(MessagePlan { spec: is_on_demand.then(|| spec.clone()), ..message })
                 }
-            }
-        };
-        (0..count).map(step).collect()
+            };
+            steps.push(step);
+        }
+        steps
     }
 
     fn message(&mut self, to: String, after: Option<Duration>, depth: usize) -> MessagePlan {

@@ -37,12 +37,29 @@ const STRIKES: &[&str] = &[
 /// A year, in milliseconds.
 const YEAR_MS: u64 = 31_557_600_000;
 
+/// An interval in which a node is down or paused.
+struct Absence {
+    /// The index of the node.
+    node: usize,
+    from: Duration,
+    to: Duration,
+}
+
+/// A fault that is kept only if it leaves enough nodes.
+struct Candidate {
+    at: Duration,
+    /// The index of the node that it hits.
+    node: usize,
+    /// The version of the service that it deploys, if any.
+    version: Option<usize>,
+    act: Act,
+}
+
 /// The plans of the nodes, and a model of which are away when.
 pub(super) struct Nodes {
     plans: Vec<NodePlan>,
     events: Vec<Timed>,
-    /// The index of a node, and the start and end of its absence.
-    away: Vec<(usize, Duration, Duration)>,
+    away: Vec<Absence>,
     seeds: usize,
     leave_timeout: Duration,
 }
@@ -82,7 +99,7 @@ impl Nodes {
 
     /// Returns the nodes that are up at `at`, according to the model.
     pub(super) fn up(&self, at: Duration) -> Vec<&str> {
-        let is_away = |node: usize| self.away.iter().any(|&(away, from, to)| away == node && from <= at && at < to);
+        let is_away = |node: usize| self.away.iter().any(|away| away.node == node && away.from <= at && at < away.to);
         let up = self.plans.iter().enumerate().filter(|(node, plan)| plan.at <= at && !is_away(*node));
         up.map(|(_, plan)| plan.name.as_str()).collect()
     }
@@ -98,10 +115,12 @@ impl Nodes {
 
     /// Marks a node as away for this interval, if enough others remain. Returns whether it did.
     pub(super) fn take_away(&mut self, name: &str, from: Duration, to: Duration) -> bool {
-        let node = self.plans.iter().position(|plan| plan.name == name);
-        let may = node.is_some_and(|node| self.may_go(node, from, to));
-        self.away.extend(node.filter(|_| may).map(|node| (node, from, to)));
-        may
+        let Some(node) = self.plans.iter().position(|plan| plan.name == name) else { return false };
+        if !self.may_go(node, from, to) {
+            return false;
+        }
+        self.away.push(Absence { node, from, to });
+        true
     }
 
     fn join(&mut self, draw: &Draw, faults: &BTreeMap<String, f64>) {
@@ -119,46 +138,52 @@ impl Nodes {
     fn go(&mut self, draw: &Draw, faults: &BTreeMap<String, f64>, is_keyed: bool) {
         let mut wanted = Vec::new();
         for name in STRIKES {
-            let Some(&rate) = faults.get(*name).filter(|_| is_keyed || *name != "stranger-key") else { continue };
+            let Some(&rate) = faults.get(*name) else { continue };
+            if *name == "stranger-key" && !is_keyed {
+                continue;
+            }
             let mut random = draw.stream(&format!("fault {name}"));
             for at in times(&mut random, rate, draw.duration) {
                 let node = random.below(self.plans.len());
                 let lasts = lasting(&mut random);
-                let version = (*name == "lists").then(|| random.below(3));
-                wanted.push((at, node, version, self.act(name, node, lasts, &mut random)));
+                let version = if *name == "lists" { Some(random.below(3)) } else { None };
+                let act = self.act(name, node, lasts, &mut random);
+                wanted.push(Candidate { at, node, version, act });
             }
         }
-        wanted.sort_by_key(|(at, ..)| *at);
-        for (at, node, version, act) in wanted {
-            let (until, whole) = match &act {
-                Act::Down { how: How::Leave, lasting, .. } => {
-                    (at + self.leave_timeout * 2 + lasting.unwrap_or_default(), false)
-                }
+
+        wanted.sort_by_key(|candidate| candidate.at);
+        for Candidate { at, node, version, act } in wanted {
+            let hits_all = matches!(act, Act::Rolling { .. } | Act::RestartAll { .. });
+            let until = match &act {
+                Act::Down { how: How::Leave, lasting, .. } => at + self.leave_timeout * 2 + lasting.unwrap_or_default(),
                 Act::Down { lasting, .. } | Act::Pause { lasting, .. } | Act::Twin { lasting, .. } => {
-                    (at + lasting.unwrap_or_default(), false)
+                    at + lasting.unwrap_or_default()
                 }
-                Act::Rolling { every, lasting, .. } => (at + (*every + *lasting) * self.plans.len() as u32, true),
-                Act::RestartAll { lasting, .. } => (at + *lasting, true),
-                _ => (at, false),
+                Act::Rolling { every, lasting, .. } => at + (*every + *lasting) * self.plans.len() as u32,
+                Act::RestartAll { lasting, .. } => at + *lasting,
+                _ => at,
             };
             let may = match &act {
                 Act::RestartAll { .. } => {
                     self.all_are_here(at) && !self.plans.iter().any(|plan| (at..=until).contains(&plan.at))
                 }
-                _ if whole => self.all_are_here(at),
+                _ if hits_all => self.all_are_here(at),
                 _ => self.may_go(node, at, until),
             };
-            if may && whole {
-                self.away.extend((0..self.plans.len()).map(|node| (node, at, until)));
-            } else if may && until > at {
-                self.away.push((node, at, until));
+            if !may {
+                continue;
             }
-            if may {
-                if let Some(version) = version {
-                    self.events.push(Timed::new(at, Act::List { version }));
-                }
-                self.events.push(Timed::new(at, act));
+
+            if hits_all {
+                self.away.extend((0..self.plans.len()).map(|node| Absence { node, from: at, to: until }));
+            } else if until > at {
+                self.away.push(Absence { node, from: at, to: until });
             }
+            if let Some(version) = version {
+                self.events.push(Timed::new(at, Act::List { version }));
+            }
+            self.events.push(Timed::new(at, act));
         }
     }
 
@@ -202,13 +227,13 @@ impl Nodes {
 
     /// Whether no node is away at `at` or later.
     fn all_are_here(&self, at: Duration) -> bool {
-        self.away.iter().all(|&(_, _, to)| to <= at)
+        self.away.iter().all(|away| away.to <= at)
     }
 
     /// Whether a node may go down. Two nodes must stay up to remember the state, and one of them must be a seed. Without a seed, a
     /// starting node can only form its own cluster, which is not a fault of the library.
     fn may_go(&self, node: usize, from: Duration, to: Duration) -> bool {
-        let busy = |node: usize| self.away.iter().any(|&(away, a, b)| away == node && a < to && from < b);
+        let busy = |node: usize| self.away.iter().any(|away| away.node == node && away.from < to && from < away.to);
         let stays = |other: &usize| *other != node && self.plans[*other].at < from && !busy(*other);
         let staying: Vec<usize> = (0..self.plans.len()).filter(stays).collect();
         let here = self.plans[node].at < from && !busy(node);
@@ -220,8 +245,7 @@ impl Nodes {
         let Some(&rate) = faults.get("names") else { return };
         let mut random = draw.stream("fault names");
         let first = self.plans.iter().enumerate().map(|(node, plan)| (node, plan.at));
-        let starts: Vec<(usize, Duration)> =
-            first.chain(self.away.iter().map(|&(node, _, back)| (node, back))).collect();
+        let starts: Vec<(usize, Duration)> = first.chain(self.away.iter().map(|away| (away.node, away.to))).collect();
         let seeds: Vec<String> = self.names().into_iter().take(self.seeds).collect();
         for _ in times(&mut random, rate, draw.duration) {
             let (node, start) = *random.pick(&starts).unwrap_or(&(0, Duration::ZERO));
@@ -263,6 +287,7 @@ fn plan(draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, number: usize) 
     let offset = far(&mut random);
     let drift = random.below(4_001) as i32 - 2_000;
     let ahead = round(random.duration(Range::millis(0, 100_000_000)));
+
     let mut plan = NodePlan::named(name);
     if draw.profile != super::Profile::Rest {
         plan.weight = weight;
@@ -274,7 +299,8 @@ fn plan(draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, number: usize) 
                 .to_vec();
     }
     if faults.contains_key("mixed-labels") {
-        plan.labels = [("zone".to_owned(), if number.is_multiple_of(2) { "even" } else { "odd" }.to_owned())].into();
+        let zone = if number.is_multiple_of(2) { "even" } else { "odd" };
+        plan.labels = [("zone".to_owned(), zone.to_owned())].into();
     }
     if faults.contains_key("offset") {
         plan.wall_offset_ms = offset;

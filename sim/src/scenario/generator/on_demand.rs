@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use haulout::Config;
 
-use super::store::{exclusive_option, pick};
+use super::store::{node_selector, pick};
 use super::{Draw, Profile, round};
 use crate::base::random::{Random, Range};
 use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL, SAVES, STORE};
@@ -144,7 +144,10 @@ impl Draw {
             is_large: random.chance(0.15),
             args_bytes: pick(random, &[0, 0, 3_000]),
             idle_timeout: Duration::from_micros(pick(random, &[100, 20_000, 200_000, 2_000_000])),
-            max: Some(random.between(1, 5)).filter(|_| random.chance(0.35)),
+            max: {
+                let max = random.between(1, 5);
+                random.chance(0.35).then_some(max)
+            },
             has_streams: random.chance(0.5),
             has_failing: random.chance(0.25),
             has_chains: random.chance(0.25),
@@ -169,7 +172,9 @@ impl Draw {
         let run = RunPlan { start_delay: Range::millis(0, 5), stop_delay: Range::millis(0, 20), ..RunPlan::default() };
         scenario.kinds.extend(KINDS.map(|kind| (kind.into(), KindPlan { for_ever: true, runs: vec![run.clone()] })));
         for node in scenario.cluster.nodes.iter_mut().filter(|node| node.name != STORE_HOST) {
-            node.labels.extend(setup.max.map(|max| (ON_DEMAND_MAX_LABEL.into(), max.to_string())));
+            if let Some(max) = setup.max {
+                node.labels.insert(ON_DEMAND_MAX_LABEL.into(), max.to_string());
+            }
             if setup.has_actors {
                 node.labels.insert(ACTORS_LABEL.into(), span::format(setup.idle_timeout));
             }
@@ -210,6 +215,7 @@ impl Draw {
         if setup.is_large {
             scenario.cluster.fanout = 1;
         }
+
         let mut random = self.stream("on demand: deploy");
         let mut at = FORMED;
         while setup.faults == Faults::Deploy && at < self.duration {
@@ -261,14 +267,16 @@ impl Users<'_> {
     }
 
     /// Returns calls to one child: a single one, several through one node, or a race of all nodes.
-    fn burst(&mut self, at: Duration) -> Vec<Timed> {
+    fn burst(&mut self, mut at: Duration) -> Vec<Timed> {
         let started = self.nodes.iter().filter(|node| node.at <= at);
         let mut callers: Vec<(String, usize)> = started.map(|node| (node.name.clone(), 1)).collect();
         if self.random.chance(0.7) {
-            callers = vec![(pick(&mut self.random, &callers).0, if self.random.chance(0.2) { 5 } else { 1 })];
+            let (on, _) = pick(&mut self.random, &callers);
+            let count = if self.random.chance(0.2) { 5 } else { 1 };
+            callers = vec![(on, count)];
         }
+
         let (id, words) = self.child();
-        let mut at = at;
         let mut events = Vec::new();
         if id.starts_with("deleted") && self.random.chance(0.3) {
             let on = pick(&mut self.random, &self.nodes).name;
@@ -302,14 +310,17 @@ impl Users<'_> {
         let setup = self.setup;
         let random = &mut self.random;
         let id = id.to_owned();
+        let is_other_kind = id.starts_with("shared") && random.chance(0.5);
         let spec = SpecPlan {
-            kind: KINDS[usize::from(id.starts_with("shared") && random.chance(0.5))].into(),
+            kind: KINDS[usize::from(is_other_kind)].into(),
             args: format!("{SAVES} {on} idle:{} {words}", span::format(setup.idle_timeout)),
             bytes: setup.args_bytes,
-            node_selector: setup.is_exclusive.then(exclusive_option).into_iter().collect(),
+            node_selector: node_selector(setup.is_exclusive),
             ..SpecPlan::default()
         };
-        if !(setup.has_streams && random.chance(0.07)) {
+
+        let subscribes = setup.has_streams && random.chance(0.07);
+        if !subscribes {
             let every = Duration::from_micros(if count > 1 { random.below(600) as u64 } else { 0 });
             return Action::Call { id, on: vec![on; count], every, within: None, spec, steps: Vec::new() };
         }

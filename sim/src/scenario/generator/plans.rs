@@ -46,10 +46,16 @@ impl Draw {
         scenario.config.sync_interval = self.sync_interval.unwrap_or(scenario.config.sync_interval);
         let nodes = self.nodes.unwrap_or(random.between(2, 6));
         let children = self.children.unwrap_or(random.between(10, 80));
-        let up = Vec::new();
-        let drained = BTreeMap::new();
-        let gone = Vec::new();
-        let mut operator = Operator { scenario, random, now: Duration::ZERO, children, up, drained, gone };
+
+        let mut operator = Operator {
+            scenario,
+            random,
+            now: Duration::ZERO,
+            children,
+            up: Vec::new(),
+            drained: BTreeMap::new(),
+            gone: Vec::new(),
+        };
         operator.set_up(nodes.max(1));
         for _ in 0..(self.duration.as_secs_f64() / 60.0 * STEPS_PER_MINUTE).ceil() as usize {
             operator.step();
@@ -82,15 +88,16 @@ fn child(random: &mut Random, number: usize) -> SpecPlan {
 impl Operator {
     fn set_up(&mut self, nodes: usize) {
         for _ in 0..nodes {
-            let random = &mut self.random;
-            let node = NodePlan {
-                kinds: ["steady", "rare"][..random.between(1, 2)].iter().map(ToString::to_string).collect(),
-                labels: random.chance(0.4).then(|| ("zone".into(), "east".into())).into_iter().collect(),
-                weight: pick(random, &[100, 100, 30, 250]),
-                ..NodePlan::named("")
-            };
+            let mut node = NodePlan::named("");
+            let kinds = self.random.between(1, 2);
+            node.kinds = ["steady", "rare"][..kinds].iter().map(ToString::to_string).collect();
+            if self.random.chance(0.4) {
+                node.labels.insert("zone".into(), "east".into());
+            }
+            node.weight = pick(&mut self.random, &[100, 100, 30, 250]);
             self.add(&node);
         }
+
         self.now += SOON * 2;
         for number in 0..self.children {
             let spec = child(&mut self.random, number);
@@ -105,8 +112,9 @@ impl Operator {
         }
         let mut scenario = Scenario { duration: self.now, ..self.scenario };
         scenario.events.sort_by_key(|timed| timed.at);
+        scenario.cluster.count = 0;
         // Any node may be gone when another one joins.
-        (scenario.cluster.count, scenario.cluster.seeds) = (0, scenario.cluster.nodes.len());
+        scenario.cluster.seeds = scenario.cluster.nodes.len();
         scenario.end.stay_down = self.gone.into_iter().map(|(node, _)| node.name).collect();
         scenario
     }
@@ -182,11 +190,15 @@ impl Operator {
     /// Adds a new node, or brings back one whose place another member may have taken.
     fn join(&mut self, like: &NodePlan) -> Duration {
         let twin_of = |node: &NodePlan| {
-            let is_alike =
-                |it: &&NodePlan| (&it.kinds, &it.labels, it.weight) == (&node.kinds, &node.labels, node.weight);
-            self.up.iter().find(is_alike).map(|it| it.name.clone())
+            let is_alike = |other: &&NodePlan| {
+                other.kinds == node.kinds && other.labels == node.labels && other.weight == node.weight
+            };
+            self.up.iter().find(is_alike).map(|twin| twin.name.clone())
         };
-        let twin = self.gone.last().filter(|_| self.drained.is_empty()).and_then(|(node, _)| twin_of(node));
+        let twin = match self.gone.last() {
+            Some((node, _)) if self.drained.is_empty() => twin_of(node),
+            _ => None,
+        };
         if let Some(twin) = twin
             && let Some((node, event)) = self.gone.pop()
         {

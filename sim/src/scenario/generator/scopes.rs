@@ -40,8 +40,13 @@ pub(super) fn add_second(draw: &Draw, scenario: &mut Scenario) {
         let weight = *random.pick(&[100, 100, 50, 300]).unwrap_or(&100);
         // The seeds exist at the end, so the scope then has a member.
         let joins = !random.chance(OUTSIDERS) || number < scenario.cluster.seeds;
-        node.scopes = Some(joins.then(|| (NAME.to_owned(), weight)).into_iter().collect());
+        let mut scopes = BTreeMap::new();
+        if joins {
+            scopes.insert(NAME.to_owned(), weight);
+        }
+        node.scopes = Some(scopes);
     }
+
     let is_outside = |node: &NodePlan| node.scopes.as_ref().is_some_and(BTreeMap::is_empty);
     let outside = |name: &str| scenario.cluster.nodes.iter().any(|node| node.name == name && is_outside(node));
     let mut events = Vec::with_capacity(scenario.events.len());
@@ -50,8 +55,12 @@ pub(super) fn add_second(draw: &Draw, scenario: &mut Scenario) {
             Some(id) if !timed.act.nodes().into_iter().any(outside) => home(draw, id).draw(&mut random),
             _ => (true, false),
         };
-        events.extend(is_first.then(|| timed.clone()));
-        events.extend(is_second.then(|| in_second(draw, timed)));
+        if is_first {
+            events.push(timed.clone());
+        }
+        if is_second {
+            events.push(in_second(draw, timed));
+        }
     }
     scenario.events = events;
 }
@@ -81,7 +90,7 @@ fn in_second(draw: &Draw, timed: &Timed) -> Timed {
     let mut timed = Timed { scope: NAME.into(), ..timed.clone() };
     let number = timed.act.child().map_or(0, |id| XxHash3_64::oneshot(id.as_bytes()));
     let differs = Random::numbered(draw.seed, "second spec", number).chance(0.5);
-    if let Some(spec) = timed.act.spec_mut().filter(|_| differs) {
+    if differs && let Some(spec) = timed.act.spec_mut() {
         spec.args.push_str("-second");
     }
     timed

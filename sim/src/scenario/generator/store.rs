@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use haulout::Config;
 
-pub(super) use workload::exclusive_option;
+pub(super) use workload::node_selector;
 
 use super::{Draw, number, round};
 use crate::base::random::{Random, Range};
@@ -69,23 +69,33 @@ impl Setting<'_> {
     ) -> Vec<Timed> {
         let Some(rate) = self.faults.get(fault) else { return Vec::new() };
         let mut random = self.draw.stream(&format!("store: {fault}"));
-        let times = super::times(&mut random, *rate, self.draw.duration);
-        times.into_iter().flat_map(|at| make(&mut random, at)).collect()
+        let mut events = Vec::new();
+        for at in super::times(&mut random, *rate, self.draw.duration) {
+            events.extend(make(&mut random, at));
+        }
+        events
     }
 
     fn nodes(&self) -> Vec<NodePlan> {
         let mut random = self.draw.stream("store: nodes");
         let during = Range::new(Duration::ZERO, self.draw.duration);
-        let newcomers = (0..2).filter(|_| self.has("join")).map(|number| format!("newcomer-{number}"));
-        let mut nodes: Vec<NodePlan> = self.names.iter().cloned().chain(newcomers).map(NodePlan::named).collect();
+        let mut nodes: Vec<NodePlan> = self.names.iter().map(NodePlan::named).collect();
+        if self.has("join") {
+            nodes.extend(["newcomer-0", "newcomer-1"].map(NodePlan::named));
+        }
+
         for (number, node) in nodes.iter_mut().enumerate() {
             let at = round(random.duration(during));
             let drift = pick(&mut random, &[-4, -4, -1, 0, 2, 4, 4]);
             let lease = span::format(Duration::from_secs(pick(&mut random, &[1, 2, 5, 10])));
             node.at = if number < self.names.len() { Duration::ZERO } else { at };
             node.drift_ppm = if self.has("drift") { drift * DRIFT_PPM_MAX / 4 } else { 0 };
-            node.labels.extend(self.has("leases").then_some((LEASE_LABEL.into(), lease)));
-            node.labels.extend(self.has("store-lazy").then_some((STORE_LABEL.into(), "lazy".into())));
+            if self.has("leases") {
+                node.labels.insert(LEASE_LABEL.into(), lease);
+            }
+            if self.has("store-lazy") {
+                node.labels.insert(STORE_LABEL.into(), "lazy".into());
+            }
         }
         nodes.sort_by_key(|node| node.at);
         nodes
@@ -127,11 +137,13 @@ impl Draw {
             names: (0..self.nodes.unwrap_or(count).max(1)).map(|number| format!("node-{number}")).collect(),
             lease: Duration::from_secs(pick(&mut random, &[1, 2, 3, 5, 10, 10])),
         };
+
         let mut events = faults::events(&setting);
         events.extend(workload::events(&setting, self.children.unwrap_or(ids)));
         events.extend(contention::events(&setting));
         events.retain(|timed| timed.at <= self.duration);
         events.sort_by_key(|timed| timed.at);
+
         let usual = Link::default().delay;
         let delay = pick(&mut random, &[usual, usual, usual, Range::millis(0, 10), Range::millis(1, 30)]);
         let joins = random.chance(0.3);
@@ -144,18 +156,18 @@ impl Draw {
             kinds: workload::kinds(),
             end: EndPlan {
                 join: joins.then(|| "latecomer".into()),
-                leave: setting.names.get(2).filter(|_| leaves).cloned(),
+                leave: if leaves { setting.names.get(2).cloned() } else { None },
                 ..EndPlan::default()
             },
             events,
             ..Scenario::new(self.seed)
         };
+
         if self.scopes == Some(2) {
             super::scopes::add_second(self, &mut scenario);
         }
         let mut scenario = scenario.with_store(setting.lease);
-        let store = scenario.cluster.nodes.iter_mut().filter(|node| node.name == STORE_HOST);
-        for store in store {
+        if let Some(store) = scenario.cluster.nodes.iter_mut().find(|node| node.name == STORE_HOST) {
             store.at = setting.added_at();
         }
         scenario
@@ -169,8 +181,13 @@ impl Draw {
         for &(name, odds) in STORE_PROFILE {
             let mut random = self.stream(&format!("store: whether {name}"));
             let family = named(name).map_or(Family::Child, |fault| fault.family);
-            let odds = if is_calm { f64::from(u8::from(CALM.contains(&name))) / 2.0 } else { odds };
-            let odds = if is_outcast { f64::from(u8::from(OUTCAST.contains(&name))) } else { odds };
+            let odds = if is_outcast {
+                if OUTCAST.contains(&name) { 1.0 } else { 0.0 }
+            } else if is_calm {
+                if CALM.contains(&name) { 0.5 } else { 0.0 }
+            } else {
+                odds
+            };
             if random.chance(odds) {
                 let number = number(name, family, random.bits(), super::Profile::Gentle);
                 faults.insert(name.to_owned(), if is_calm || is_outcast { number.min(2.0) } else { number });

@@ -95,9 +95,9 @@ fn ordinary_commands(draw: &Draw, ids: &Ids<'_>, nodes: &Nodes) -> Vec<Timed> {
         let on = one_of(&mut random, &up);
         let other = one_of(&mut random, &up);
         let id = format!("child-{}", random.below(ids.count));
-        let variants = [random.below(2), random.below(2)].map(|variant| ids.spec(&id, variant));
+        let spec = ids.spec(&id, random.below(2));
+        let another = ids.spec(&id, random.below(2));
         let soon = at + round(random.duration(Range::millis(0, 500)));
-        let [spec, another] = variants;
         match random.below(20) {
             0..10 => {
                 events.push(Timed::new(at, Act::Start { replicated: 0, id: id.clone(), on: on.clone(), spec }));
@@ -151,6 +151,7 @@ fn unusual(name: &str, at: Duration, ids: &Ids<'_>, nodes: &Nodes, random: &mut 
     let every = round(random.duration(Range::millis(1, 200)));
     let unique = format!("{name}-{}", at.as_micros());
     let mut push = |after: Duration, act: Act| events.push(Timed::new(at + after, act));
+
     match name {
         // Terminated on one node, started and updated on another, all within a few messages.
         "conflict" => {
@@ -242,6 +243,7 @@ impl Ids<'_> {
             8 => ("steady", Restart::Permanent, Shutdown::Infinity),
             _ => ("steady", Restart::Permanent, Shutdown::default()),
         };
+
         let mut node_selector = BTreeMap::new();
         if has("mixed-labels") && XxHash3_64::oneshot_with_seed(1, id.as_bytes()).is_multiple_of(3) {
             // A variant may require another zone.
@@ -262,9 +264,10 @@ impl Ids<'_> {
         if has("stages") && stage < 3 {
             node_selector.insert(LEAVE_STAGE.into(), ["-2", "-1", "1"][stage as usize].into());
         }
-        let args = match needed_by(id).filter(|_| has("dependencies")) {
-            Some(needed) => format!("{variant} needs:child-{needed} "),
-            None => variant.to_string(),
+
+        let args = match needed_by(id) {
+            Some(needed) if has("dependencies") => format!("{variant} needs:child-{needed} "),
+            _ => variant.to_string(),
         };
         SpecPlan { kind: kind.into(), args, bytes: 0, restart, shutdown, node_selector }
     }

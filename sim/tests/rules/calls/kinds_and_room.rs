@@ -91,7 +91,9 @@ fn a_failed_child_takes_no_room() {
                 .plan_args(b"broken", Plan::ending(Range::fixed(millis(1)), haulout::Outcome::Error("no".into())));
         });
         let ids = of_b(3);
-        ids[..2].iter().for_each(|id| _ = cluster.ask_on_demand(A, spec(id, "broken"), secs(2)));
+        for id in &ids[..2] {
+            cluster.ask_on_demand(A, spec(id, "broken"), secs(2));
+        }
         cluster.run_for(millis(500));
         call(&mut cluster, spec(&ids[2], "")).map(drop).map_err(|error| error.to_string())
     });
@@ -104,7 +106,9 @@ fn a_child_that_another_waits_for_may_exceed_the_limit() {
         let mut cluster = with(rules, |cluster| cluster.set_on_demand_max(Some(8)));
         let ids = of_b(20);
         let plan = StreamPlan { items: 1, large_bytes: 0, is_finished: false, pause: millis(1), lifetime: secs(600) };
-        ids[..8].iter().for_each(|id| _ = cluster.subscribe(A, spec(id, ""), secs(2), plan));
+        for id in &ids[..8] {
+            cluster.subscribe(A, spec(id, ""), secs(2), plan);
+        }
         cluster.run_for(SOON);
         assert!(call(&mut cluster, spec(&ids[8], "")).is_err(), "the node is full");
         let calls: Vec<_> =

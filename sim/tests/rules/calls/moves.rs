@@ -56,7 +56,9 @@ fn a_key_that_is_removed_during_a_handshake_loses_no_request() {
         let mut cluster = Cluster::new(Options { sabotage: rules, config, ..Options::default() });
         cluster.let_children_reply();
         let names = ["a", "b"];
-        names.iter().for_each(|name| _ = cluster.add_node(name));
+        for name in names {
+            cluster.add_node(name);
+        }
         cluster.converge(RECOVERY);
         let id = ids_owned(&names, "b", 1).remove(0);
         run_child(&mut cluster, A, spec(&id, ""));

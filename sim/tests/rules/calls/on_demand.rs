@@ -23,7 +23,9 @@ fn with_options(options: Options, idle: Duration, set_up: impl FnOnce(&mut Clust
     cluster.let_children_reply();
     cluster.set_idle_timeout(Some(idle));
     set_up(&mut cluster);
-    NAMES.iter().for_each(|name| _ = cluster.add_node(name));
+    for name in NAMES {
+        cluster.add_node(name);
+    }
     cluster.converge(RECOVERY);
     cluster
 }

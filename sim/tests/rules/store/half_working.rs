@@ -26,7 +26,9 @@ fn saving_at_stops(rules: Rules, names: &[&str]) -> Cluster {
 }
 
 fn run_all(cluster: &mut Cluster, ids: &[String], args: &'static str) {
-    ids.iter().for_each(|id| _ = cluster.start(A, spec(id, args)));
+    for id in ids {
+        let _ = cluster.start(A, spec(id, args));
+    }
     cluster.run_for(secs(3));
 }
 

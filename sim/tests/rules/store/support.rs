@@ -19,7 +19,9 @@ pub(super) fn empty(rules: Rules) -> Cluster {
 #[track_caller]
 pub(super) fn cluster(rules: Rules, names: &[&str]) -> Cluster {
     let mut cluster = empty(rules);
-    names.iter().for_each(|name| _ = cluster.add_node(name));
+    for name in names {
+        cluster.add_node(name);
+    }
     cluster.converge(RECOVERY);
     cluster
 }

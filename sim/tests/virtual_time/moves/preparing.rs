@@ -83,11 +83,17 @@ fn a_prepared_start_may_be_overtaken() {
         match case {
             0 => cluster.crash(B),
             1 => cluster.crash(D),
-            2 => ids.drain(..20).for_each(|id| terminate(&mut cluster, C, &id)),
-            _ => ids.iter().for_each(|id| {
-                let update = cluster.update(A, slow(id).restart(haulout::Restart::Transient));
-                let _ = cluster.wait(update);
-            }),
+            2 => {
+                for id in ids.drain(..20) {
+                    terminate(&mut cluster, C, &id);
+                }
+            }
+            _ => {
+                for id in &ids {
+                    let update = cluster.update(A, slow(id).restart(haulout::Restart::Transient));
+                    let _ = cluster.wait(update);
+                }
+            }
         }
         cluster.run_for(secs(90));
         converge_to(&mut cluster, RECOVERY, &ids);

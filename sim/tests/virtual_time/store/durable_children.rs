@@ -13,7 +13,9 @@ use crate::support::{A, B, C, RECOVERY, SOON, alive, assert_invariants, secs, sp
 #[test]
 fn acknowledged_commands_survive_a_full_stop() {
     let mut cluster = cluster(1, 3);
-    ["kept", "updated", "terminated"].into_iter().for_each(|id| _ = start(&mut cluster, A, spec(id)));
+    for id in ["kept", "updated", "terminated"] {
+        start(&mut cluster, A, spec(id));
+    }
     let update = cluster.update(B, ChildSpec::raw("updated", "kind", b"new".to_vec()).expect("a spec"));
     assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
     terminate(&mut cluster, C, "terminated");

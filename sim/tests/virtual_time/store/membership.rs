@@ -36,7 +36,9 @@ fn an_idle_node_only_renews_its_session() {
 #[test]
 fn a_deploy_adds_the_store() {
     let mut cluster = Cluster::new(Options::seeded(1));
-    ["a", "b"].into_iter().for_each(|name| _ = cluster.add_node(name));
+    for name in ["a", "b"] {
+        cluster.add_node(name);
+    }
     start(&mut cluster, A, spec("old"));
     cluster.use_store(Some(STORE));
     for (node, status) in [(A, StoreStatus::Partial { without: "b".into() }), (B, StoreStatus::Durable)] {

@@ -10,7 +10,9 @@ use crate::support::{RECOVERY, name, spec};
 pub(super) fn cluster(seed: u64, nodes: usize) -> Cluster {
     let mut cluster = Cluster::new(Options { seed_nodes: 0, ..Options::seeded(seed) });
     cluster.use_store(Some(STORE));
-    (0..nodes).for_each(|number| _ = cluster.add_node(&name(number)));
+    for number in 0..nodes {
+        cluster.add_node(&name(number));
+    }
     cluster.converge(RECOVERY);
     cluster
 }

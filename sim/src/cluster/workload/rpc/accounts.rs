@@ -82,7 +82,8 @@ impl Cluster {
 
     /// Turns durable messages on in the main scope of a node that has just joined it with a store.
     pub(in crate::cluster) fn begin_messages(&mut self, at: NodeIdx) {
-        let Some((since, instance)) = self.accounts.since.get(self.name(at)).zip(self.instance(at)) else { return };
+        let Some(since) = self.accounts.since.get(self.name(at)) else { return };
+        let Some(instance) = self.instance(at) else { return };
         if self.now < *since {
             self.accounts.older.insert(instance);
         } else if self.lease_of(instance).is_some() {
@@ -101,7 +102,9 @@ impl Cluster {
             && run.spec.args.starts_with(ACCOUNT.as_bytes())
         {
             let rows = word(&run.spec, "rows").map(|_| Rows::default());
-            self.messages.with_rows.extend(rows.as_ref().map(|_| run.id.clone()));
+            if rows.is_some() {
+                self.messages.with_rows.insert(run.id.clone());
+            }
             let mailbox = Mailbox::new(self.options.sabotage, &run.spec, run.epoch);
             self.accounts.runs.insert(entry, Account::new(id, mailbox, rows));
         }
@@ -137,51 +140,66 @@ impl Cluster {
     pub(super) fn serve_account(&mut self, at: NodeIdx, boot: u32, to: &Target) -> bool {
         let reader = self.slots[at.0].process.as_ref().and_then(|process| process.rpc_state.as_ref()?.runs.get(to));
         match reader.map(|reader| reader.entry).filter(|entry| self.accounts.runs.contains_key(entry)) {
-            Some(entry) => self.is_authorised(entry) && self.poll_account((at, boot, entry), to).is_some(),
+            Some(entry) if !self.is_authorised(entry) => false,
+            Some(entry) => self.poll_account(at, boot, entry, to),
             None => true,
         }
     }
 
-    /// Returns `None` unless the account waits for a call.
-    fn poll_account(&mut self, (at, boot, entry): (NodeIdx, u32, usize), to: &Target) -> Option<()> {
+    /// Returns whether the account waits for a call.
+    fn poll_account(&mut self, at: NodeIdx, boot: u32, entry: usize, to: &Target) -> bool {
         let now = self.now;
-        let process = self.slots[at.0].process.as_mut()?;
+        let Some(process) = &mut self.slots[at.0].process else { return false };
         let local = process.local(now);
         let allowed_until = process.node.requests_allowed_until();
-        let account = self.accounts.runs.get_mut(&entry)?;
-        let state = process.rpc_state.as_mut()?;
-        let reader = state.runs.get(to)?;
+        let Some(account) = self.accounts.runs.get_mut(&entry) else { return false };
+        let Some(state) = &mut process.rpc_state else { return false };
+        let Some(reader) = state.runs.get(to) else { return false };
+
         let run = account.run;
-        let mut send = |event: Option<ChildEvent>| event.map(|event| process.node.handle_child(local, run, event));
-        send(account.rows.as_mut().and_then(Rows::poll_read));
+        let mut send = |event: Option<ChildEvent>| {
+            if let Some(event) = event {
+                process.node.handle_child(local, run, event);
+            }
+        };
+        if let Some(rows) = &mut account.rows {
+            send(rows.poll_read());
+        }
         send(account.poll_request(now, reader.stops));
         if account.mailbox.has_last_report() {
             send(account.poll_fetch());
         }
+
         if reader.stops || reader.busy.is_some() || !account.is_reading(now) {
-            return None;
-        } else if local >= allowed_until {
-            return Some(());
+            return false;
         }
-        state.calls.check_mailbox(local, to, reader.mark, &mut account.mailbox).then_some(())?;
+        if local >= allowed_until {
+            return true;
+        }
+        if !state.calls.check_mailbox(local, to, reader.mark, &mut account.mailbox) {
+            return false;
+        }
         send(account.poll_fetch());
+
         let prefers_call = state.calls.inbox_len(to) > Some(0) && state.random.chance(0.5);
         if prefers_call {
             // The call may have been withdrawn.
             self.continue_account(entry, now);
-            return Some(());
+            return true;
         }
-        let Some(message) = account.mailbox.take() else { return Some(()) };
+
+        let Some((generation, row)) = account.mailbox.take() else { return true };
         let until = now + state.random.duration(WORK);
         account.busy_until = until;
-        self.handle_message(boot, entry, message);
+        self.handle_message(boot, entry, generation, row);
         self.continue_account(entry, until);
-        None
+        false
     }
 
     /// Takes the steps of a call that a run has taken, if that is an account.
     pub(super) fn follow_steps(&mut self, entry: usize, call: usize) {
-        if let Some(steps) = self.accounts.steps.remove(&call).filter(|_| self.accounts.runs.contains_key(&entry)) {
+        let Some(steps) = self.accounts.steps.remove(&call) else { return };
+        if self.accounts.runs.contains_key(&entry) {
             self.take_steps(entry, &steps);
         }
     }
@@ -193,22 +211,35 @@ impl Cluster {
             Output::Loaded { run, .. } | Output::Saved { run, .. } | Output::Committed { run, .. } => {
                 self.entry_of(at, *run)
             }
-            Output::Found { .. } => return self.check_read(at, output),
+            Output::Found { .. } => {
+                self.check_read(at, output);
+                return;
+            }
             _ => None,
         };
+
         let mut next = self.now;
         match (output, entry.and_then(|entry| self.accounts.runs.get_mut(&entry))) {
             (Output::WakeCall { scope, id, start, body, timeout }, _) => {
                 self.wake_call(at, Target::new(scope, id), Request { body, ..Request::wake_call(start) }, timeout)
             }
-            (Output::StoreClock { origin, .. }, _) => self.accounts.clocks.extend(self.instance(at).zip(Some(origin))),
+            (Output::StoreClock { origin, .. }, _) => {
+                if let Some(instance) = self.instance(at) {
+                    self.accounts.clocks.insert(instance, origin);
+                }
+            }
             (Output::Loaded { result, .. }, Some(account)) => {
                 let books = |state: Option<&[u8]>| state.and_then(Books::decode).unwrap_or_default();
                 next = account.handle_loaded(self.now, result.map(|(token, state)| (token, books(state.as_deref()))));
             }
-            (Output::Saved { result, .. }, Some(it)) => it.handle_saved(self.now, result.map(|()| Fetched::default())),
+            (Output::Saved { result, .. }, Some(account)) => {
+                account.handle_saved(self.now, result.map(|()| Fetched::default()))
+            }
             (Output::Committed { result, .. }, Some(account)) => account.handle_saved(self.now, result),
-            (other, _) => return self.follow_store(at, boot, other),
+            (other, _) => {
+                self.follow_store(at, boot, other);
+                return;
+            }
         }
         if let Some(entry) = entry {
             self.continue_account(entry, next);

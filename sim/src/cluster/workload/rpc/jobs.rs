@@ -49,9 +49,9 @@ pub(crate) type JobLog = BTreeMap<usize, Jobs>;
 
 impl Cluster {
     /// Announces the grace period of a run that has started.
-    pub(super) fn open_jobs(&mut self, (at, run): (NodeIdx, RunId), entry: usize, spec: &Spec) {
+    pub(super) fn open_jobs(&mut self, at: NodeIdx, run: RunId, entry: usize, spec: &Spec) {
         let duration = |prefix| word(spec, prefix).and_then(|text| span::parse(text).ok());
-        let Some((length, grace)) = duration("job:").zip(duration("grace:")) else { return };
+        let (Some(length), Some(grace)) = (duration("job:"), duration("grace:")) else { return };
         let jobs = Jobs {
             run,
             length,
@@ -75,7 +75,10 @@ impl Cluster {
     /// A run that uses the store has no work before its first load, like an actor. Until then, its node may pass it on at once.
     pub(super) fn ask_for_job(&mut self, at: NodeIdx, boot: u32, entry: usize) {
         let may_work = !self.awaits_first_load(entry);
-        if let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| may_work && jobs.running.is_none()) {
+        if may_work
+            && let Some(jobs) = self.jobs.get_mut(&entry)
+            && jobs.running.is_none()
+        {
             if jobs.waiting.is_none() {
                 jobs.waiting = Some(self.now);
                 jobs.asked.push(self.now);
@@ -102,10 +105,13 @@ impl Cluster {
 
     /// Notes that a save of a run has ended, and ends the job that has waited for it.
     pub(in crate::cluster) fn note_save_of_job(&mut self, at: NodeIdx, boot: u32, entry: usize, save: usize) {
-        let is_working = self.is_working(entry);
-        let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| is_working && jobs.running.is_some()) else { return };
+        if !self.is_working(entry) {
+            return;
+        }
+        let Some(jobs) = self.jobs.get_mut(&entry).filter(|jobs| jobs.running.is_some()) else { return };
         jobs.saves.push(save);
-        if std::mem::take(&mut jobs.awaits_save) {
+        if jobs.awaits_save {
+            jobs.awaits_save = false;
             self.queue.push(self.now, Scheduled::Call(at, boot, Due::JobEnds(entry)));
         }
     }
@@ -134,11 +140,13 @@ impl Cluster {
     fn advance_jobs(&mut self, at: NodeIdx, boot: u32, entry: usize) {
         let Some(jobs) = self.jobs.get_mut(&entry) else { return };
         let may_begin = jobs.grace_began.is_none() && (jobs.is_awaited || !jobs.is_held);
-        if may_begin && jobs.running.is_none() && jobs.waiting.take().is_some() {
+        if may_begin && jobs.running.is_none() && jobs.waiting.is_some() {
+            jobs.waiting = None;
             jobs.running = Some(self.now);
             jobs.began.push(self.now);
             self.queue.push(self.now + jobs.length, Scheduled::Call(at, boot, Due::JobEnds(entry)));
         }
+
         let run = jobs.run;
         let has_work = jobs.running.or(jobs.waiting).is_some();
         let has_ended = jobs.grace_began.is_some() && jobs.running.is_none();
@@ -147,9 +155,11 @@ impl Cluster {
             (None, Some(_)) if jobs.is_held => Workload::Held,
             _ => Workload::Active,
         };
-        if std::mem::replace(&mut jobs.workload, workload) != workload {
+        if jobs.workload != workload {
+            jobs.workload = workload;
             self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::Work(workload)));
         }
+
         let to = Target::new(self.journal.runs()[entry].scope, self.journal.runs()[entry].id.clone());
         self.with_calls(at, |state, local, _| {
             if let Some(reader) = state.runs.get(&to).filter(|reader| reader.entry == entry) {

@@ -77,18 +77,20 @@ impl Cluster {
     /// # Panics
     /// If there is no such run, or the spec's node selector has no room for the option.
     pub fn ask_on_demand_from(&mut self, run: usize, spec: ChildSpec, within: Duration) -> Option<usize> {
-        let (node, boot, number) = self.record_demand_of(run, spec, within)?;
+        let node = self.journal.runs()[run].node;
+        let (boot, number) = self.record_demand_of(run, spec, within)?;
         self.feed(node, boot, Input::Call(Due::Ask(number)));
         Some(number)
     }
 
-    fn record_demand_of(&mut self, run: usize, spec: ChildSpec, within: Duration) -> Option<(NodeIdx, u32, usize)> {
+    /// Records a call that a run makes. Returns the boot of its node and the index of the call.
+    fn record_demand_of(&mut self, run: usize, spec: ChildSpec, within: Duration) -> Option<(u32, usize)> {
         let node = self.journal.runs()[run].node;
         let by = Some(self.slots[node.0].process.as_ref()?.run_of(run)?);
         let (boot, number) =
             self.record_demand(node, spec, within, RequestOptions { by, ..RequestOptions::default() })?;
         self.on_demand.demands.get_mut(&number)?.by = Some(run);
-        Some((node, boot, number))
+        Some((boot, number))
     }
 
     /// Lets a run with the word `calls:ID` in its arguments call that child on demand, with its own spec apart from the word. Returns
@@ -100,9 +102,10 @@ impl Cluster {
             let spec = ChildSpec::raw(id, own.kind.as_str(), args).ok()?;
             if own.is_exclusive() { spec.exclusive().ok() } else { Some(spec) }
         });
-        let Some((node, _, number)) = spec.and_then(|spec| self.record_demand_of(run, spec, INNER_TIMEOUT)) else {
-            return false;
-        };
+        let Some(spec) = spec else { return false };
+
+        let node = self.journal.runs()[run].node;
+        let Some((_, number)) = self.record_demand_of(run, spec, INNER_TIMEOUT) else { return false };
         self.on_demand.awaited.insert(number);
         self.make_call(node, number);
         true
@@ -110,12 +113,11 @@ impl Cluster {
 
     /// Lets the run that has waited for this call reply to its own request.
     pub(super) fn continue_caller(&mut self, at: NodeIdx, boot: u32, number: usize) {
-        if self.on_demand.awaited.remove(&number)
-            && let Some(entry) = self.on_demand.demands[&number].by
-        {
+        let was_awaited = self.on_demand.awaited.remove(&number);
+        if was_awaited && let Some(entry) = self.on_demand.demands[&number].by {
             let run = &self.journal.runs()[entry];
-            self.queue
-                .push(self.now, Scheduled::Call(at, boot, Due::Reply(Target::new(run.scope, run.id.clone()), entry)));
+            let caller = Target::new(run.scope, run.id.clone());
+            self.queue.push(self.now, Scheduled::Call(at, boot, Due::Reply(caller, entry)));
         }
     }
 
@@ -195,14 +197,16 @@ impl Cluster {
 
     /// Returns the numbers of calls, inboxes, open replies and subscriptions that a node keeps.
     pub fn call_state_len(&self, node: NodeIdx) -> [usize; 4] {
-        let calls = self.slots[node.0].process.as_ref().and_then(|process| process.rpc_state.as_ref());
-        let ((calls, inboxes), (replies, streams)) =
-            calls.map(|state| (state.calls.sizes(), state.calls.open_replies())).unwrap_or_default();
+        let state = self.slots[node.0].process.as_ref().and_then(|process| process.rpc_state.as_ref());
+        let Some(state) = state else { return [0; 4] };
+        let (calls, inboxes) = state.calls.sizes();
+        let (replies, streams) = state.calls.open_replies();
         [calls, inboxes, replies, streams]
     }
 
     pub(in crate::cluster) fn on_demand_max(&self, kinds: &[Kind], own: Option<usize>) -> Vec<(Kind, usize)> {
-        kinds.iter().filter_map(|kind| Some((kind.clone(), own.or(self.on_demand.max)?))).collect()
+        let Some(max) = own.or(self.on_demand.max) else { return Vec::new() };
+        kinds.iter().map(|kind| (kind.clone(), max)).collect()
     }
 
     /// Returns the idle timeout of a node's dormant actors, if its kinds are actors.
@@ -211,7 +215,10 @@ impl Cluster {
     }
 
     pub(in crate::cluster) fn types(&self, kinds: &[Kind]) -> Vec<Vec<Kind>> {
-        kinds.iter().filter(|_| self.on_demand.are_kinds_types).map(|kind| vec![kind.clone()]).collect()
+        if !self.on_demand.are_kinds_types {
+            return Vec::new();
+        }
+        kinds.iter().map(|kind| vec![kind.clone()]).collect()
     }
 
     /// Tells the calls of a node which kinds are different types, after its members have changed.
@@ -224,13 +231,13 @@ impl Cluster {
     }
 
     /// Starts the idle timer of a run that has begun to read its inbox.
-    pub(super) fn begin_idle_timer(&mut self, (at, boot, run): (NodeIdx, u32, RunId), to: &Target, spec: &Spec) {
+    pub(super) fn begin_idle_timer(&mut self, at: NodeIdx, boot: u32, run: RunId, to: &Target, spec: &Spec) {
         let Some(timeout) = self.idle_timeout_of(spec) else { return };
         self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::MayIdle));
         self.queue.push(self.now + timeout, Scheduled::Call(at, boot, Due::Idle(run, to.clone(), timeout)));
     }
 
-    pub(super) fn check_idle(&mut self, at: NodeIdx, boot: u32, (run, to, timeout): (RunId, Target, Duration)) {
+    pub(super) fn check_idle(&mut self, at: NodeIdx, boot: u32, run: RunId, to: Target, timeout: Duration) {
         if self.entry_of(at, run).is_none() {
             return;
         }
@@ -253,7 +260,9 @@ impl Cluster {
         match output {
             Output::CloseIfIdle { scope, id, epoch, timeout } => self.with_calls(at, |state, local, _| {
                 let to = Target::new(scope, id);
-                closed.extend(state.calls.close_if_idle(local, &to, epoch, timeout).then_some((to, epoch)));
+                if state.calls.close_if_idle(local, &to, epoch, timeout) {
+                    closed.push((to, epoch));
+                }
             }),
             Output::CloseIfUnused { scope, id, epoch, timeout } => {
                 let to = Target::new(scope, id);
@@ -264,7 +273,9 @@ impl Cluster {
                         closed.push((to.clone(), epoch));
                     }
                 });
-                self.on_demand.unused.extend(entry);
+                if let Some(entry) = entry {
+                    self.on_demand.unused.insert(entry);
+                }
                 if closed.is_empty() {
                     self.with_node(at, |node, local| node.move_in_use(local, scope, to.id(), epoch));
                 }
@@ -282,6 +293,7 @@ impl Cluster {
             }
             _ => {}
         }
+
         for (to, epoch) in closed {
             self.note_idle_account(at, &to);
             self.with_node(at, |node, local| node.stop_idle(local, to.scope(), to.id(), epoch));

@@ -96,16 +96,21 @@ impl Cluster {
                     state.calls.is_awaited(back, Some(Waits::Stream(number)));
                 }
             });
-            let Some(it) = self.subscriptions.get_mut(&number).filter(|_| result == ItemResult::Sent) else { return };
-            it.ahead_bytes_max = it.ahead_bytes_max.max(it.ahead_bytes);
-            (it.sent, it.ahead_bytes) = (sent + 1, it.ahead_bytes + bytes);
+            if result != ItemResult::Sent {
+                return;
+            }
+
+            let Some(subscription) = self.subscriptions.get_mut(&number) else { return };
+            subscription.ahead_bytes_max = subscription.ahead_bytes_max.max(subscription.ahead_bytes);
+            subscription.sent = sent + 1;
+            subscription.ahead_bytes += bytes;
         }
     }
 
     /// Lets the subscriber of a stream that has opened take its items.
     pub(super) fn begin_reading(&mut self, at: NodeIdx, boot: u32, number: usize) {
         let state = self.slots[at.0].process.as_mut().and_then(|process| process.rpc_state.as_mut());
-        let Some((state, subscription)) = state.zip(self.subscriptions.get_mut(&number)) else { return };
+        let (Some(state), Some(subscription)) = (state, self.subscriptions.get_mut(&number)) else { return };
         // The timeout of the call no longer applies.
         subscription.call = state.numbers.remove(&number);
         self.queue.push(self.now, Scheduled::Call(at, boot, Due::TakeItem(number)));
@@ -113,17 +118,20 @@ impl Cluster {
     }
 
     pub(super) fn take_item(&mut self, at: NodeIdx, boot: u32, number: usize) {
-        let Some(call) = self.subscriptions.get(&number).and_then(|it| it.call) else { return };
+        let Some(call) = self.subscriptions.get(&number).and_then(|subscription| subscription.call) else { return };
         let mut next = Poll::Pending;
         self.with_calls(at, |state, local, _| next = state.calls.next_item(local, call, || Waits::Subscriber(number)));
-        let (Poll::Ready(next), Some(it)) = (next, self.subscriptions.get_mut(&number)) else { return };
+        let (Poll::Ready(next), Some(subscription)) = (next, self.subscriptions.get_mut(&number)) else { return };
         match next {
             Some(Ok(item)) => {
-                it.received.push(number_in(&item));
-                it.ahead_bytes = it.ahead_bytes.saturating_sub(item.len());
-                self.queue.push(self.now + it.plan.pause, Scheduled::Call(at, boot, Due::TakeItem(number)));
+                subscription.received.push(number_in(&item));
+                subscription.ahead_bytes = subscription.ahead_bytes.saturating_sub(item.len());
+                self.queue.push(self.now + subscription.plan.pause, Scheduled::Call(at, boot, Due::TakeItem(number)));
             }
-            end => (it.call, it.ended) = (None, Some((self.now, end.and_then(Result::err)))),
+            end => {
+                subscription.call = None;
+                subscription.ended = Some((self.now, end.and_then(Result::err)));
+            }
         }
     }
 

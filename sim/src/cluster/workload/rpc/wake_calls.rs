@@ -27,24 +27,20 @@ impl Cluster {
         let others =
             state.wake_calls.keys().filter(|other| self.messages.wake_calls[**other - FIRST_WAKE_CALL].kind == kind);
         let open = others.count() + 1;
+
         state.wake_calls.insert(number, to);
         self.messages.wake_calls.push(WakeCall { at: self.now, node: at, to: id, kind, open, has_failed: false });
         self.queue.push(self.now, Scheduled::Call(at, process.boot, Due::WakeCall(number, Box::new(request), within)));
     }
 
-    pub(super) fn send_wake_call(
-        &mut self,
-        (at, boot): (NodeIdx, u32),
-        number: usize,
-        request: Request,
-        within: Duration,
-    ) {
+    pub(super) fn send_wake_call(&mut self, at: NodeIdx, boot: u32, number: usize, request: Request, within: Duration) {
         self.queue.push(self.now + (within - within / 10), Scheduled::Call(at, boot, Due::Withdraw(number)));
         self.queue.push(self.now + within, Scheduled::Call(at, boot, Due::GiveUp(number)));
         self.with_calls(at, |state, local, check_mark| {
             let to = &state.wake_calls[&number];
             state.calls.hold(to);
-            state.numbers.insert(number, state.calls.call((local, local + within), to, request, number, check_mark));
+            let call = state.calls.call((local, local + within), to, request, number, check_mark);
+            state.numbers.insert(number, call);
         });
     }
 
@@ -52,9 +48,12 @@ impl Cluster {
         let mut to = None;
         self.with_calls(at, |state, _, _| {
             state.numbers.remove(&number);
-            to = state.wake_calls.remove(&number).inspect(|to| state.calls.release(to));
+            to = state.wake_calls.remove(&number);
+            if let Some(to) = &to {
+                state.calls.release(to);
+            }
         });
-        let to = to.expect("a knock ends once");
+        let to = to.expect("a wake call ends once");
         self.messages.wake_calls[number - FIRST_WAKE_CALL].has_failed = result.is_err();
         self.trace.show(self.now, at, "knocked", &(to.id(), &result));
         self.with_node(at, |node, local| node.handle_wake_call_result(local, to.scope(), to.id().clone(), result));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use haulout::Restart;
 
 use super::faults::bad_link;
-use super::workload::exclusive_option;
+use super::workload::node_selector;
 use super::{Setting, pick};
 use crate::base::random::{Random, Range};
 use crate::cluster::SAVES;
@@ -24,21 +24,25 @@ pub(super) fn events(setting: &Setting<'_>) -> Vec<Timed> {
         let lasting = Some(APART_AFTER * 2 + setting.lease * 2);
         let split = Act::Split { sides: vec![vec![node.clone()], others], class: Class::All, flap: None, lasting };
         let mut events = vec![Timed::new(at, split), Timed::new(at, slow_store(setting, random, lasting))];
+
         for kind in ["long-job", "long-job", "stubborn", "steady"] {
             let id = format!("contended-{}", random.below(6));
             let on = pick(random, &setting.names);
-            let mut after = |range| at + round(random.duration(range));
-            let [started, updated] = [Range::millis(0, 6_000), Range::millis(6_000, 9_000)].map(&mut after);
+            let started = at + round(random.duration(Range::millis(0, 6_000)));
+            let updated = at + round(random.duration(Range::millis(6_000, 9_000)));
             let restored = updated + Duration::from_millis(300);
             let start = Act::Start { id: id.clone(), on, replicated: 0, spec: spec(random, kind, true) };
             events.push(Timed::new(started, start));
             // An ordinary version in between loads the state without the lock.
             let on = pick(random, &setting.names);
-            for (at, is_exclusive) in [(updated, false), (restored, true)].into_iter().filter(|_| kind == "stubborn") {
-                let spec = spec(random, "steady", is_exclusive);
-                events.push(Timed::new(at, Act::Update { id: id.clone(), on: on.clone(), replicated: 0, spec }));
+            if kind == "stubborn" {
+                for (at, is_exclusive) in [(updated, false), (restored, true)] {
+                    let spec = spec(random, "steady", is_exclusive);
+                    events.push(Timed::new(at, Act::Update { id: id.clone(), on: on.clone(), replicated: 0, spec }));
+                }
             }
         }
+
         let later = at + APART_AFTER + round(random.duration(Range::millis(0, 4_000)));
         events.push(Timed::new(later, mishap(setting, random, node)));
         events
@@ -50,7 +54,7 @@ fn spec(random: &mut Random, kind: &str, is_exclusive: bool) -> SpecPlan {
         kind: kind.into(),
         args: format!("{SAVES} {}", random.below(1_000_000)),
         restart: if kind == "long-job" { Restart::Transient } else { Restart::Permanent },
-        node_selector: is_exclusive.then(exclusive_option).into_iter().collect(),
+        node_selector: node_selector(is_exclusive),
         ..SpecPlan::default()
     }
 }

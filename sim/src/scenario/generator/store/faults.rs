@@ -75,10 +75,15 @@ fn of_database(setting: &Setting<'_>) -> Vec<Timed> {
             Timed::new(at, Act::Down { node: node(), how, lasting: Some(outage) }),
         ]
     };
+
     [
         setting.single("store-down", down),
-        setting.single("store-pause", |it| Act::Pause { node: node(), resume: None, lasting: setting.lasting(it) }),
-        setting.single("store-locks", |it| Act::Lack { node: node(), lasting: setting.lasting(it) }),
+        setting.single("store-pause", |random| Act::Pause {
+            node: node(),
+            resume: None,
+            lasting: setting.lasting(random),
+        }),
+        setting.single("store-locks", |random| Act::Lack { node: node(), lasting: setting.lasting(random) }),
         setting.each("store-restore", restore),
         setting.each("store-failover", failover),
     ]
@@ -88,7 +93,11 @@ fn of_database(setting: &Setting<'_>) -> Vec<Timed> {
 /// Returns a link with some of the faults that a path to the store can have.
 pub(super) fn bad_link(setting: &Setting<'_>, random: &mut Random) -> Link {
     let mut chance = || pick(random, &[0.0, 0.0, 0.05, 0.3]);
-    let [tail, loss, duplicate, replay, reset] = [(); 5].map(|()| chance());
+    let tail = chance();
+    let loss = chance();
+    let duplicate = chance();
+    let replay = chance();
+    let reset = chance();
     // The longest delays are just within the timeout of a renewal.
     let slowest = pick(random, &[Duration::from_millis(5), setting.lease / 20, setting.lease / 8]);
     Link {
@@ -125,11 +134,15 @@ fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
         let lasting = if random.chance(0.5) { Some(round(random.duration(LONG))) } else { setting.lasting(random) };
         without_states(random, links, lasting)
     };
+
     [
         setting.single("store-slow", slow),
         setting.single("store-half", half),
         setting.single("store-cut", cut),
-        setting.single("store-clog", |it| Act::Clog { links: setting.store_links(it), lasting: setting.lasting(it) }),
+        setting.single("store-clog", |random| Act::Clog {
+            links: setting.store_links(random),
+            lasting: setting.lasting(random),
+        }),
         setting.single("store-degrade", degrade),
     ]
     .concat()
@@ -137,14 +150,17 @@ fn of_paths(setting: &Setting<'_>) -> Vec<Timed> {
 
 /// Children start while one node can't load or save. No command is about them, so it shows whether they find another node.
 fn outcast(setting: &Setting<'_>) -> Vec<Timed> {
+    if !setting.has("store-outcast") {
+        return Vec::new();
+    }
+
     let mut random = setting.draw.stream("store: outcast");
     let links = vec![LinkName::both(&setting.node(&mut random), STORE_HOST)];
     let at = setting.draw.duration / 4;
     let spec = SpecPlan { kind: "steady".into(), args: SAVES.into(), ..SpecPlan::default() };
     let start = Act::StartMany { id: "late".into(), on: setting.node(&mut random), count: 6, spec };
-    let events =
-        [Timed::new(at, without_states(&mut random, links, None)), Timed::new(at + Duration::from_secs(1), start)];
-    events.into_iter().filter(|_| setting.has("store-outcast")).collect()
+    let fault = without_states(&mut random, links, None);
+    vec![Timed::new(at, fault), Timed::new(at + Duration::from_secs(1), start)]
 }
 
 /// Returns a fault that makes loads and saves fail, silently or at once.
@@ -159,34 +175,45 @@ fn of_network(setting: &Setting<'_>) -> Vec<Timed> {
     // The store is on one side, or reaches both.
     let split = |random: &mut Random| {
         let (mut one, other): (Vec<_>, Vec<_>) = setting.names.iter().cloned().partition(|_| random.chance(0.5));
-        one.extend(random.chance(0.4).then(|| STORE_HOST.to_owned()));
+        if random.chance(0.4) {
+            one.push(STORE_HOST.to_owned());
+        }
         let lasting = setting.lasting(random).map(|lasting| lasting * 2);
         Act::Split { sides: vec![one, other], class: Class::All, flap: None, lasting }
     };
     let link = |random: &mut Random| {
         let from = setting.node(random);
         let to = setting.node(random);
-        Vec::from_iter((from != to).then(|| LinkName::both(&from, &to)))
+        if from == to { Vec::new() } else { vec![LinkName::both(&from, &to)] }
     };
-    let cut =
-        |it: &mut Random| Act::Cut { links: link(it), class: Class::All, flap: None, lasting: setting.lasting(it) };
+    let cut = |random: &mut Random| Act::Cut {
+        links: link(random),
+        class: Class::All,
+        flap: None,
+        lasting: setting.lasting(random),
+    };
     [
         setting.single("split", split),
         setting.single("cut", cut),
-        setting.single("clog", |it| Act::Clog { links: link(it), lasting: setting.lasting(it) }),
+        setting.single("clog", |random| Act::Clog { links: link(random), lasting: setting.lasting(random) }),
     ]
     .concat()
 }
 
 fn of_processes(setting: &Setting<'_>) -> Vec<Timed> {
-    let down = |how| move |it: &mut Random| Act::Down { node: setting.node(it), how, lasting: setting.lasting(it) };
+    let down = |how| {
+        move |random: &mut Random| Act::Down { node: setting.node(random), how, lasting: setting.lasting(random) }
+    };
     let pause = |random: &mut Random| Act::Pause {
         node: setting.node(random),
         resume: Some(pick(random, &[Resume::PacketsFirst, Resume::TimersFirst])),
         lasting: setting.lasting(random),
     };
-    let slow =
-        |it: &mut Random| Act::Slow { node: setting.node(it), by: Range::millis(1, 200), lasting: setting.lasting(it) };
+    let slow = |random: &mut Random| Act::Slow {
+        node: setting.node(random),
+        by: Range::millis(1, 200),
+        lasting: setting.lasting(random),
+    };
     let restart_all = |random: &mut Random| Act::RestartAll {
         how: pick(random, &[How::Crash, How::Power, How::Leave]),
         lasting: round(random.duration(Range::millis(1, 3_000))),
@@ -208,8 +235,15 @@ fn deploys(setting: &Setting<'_>) -> Vec<Timed> {
         every: round(random.duration(Range::millis(500, 3_000))),
         lasting: round(random.duration(Range::millis(100, 1_000))),
     };
-    let list = |it: &mut Random, at| [Act::List { version: it.below(3) }, rolling(it)].map(|act| Timed::new(at, act));
-    let mut random = setting.draw.stream("store: add-store");
-    let adds_store = setting.has("add-store").then(|| Timed::new(setting.added_at(), rolling(&mut random)));
-    [setting.single("rolling", rolling), setting.each("lists", list), Vec::from_iter(adds_store)].concat()
+    let list = |random: &mut Random, at| {
+        [Act::List { version: random.below(3) }, rolling(random)].map(|act| Timed::new(at, act))
+    };
+
+    let mut events = setting.single("rolling", rolling);
+    events.extend(setting.each("lists", list));
+    if setting.has("add-store") {
+        let mut random = setting.draw.stream("store: add-store");
+        events.push(Timed::new(setting.added_at(), rolling(&mut random)));
+    }
+    events
 }

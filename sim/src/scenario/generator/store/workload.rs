@@ -18,20 +18,25 @@ pub(super) fn kinds() -> BTreeMap<String, KindPlan> {
     let ending = |max, outcome| RunPlan { ends_after: Some(Range::millis(0, max)), outcome, ..RunPlan::default() };
     let stopping = |min, max| RunPlan { stop_delay: Range::millis(min, max), ..RunPlan::default() };
     let stubborn = RunPlan { abort_delay: Duration::from_millis(150), ..stopping(2_000, 4_000) };
-    let kinds = [
-        ("steady", true, vec![RunPlan::default()]),
-        ("job", true, vec![ending(4_000, OutcomePlan::Success)]),
-        ("long-job", true, vec![ending(9_000, OutcomePlan::Success)]),
-        ("flaky", false, vec![RunPlan::default(), ending(3_000, OutcomePlan::Panic)]),
-        ("slow", true, vec![RunPlan { start_delay: Range::millis(0, 200), ..stopping(0, 1_000) }]),
-        ("stubborn", true, vec![stubborn]),
-    ];
-    kinds.into_iter().map(|(name, for_ever, runs)| (name.into(), KindPlan { for_ever, runs })).collect()
+    let slow = RunPlan { start_delay: Range::millis(0, 200), ..stopping(0, 1_000) };
+    let flaky = KindPlan { for_ever: false, runs: vec![RunPlan::default(), ending(3_000, OutcomePlan::Panic)] };
+    BTreeMap::from([
+        ("steady".into(), RunPlan::default().into()),
+        ("job".into(), ending(4_000, OutcomePlan::Success).into()),
+        ("long-job".into(), ending(9_000, OutcomePlan::Success).into()),
+        ("flaky".into(), flaky),
+        ("slow".into(), slow.into()),
+        ("stubborn".into(), stubborn.into()),
+    ])
 }
 
-/// Returns the entry of a node selector that makes a child exclusive.
-pub(in crate::scenario::generator) fn exclusive_option() -> (String, String) {
-    ("haulout:options".into(), "exclusive".into())
+/// Returns the node selector that makes a child exclusive, or an empty one.
+pub(in crate::scenario::generator) fn node_selector(is_exclusive: bool) -> BTreeMap<String, String> {
+    let mut selector = BTreeMap::new();
+    if is_exclusive {
+        selector.insert("haulout:options".into(), "exclusive".into());
+    }
+    selector
 }
 
 /// Generates commands.
@@ -48,19 +53,20 @@ impl Users<'_> {
     fn spec(&self, random: &mut Random) -> SpecPlan {
         let kind = pick(random, &["steady", "steady", "steady", "job", "job", "flaky", "slow", "stubborn"]);
         let is_temporary = random.chance(0.3) && self.setting.has("temporary");
-        let exclusive = random.chance(0.6).then(exclusive_option);
+        let is_exclusive = random.chance(0.6);
         let timeout = Shutdown::Timeout(Duration::from_secs(1));
         let saves = if self.setting.has("store-slow") { SAVES_MUCH } else { SAVES };
+        let behaviour = if random.chance(0.6) { saves } else { "plain" };
         SpecPlan {
             kind: kind.into(),
-            args: format!("{} {}", if random.chance(0.6) { saves } else { "plain" }, random.below(1_000_000)),
+            args: format!("{behaviour} {}", random.below(1_000_000)),
             restart: match kind {
                 _ if is_temporary => Restart::Temporary,
                 "job" => Restart::Transient,
                 _ => Restart::Permanent,
             },
             shutdown: pick(random, &[Shutdown::default(), timeout, Shutdown::Brutal, Shutdown::Infinity]),
-            node_selector: exclusive.into_iter().collect(),
+            node_selector: node_selector(is_exclusive),
             ..SpecPlan::default()
         }
     }
@@ -86,11 +92,13 @@ impl Users<'_> {
         let id = self.id(random);
         let shared = self.spec(random);
         let within = pick(random, &[1, 10, 100]);
-        let command = |_| {
+        let mut commands = Vec::new();
+        for _ in 0..4 {
             let spec = if random.chance(0.3) { shared.clone() } else { self.spec(random) };
-            Timed::new(at + round(random.duration(Range::millis(0, within))), self.command(random, &id, spec))
-        };
-        (0..4).map(command).collect()
+            let after = round(random.duration(Range::millis(0, within)));
+            commands.push(Timed::new(at + after, self.command(random, &id, spec)));
+        }
+        commands
     }
 
     /// Returns calls to one child: a burst through one node, and slower ones through all that continue through whatever happens next.
@@ -106,7 +114,12 @@ impl Users<'_> {
     fn last_words(&self, random: &mut Random, at: Duration) -> Vec<Timed> {
         let stop = Act::RestartAll { how: How::Power, lasting: round(random.duration(Range::millis(1, 1_000))) };
         let stop = Timed::new(at + round(random.duration(Range::millis(0, 20))), stop);
-        (0..3).map(|_| self.any_command(random, at)).chain([stop]).collect()
+        let mut events = Vec::new();
+        for _ in 0..3 {
+            events.push(self.any_command(random, at));
+        }
+        events.push(stop);
+        events
     }
 }
 
@@ -120,8 +133,10 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
         let spec = users.spec(&mut random);
         events.push(Timed::new(Duration::ZERO, Act::Start { id: format!("child-{number}"), on, replicated: 0, spec }));
     }
-    let all = times(&mut random, rate, setting.draw.duration);
-    events.extend(all.into_iter().map(|at| users.any_command(&mut random, at)));
+
+    for at in times(&mut random, rate, setting.draw.duration) {
+        events.push(users.any_command(&mut random, at));
+    }
     events.extend(setting.each("conflict", |random, at| users.race(random, at)));
     events.extend(setting.each("full-stop", |random, at| users.last_words(random, at)));
     events.extend(setting.each("errands", |random, at| {
@@ -132,18 +147,19 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
     }));
     events.extend(setting.each("asks", |random, at| users.calls(random, at)));
     events.extend(setting.each("sets", |random, at| {
-        let apply = |_| {
+        let mut applies = Vec::new();
+        for _ in 0..2 {
             let on = pick(random, &setting.names);
             let revision = at.as_secs() / 4 + random.between(1, 3) as u64;
-            Timed::new(
-                at + round(random.duration(Range::millis(0, 30))),
-                Act::Apply { id: "set".into(), on, revision, count: 4 },
-            )
-        };
-        (0..2).map(apply).collect::<Vec<_>>()
+            let after = round(random.duration(Range::millis(0, 30)));
+            applies.push(Timed::new(at + after, Act::Apply { id: "set".into(), on, revision, count: 4 }));
+        }
+        applies
     }));
     if setting.has("dependencies") {
-        events.iter_mut().for_each(add_dependency);
+        for timed in &mut events {
+            add_dependency(timed);
+        }
     }
     events
 }
@@ -151,7 +167,10 @@ pub(super) fn events(setting: &Setting<'_>, ids: usize) -> Vec<Timed> {
 /// Makes the `init` of every child with an odd number call the child before it.
 fn add_dependency(timed: &mut Timed) {
     let number = timed.act.child().and_then(|id| id.strip_prefix("child-")?.parse::<usize>().ok());
-    if let Some((number, spec)) = number.filter(|number| number % 2 == 1).zip(timed.act.spec_mut()) {
+    if let Some(number) = number
+        && number % 2 == 1
+        && let Some(spec) = timed.act.spec_mut()
+    {
         spec.args += &format!(" needs:child-{}", number - 1);
     }
 }

@@ -54,7 +54,14 @@ enum Phase {
 /// A save that waits for its turn.
 struct Queued {
     state: Option<Vec<u8>>,
-    changes: Option<(Generation, Changes, StateChange)>,
+    commit: Option<QueuedCommit>,
+}
+
+/// What a save commits besides its state.
+struct QueuedCommit {
+    generation: Generation,
+    changes: Changes,
+    change: StateChange,
 }
 
 /// See the module.
@@ -115,7 +122,10 @@ impl Account {
 
     /// Returns the fetch that its inbox makes, if any.
     pub(super) fn poll_fetch(&mut self) -> Option<ChildEvent> {
-        let fetch = (self.phase == Phase::Ready && !self.is_fetching).then(|| self.mailbox.send_fetch())??;
+        if self.phase != Phase::Ready || self.is_fetching {
+            return None;
+        }
+        let fetch = self.mailbox.send_fetch()?;
         self.is_fetching = true;
         Some(ChildEvent::Commit(None, fetch))
     }
@@ -127,17 +137,21 @@ impl Account {
         }
         if self.is_fetching {
             return None;
-        } else if matches!(self.phase, Phase::LoadsAt(at) if at <= now && !is_stopping) {
+        }
+        if matches!(self.phase, Phase::LoadsAt(at) if at <= now && !is_stopping) {
             self.phase = Phase::Loading;
             self.mailbox.begin_load();
-            self.rows.iter_mut().for_each(Rows::begin_load);
+            if let Some(rows) = &mut self.rows {
+                rows.begin_load();
+            }
             return Some(ChildEvent::Load);
         }
-        let Queued { state, changes } = self.queued.take()?;
+
+        let Queued { state, commit } = self.queued.take()?;
         let deletes = state.is_none();
         let state = state.map(Into::into);
-        let exchange = match changes {
-            Some((generation, changes, change)) => {
+        let exchange = match commit {
+            Some(QueuedCommit { generation, changes, change }) => {
                 Some(self.mailbox.send_commit(generation, changes, change, !is_stopping).expect("it has not loaded"))
             }
             None => self.mailbox.send_save(deletes, !is_stopping),
@@ -155,29 +169,48 @@ impl Account {
             self.kept = credits;
             return Err(SaveError::NotLoaded);
         }
+
         let generation = self.mailbox.check_save()?;
         let deletes = intent == Intent::Delete;
-        changes.rows = self.rows.as_mut().and_then(|rows| rows.commit((!deletes).then_some(&self.books)));
+        let books = if deletes { None } else { Some(&self.books) };
+        changes.rows = match &mut self.rows {
+            Some(rows) => rows.commit(books),
+            None => None,
+        };
         let is_open = !(credits.is_empty() && changes.is_empty());
         if is_open {
             self.mailbox.open_commit()?;
         }
         for credit in credits {
-            changes.done.insert((credit.generation == generation).then_some(credit.id).ok_or(SaveError::NotLoaded)?);
+            if credit.generation != generation {
+                return Err(SaveError::NotLoaded);
+            }
+            changes.done.insert(credit.id);
         }
-        changes.sends.retain(|send| !deletes || send.content.alarm.is_none());
+        if deletes {
+            changes.sends.retain(|send| send.content.alarm.is_none());
+        }
+
         let state = (!deletes).then(|| self.books.encode());
-        let change = match std::mem::replace(&mut self.saved, state.clone()) {
-            _ if deletes => StateChange::Delete,
-            before if before == state && is_open && intent != Intent::Drop => StateChange::Keep,
-            _ => StateChange::Save,
+        let before = std::mem::replace(&mut self.saved, state.clone());
+        let commits = is_open && intent != Intent::Drop;
+        let change = if deletes {
+            StateChange::Delete
+        } else if commits && before == state {
+            StateChange::Keep
+        } else {
+            StateChange::Save
         };
-        let changes = (is_open && intent != Intent::Drop).then_some((generation, changes, change));
-        match &changes {
-            Some((_, changes, _)) => self.mailbox.await_commit(generation, changes, change),
-            None => _ = self.mailbox.check_save()?,
-        }
-        self.queued = Some(Queued { state: state.filter(|_| change == StateChange::Save), changes });
+
+        let commit = if commits {
+            self.mailbox.await_commit(generation, &changes, change);
+            Some(QueuedCommit { generation, changes, change })
+        } else {
+            self.mailbox.check_save()?;
+            None
+        };
+        let state = if change == StateChange::Save { state } else { None };
+        self.queued = Some(Queued { state, commit });
         if deletes {
             self.books = Books::default();
         }
@@ -191,7 +224,7 @@ impl Account {
                 self.mailbox.set_token(token);
                 self.mailbox.end_load(true);
                 self.saved = None;
-                for rows in self.rows.iter_mut() {
+                if let Some(rows) = &mut self.rows {
                     rows.end_load(&books);
                 }
                 self.token = Some(token);
@@ -213,13 +246,19 @@ impl Account {
     pub(super) fn handle_saved(&mut self, now: Time, result: Result<Fetched, SaveError>) {
         let is_saved = result.is_ok();
         self.mailbox.handle_result(result.ok());
-        if std::mem::take(&mut self.is_fetching) || self.phase == Phase::Ended {
+        let was_fetch = std::mem::take(&mut self.is_fetching);
+        if was_fetch || self.phase == Phase::Ended {
             return;
         }
-        self.rows.iter_mut().filter(|_| is_saved).for_each(Rows::confirm);
-        match is_saved {
-            true => self.phase = Phase::Ready,
-            false => (self.phase, self.draft) = (Phase::LoadsAt(now), Draft::default()),
+
+        if is_saved {
+            if let Some(rows) = &mut self.rows {
+                rows.confirm();
+            }
+            self.phase = Phase::Ready;
+        } else {
+            self.phase = Phase::LoadsAt(now);
+            self.draft = Draft::default();
         }
     }
 }

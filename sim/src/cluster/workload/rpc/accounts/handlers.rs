@@ -10,7 +10,6 @@ use haulout::proto::store::messages::{Content, MessageRow, Outgoing, micros};
 use haulout::{ChildId, Spec};
 
 use super::account::{Account, Credit, Intent};
-use super::message_table::Rows;
 use crate::checker::message_log::{Delivery, Fate, Sent, index_of};
 use crate::children::{SimulatedRun, word};
 use crate::cluster::Cluster;
@@ -19,8 +18,13 @@ use crate::scenario::{AccountStep, MessagePlan, span};
 /// When the balance of a deleted account returns to it.
 const REFUND_AFTER: Duration = Duration::from_secs(2);
 
-/// The receiver of a message, with its spec if it is on demand.
-type Receiver = (ChildId, Option<Arc<Spec>>);
+/// The receiver of a message.
+#[derive(Clone)]
+struct Receiver {
+    id: ChildId,
+    /// Its spec, if it is on demand.
+    spec: Option<Arc<Spec>>,
+}
 
 impl Cluster {
     fn account(&mut self, entry: usize) -> &mut Account {
@@ -28,7 +32,7 @@ impl Cluster {
     }
 
     /// Passes a message to the handler of the run with this index in the journal.
-    pub(super) fn handle_message(&mut self, boot: u32, entry: usize, (generation, row): (Generation, MessageRow)) {
+    pub(super) fn handle_message(&mut self, boot: u32, entry: usize, generation: Generation, row: MessageRow) {
         let index = index_of(&row);
         let at = self.journal.runs()[entry].node;
         let now = self.now;
@@ -38,6 +42,7 @@ impl Cluster {
         let plan = &self.accounts.plans[index];
         let is_carried = row.fetched.is_none();
         fate.deliveries.push(Delivery { at: now, is_superseded, is_carried });
+
         let fails = plan.fails.unwrap_or(0);
         if fate.deliveries.len() <= fails {
             fate.failed.get_or_insert(now);
@@ -49,7 +54,7 @@ impl Cluster {
             }
             self.account(entry).end();
             let run = self.account(entry).run;
-            self.change_stop((at, boot, run), SimulatedRun::panic);
+            self.change_stop(at, boot, run, SimulatedRun::panic);
         } else {
             let credit = Credit { generation, id: row.id, index, cents: *cents };
             let steps = plan.then.clone();
@@ -60,12 +65,21 @@ impl Cluster {
 
     /// Takes the steps of a handler up to the first that ends the draft, and schedules the commit.
     pub(super) fn take_steps(&mut self, entry: usize, steps: &[AccountStep]) {
-        let intent = steps.iter().map(|step| self.take_step(entry, step)).find(|intent| *intent != Intent::Save);
+        let mut intent = Intent::Save;
+        for step in steps {
+            intent = self.take_step(entry, step);
+            if intent != Intent::Save {
+                break;
+            }
+        }
+
         let batch = word(&self.journal.runs()[entry].spec, "batch:").and_then(|text| span::parse(text).ok());
         let due = self.now + batch.unwrap_or_default();
-        self.account(entry).rows.iter_mut().for_each(Rows::want_read);
+        if let Some(rows) = &mut self.account(entry).rows {
+            rows.want_read();
+        }
         let draft = &mut self.account(entry).draft;
-        draft.intent = intent.unwrap_or_default();
+        draft.intent = intent;
         if draft.due.is_none() {
             draft.due = Some(due);
             self.continue_account(entry, due);
@@ -74,24 +88,30 @@ impl Cluster {
 
     fn take_step(&mut self, entry: usize, step: &AccountStep) -> Intent {
         let run = &self.journal.runs()[entry];
-        let own = (run.id.clone(), Some(run.spec.clone()).filter(|spec| spec.is_on_demand()));
+        let own = Receiver { id: run.id.clone(), spec: run.spec.is_on_demand().then(|| run.spec.clone()) };
         match step {
-            AccountStep::Send(plan) => plan.names().iter().for_each(|id| {
-                let spec = plan.spec.as_ref().and_then(|spec| spec.spec(id).ok()?.into_on_demand().ok());
-                let to = (ChildId::new(id).expect("the scenario was checked"), spec.map(Arc::new));
-                // Amounts differ, so that two errors do not cancel out.
-                self.add_message(entry, to, (None, 1 + self.messages.sent.len() as i64), plan);
-            }),
-            AccountStep::Alarm(plan) => plan.names().into_iter().for_each(|name| {
-                self.cancel_alarm(entry, &name);
-                self.add_message(entry, own.clone(), (Some(name.into()), 0), plan);
-            }),
+            AccountStep::Send(plan) => {
+                for id in &plan.names() {
+                    let spec = plan.spec.as_ref().and_then(|spec| spec.spec(id).ok()?.into_on_demand().ok());
+                    let to =
+                        Receiver { id: ChildId::new(id).expect("the scenario was checked"), spec: spec.map(Arc::new) };
+                    // Amounts differ, so that two errors do not cancel out.
+                    let cents = 1 + self.messages.sent.len() as i64;
+                    self.add_message(entry, to, None, cents, plan);
+                }
+            }
+            AccountStep::Alarm(plan) => {
+                for name in plan.names() {
+                    self.cancel_alarm(entry, &name);
+                    self.add_message(entry, own.clone(), Some(name.into()), 0, plan);
+                }
+            }
             AccountStep::Cancel(name) => self.cancel_alarm(entry, name),
             AccountStep::Delete => {
                 let cents = self.account(entry).books.cents;
                 if cents != 0 {
                     let refund = MessagePlan { after: Some(REFUND_AFTER), ..MessagePlan::default() };
-                    self.add_message(entry, own, (None, cents), &refund);
+                    self.add_message(entry, own, None, cents, &refund);
                 }
                 return Intent::Delete;
             }
@@ -110,23 +130,32 @@ impl Cluster {
     fn add_message(
         &mut self,
         entry: usize,
-        (to, spec): Receiver,
-        (alarm, cents): (Option<Arc<str>>, i64),
+        receiver: Receiver,
+        alarm: Option<Arc<str>>,
+        cents: i64,
         plan: &MessagePlan,
     ) {
+        let Receiver { id: to, spec } = receiver;
         let run = &self.journal.runs()[entry];
         let Some(process) = &self.slots[run.node.0].process else { return };
         let origin = self.accounts.clocks.get(&run.instance).expect("a run that has loaded knows the store's clock");
         let now = origin + micros(process.local(self.now).since(Time::ZERO));
-        let due = plan.after.or(alarm.as_ref().map(|_| Duration::ZERO)).map(|after| now + micros(after));
+        let due = match plan.after {
+            Some(after) => Some(now + micros(after)),
+            None if alarm.is_some() => Some(now),
+            None => None,
+        };
+
         let from = run.id.clone();
         let body = (self.messages.sent.len() as u64).to_le_bytes().to_vec().into();
         let content = Content { alarm: alarm.clone(), name: "credit".into(), body };
         // The node adds the spec of a child that sends to itself.
-        let sent_spec = spec.clone().filter(|_| to != from);
+        let sent_spec = if to == from { None } else { spec.clone() };
         // Every other alarm gets the form of id that a waiting task has, so the invariants of messages cover both forms.
-        let deferred_until = due.filter(|_| alarm.is_some() && self.messages.sent.len().is_multiple_of(2));
+        let is_deferred = alarm.is_some() && self.messages.sent.len().is_multiple_of(2);
+        let deferred_until = if is_deferred { due } else { None };
         let outgoing = Outgoing { to: ChildKey::new(to.clone()), spec: sent_spec, due, deferred_until, content };
+
         let delay = plan.after.unwrap_or_default();
         let fate = Fate::default();
         self.messages.sent.push(Sent { at: self.now, from, to, spec, cents, alarm, due, delay, fate });

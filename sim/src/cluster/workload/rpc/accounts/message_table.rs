@@ -37,7 +37,10 @@ impl Rows {
     }
 
     pub(super) fn poll_read(&mut self) -> Option<ChildEvent> {
-        (std::mem::take(&mut self.wants_read) && !self.versions.is_empty()).then_some(())?;
+        let wants_read = std::mem::take(&mut self.wants_read);
+        if !wants_read || self.versions.is_empty() {
+            return None;
+        }
         self.last_read += 1;
         self.reads.insert(self.last_read, self.confirmed);
         let query = Query::Rows { table: TABLE.into(), range: Range::all(), count_max: PAGE_ROWS_MAX };
@@ -53,7 +56,10 @@ impl Rows {
         let clears = books?.applied.len() % 5 == 4 && before != after;
         let keys = before.keys().chain(after.keys()).filter(|key| clears || before.get(*key) != after.get(*key));
         let table = TableChanges { clears, rows: keys.map(|key| (key.clone(), after.get(key).cloned())).collect() };
-        let tables = (!table.rows.is_empty()).then(|| [(TABLE.into(), table)].into())?;
+        if table.rows.is_empty() {
+            return None;
+        }
+        let tables = [(TABLE.into(), table)].into();
         Some(RowChanges { kind: super::ACCOUNT.into(), tables, ..RowChanges::default() }.into())
     }
 
@@ -70,7 +76,8 @@ impl Cluster {
         let Some(account) = self.accounts.runs.get_mut(&entry) else { return };
         let (Some(rows), Some(token)) = (&mut account.rows, account.token) else { return };
         let found = result.ok().and_then(|mut all| all.pop());
-        if let (Some(from), Some(Found::Rows { rows: found, .. })) = (rows.reads.remove(&number), found) {
+        let Some(from) = rows.reads.remove(&number) else { return };
+        if let Some(Found::Rows { rows: found, .. }) = found {
             let is_own = rows.versions[from..].contains(&RowMap::from_iter(found));
             let of = self.journal.runs()[entry].id.clone();
             let is_restore_hidden = self.is_restore_hidden(token);

@@ -44,7 +44,7 @@ fn key_of(index: usize, is_generated: bool) -> Vec<u8> {
 
 impl Cluster {
     /// Lets the processes of a node sweep, and says for how long keys are kept, and whether they opt in to messages from outside.
-    pub(crate) fn use_outside_on(&mut self, name: &str, (retention, opts_in): (Duration, bool)) {
+    pub(crate) fn use_outside_on(&mut self, name: &str, retention: Duration, opts_in: bool) {
         self.accounts.retention = retention;
         self.accounts.outside.insert(name.into(), opts_in);
     }
@@ -67,7 +67,13 @@ impl Cluster {
 
     /// Sends messages with keys, which are generated ones if they have a time. Returns those that are stored.
     pub(crate) fn send_from_outside(&mut self, plan: &MessagePlan, within: Option<Duration>) -> Vec<OutsideSend> {
-        plan.names().iter().filter_map(|to| self.send_one_from_outside(to, plan, within)).collect()
+        let mut stored = Vec::new();
+        for to in &plan.names() {
+            if let Some(send) = self.send_one_from_outside(to, plan, within) {
+                stored.push(send);
+            }
+        }
+        stored
     }
 
     fn send_one_from_outside(&mut self, to: &str, plan: &MessagePlan, within: Option<Duration>) -> Option<OutsideSend> {
@@ -88,7 +94,10 @@ impl Cluster {
             deadline,
             sent: None,
         };
-        self.append_outside(&row).then_some(())?;
+        if !self.append_outside(&row) {
+            return None;
+        }
+
         let delay = plan.after.unwrap_or_default();
         let fate = Fate::default();
         self.messages.sent.push(Sent { at: self.now, from, to, spec, cents: 0, alarm: None, due, delay, fate });
