@@ -20,6 +20,7 @@ pub fn duplicates(journal: &Journal, history: &History, now: Time) -> Vec<Durati
         let during = paused.iter().filter(|fault| nodes.contains(&fault.kind));
         during.map(|fault| fault.to.unwrap_or(now).min(to).since(fault.from.max(from))).sum()
     };
+
     let overlaps = journal.overlaps();
     let mut by_child: BTreeMap<_, Duration> = BTreeMap::new();
     for overlap in &overlaps {
@@ -38,6 +39,7 @@ pub fn orphans(journal: &Journal, history: &History) -> Vec<Duration> {
             terminated.entry((*scope, id)).or_default().push(call.called);
         }
     }
+
     let mut last: BTreeMap<(ScopeId, &ChildId), &Run> = BTreeMap::new();
     let mut by_child: BTreeMap<(ScopeId, &ChildId), Duration> = BTreeMap::new();
     for run in journal.runs().iter().filter(|run| !run.spec.is_on_demand()) {

@@ -66,7 +66,10 @@ impl Pending {
 impl fmt::Display for Pending {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.what)?;
-        if self.amount > 1 { write!(f, " (and {} more like it)", self.amount - 1) } else { Ok(()) }
+        if self.amount > 1 {
+            write!(f, " (and {} more like it)", self.amount - 1)?;
+        }
+        Ok(())
     }
 }
 
@@ -122,6 +125,7 @@ impl Cluster {
                 best = Some(pending.left());
                 progressed = self.now();
             }
+
             let now = self.now();
             let is_over = |since: Time| {
                 now.since(progressed.max(since)) >= bounds.healing || now.since(from.max(since)) >= bounds.healing_max
@@ -162,6 +166,7 @@ impl Cluster {
                 format!("{} is starting or stopping a child, or waiting for a start permission", self.name(first));
             return Err(Pending::new(Stage::Busy, busy.len(), what));
         }
+
         self.in_all_scopes(core, Cluster::roots_agree)?;
         let mut listings = Listings::new();
         for scope in self.scopes() {
@@ -182,7 +187,10 @@ impl Cluster {
             let pending = check(self, &self.taking_part(core, scope), scope).err()?;
             Some(pending.within(scope, self))
         });
-        pending.reduce(Pending::and).map_or(Ok(()), Err)
+        match pending.reduce(Pending::and) {
+            Some(pending) => Err(pending),
+            None => Ok(()),
+        }
     }
 
     /// Asserts that the cluster converges to exactly these children.
@@ -215,9 +223,9 @@ impl Cluster {
         let step = core.len().div_ceil(LISTINGS_COMPARED_MAX).max(1);
         for &node in core.iter().step_by(step) {
             let name = self.name(node).to_owned();
-            let children = self
-                .listing_in(node, scope)
-                .ok_or_else(|| wrong(format!("{name} does not answer: it has not settled")))?;
+            let Some(children) = self.listing_in(node, scope) else {
+                return Err(wrong(format!("{name} does not answer: it has not settled")));
+            };
             match &listing {
                 None => listing = Some((node, children)),
                 Some((first, expected)) => {
@@ -247,6 +255,7 @@ impl Cluster {
                 what.get_or_insert_with(|| format!("{} {verb} the member {name} ({instance})", self.name(node)));
             }
         }
+
         for &node in core {
             for member in self.members_in(node, scope).iter().filter(|member| !member.settled || member.draining) {
                 wrong += 1;
@@ -254,7 +263,10 @@ impl Cluster {
                 what.get_or_insert_with(|| format!("{} sees {} as {state}", self.name(node), member.name));
             }
         }
-        what.map_or(Ok(()), |what| Err(Pending::new(Stage::Members, wrong, what)))
+        match what {
+            Some(what) => Err(Pending::new(Stage::Members, wrong, what)),
+            None => Ok(()),
+        }
     }
 
     /// Checks that the nodes of the core have equal replicated state for a scope.
@@ -279,6 +291,7 @@ impl Cluster {
         for run in self.journal().alive().filter(|run| run.scope == scope && core.contains(&run.node)) {
             alive.entry(&run.id).or_default().push(run);
         }
+
         let mut wrong = 0;
         let mut what = None;
         for child in children {
@@ -286,9 +299,7 @@ impl Cluster {
             if !self.is_right(child, &runs) {
                 wrong += 1;
                 let places: Vec<&str> = runs.iter().map(|run| self.name(run.node)).collect();
-                let id = &child.id;
-                let state = &child.state;
-                let node = &child.node;
+                let ChildInfo { id, state, node, .. } = child;
                 what.get_or_insert_with(|| format!("{id} is {state} on {node:?}, and runs on {places:?}"));
             }
         }
@@ -297,7 +308,10 @@ impl Cluster {
             let name = self.name(runs[0].node);
             what.get_or_insert_with(|| format!("{id} runs on {name}, although no node lists it"));
         }
-        what.map_or(Ok(()), |what| Err(Pending::new(Stage::Runs, wrong, what)))
+        match what {
+            Some(what) => Err(Pending::new(Stage::Runs, wrong, what)),
+            None => Ok(()),
+        }
     }
 
     fn is_right(&self, child: &ChildInfo, runs: &[&Run]) -> bool {

@@ -188,7 +188,9 @@ impl Journal {
 
     /// Records the version that a run belongs to now. It adopts another if that has the same spec.
     pub(crate) fn note_version(&mut self, entry: usize, version: Option<Dot>) {
-        self.versions.extend(version.map(|version| (entry, version)));
+        if let Some(version) = version {
+            self.versions.insert(entry, version);
+        }
     }
 
     /// Returns the version that the run at this index has belonged to last.
@@ -243,9 +245,9 @@ impl Journal {
 
     pub(crate) fn signalled(&mut self, entry: usize, now: Time, shutdown: Shutdown) {
         let run = &mut self.runs[entry];
-        let is_stricter = match run.signalled.zip(run.shutdown) {
-            Some((at, earlier)) => stop_deadline(now, shutdown) < stop_deadline(at, earlier),
-            None => true,
+        let is_stricter = match (run.signalled, run.shutdown) {
+            (Some(at), Some(earlier)) => stop_deadline(now, shutdown) < stop_deadline(at, earlier),
+            _ => true,
         };
         if is_stricter {
             run.signalled = Some(now);
@@ -265,15 +267,15 @@ impl Journal {
     pub fn overlaps(&self) -> Vec<Overlap> {
         let mut order: Vec<(usize, &Run)> = self.runs.iter().enumerate().filter(|(_, run)| run.ran_code()).collect();
         order.sort_by(|(_, a), (_, b)| (a.scope, &a.id, a.began).cmp(&(b.scope, &b.id, b.began)));
+
         let mut overlaps = Vec::new();
         let mut open: Vec<(usize, &Run)> = Vec::new();
-        for run in order {
+        for (place, run) in order {
             open.retain(|(_, other)| {
-                let run = run.1;
                 other.scope == run.scope && other.id == run.id && other.ended.is_none_or(|ended| ended > run.began)
             });
-            overlaps.extend(open.iter().filter_map(|other| overlap(*other, run)));
-            open.push(run);
+            overlaps.extend(open.iter().filter_map(|&(earlier, _)| overlap(&self.runs, earlier, place)));
+            open.push((place, run));
         }
         overlaps.sort_by_key(|overlap| overlap.from);
         overlaps
@@ -289,13 +291,19 @@ fn stop_deadline(signalled: Time, shutdown: Shutdown) -> Time {
     }
 }
 
-fn overlap((first, earlier): (usize, &Run), (second, later): (usize, &Run)) -> Option<Overlap> {
+/// Returns the overlap of the runs at two indices. The first was alive when the second began.
+fn overlap(runs: &[Run], first: usize, second: usize) -> Option<Overlap> {
+    let earlier = &runs[first];
+    let later = &runs[second];
     let to = match (earlier.ended, later.ended) {
         (Some(one), Some(other)) => Some(one.min(other)),
         (one, other) => one.or(other),
     };
     // A run of zero length overlaps nothing.
-    (to != Some(later.began)).then(|| Overlap {
+    if to == Some(later.began) {
+        return None;
+    }
+    Some(Overlap {
         scope: later.scope,
         id: later.id.clone(),
         earlier: earlier.node,

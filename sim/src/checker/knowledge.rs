@@ -85,8 +85,9 @@ impl<'a> Knowledge<'a> {
                 FaultKind::Weather(_) | FaultKind::Loss(_) | FaultKind::Nameless(_) => {}
             }
         }
+
         let mut pulls: BTreeMap<InstanceId, Vec<Pull>> = BTreeMap::new();
-        for pull in history.pulls.iter() {
+        for pull in &history.pulls {
             pulls.entry(pull.from).or_default().push(*pull);
         }
         let places = history.lives.iter().enumerate().map(|(place, life)| (life.instance, place)).collect();
@@ -113,12 +114,12 @@ impl<'a> Knowledge<'a> {
 
     /// Returns the instances that must know by now what `source` knew at `at`, and since when.
     pub fn knowers(&self, source: InstanceId, at: Time) -> Knowers {
-        let known = self.answered.borrow().get(&(source, at)).cloned();
-        known.unwrap_or_else(|| {
-            let knowers = Rc::new(self.spread(source, at));
-            self.answered.borrow_mut().insert((source, at), knowers.clone());
-            knowers
-        })
+        if let Some(knowers) = self.answered.borrow().get(&(source, at)) {
+            return knowers.clone();
+        }
+        let knowers = Rc::new(self.spread(source, at));
+        self.answered.borrow_mut().insert((source, at), knowers.clone());
+        knowers
     }
 
     /// Whether any live instance must know what `source` knew at `at`.
@@ -134,8 +135,7 @@ impl<'a> Knowledge<'a> {
     fn spread(&self, source: InstanceId, at: Time) -> BTreeMap<InstanceId, Time> {
         let mut open = BTreeMap::from([(source, at)]);
         let mut known = BTreeMap::new();
-        while let Some((instance, since)) = open.iter().map(|(&instance, &since)| (instance, since)).min_by_key(|e| e.1)
-        {
+        while let Some((&instance, &since)) = open.iter().min_by_key(|&(_, &since)| since) {
             open.remove(&instance);
             known.insert(instance, since);
             for pull in self.pulls.get(&instance).into_iter().flatten().filter(|pull| pull.knew >= since) {
@@ -144,6 +144,7 @@ impl<'a> Knowledge<'a> {
                     *heard = pull.at.min(*heard);
                 }
             }
+
             let Some(sender) = self.life(instance) else { continue };
             // No instance learns of it sooner than one window later.
             let may_learn_sooner = |open: &BTreeMap<_, Time>, life: &Life| {
@@ -165,10 +166,14 @@ impl<'a> Knowledge<'a> {
     /// Returns the end of the first undisturbed window between the two.
     fn heard(&self, sender: &Life, receiver: &Life, since: Time) -> Option<Time> {
         let pair = (sender.instance.min(receiver.instance), sender.instance.max(receiver.instance));
-        let met = self.met.as_ref().map_or(Some(since), |met| met.get(&pair).copied());
+        let met = match &self.met {
+            Some(meetings) => *meetings.get(&pair)?,
+            None => since,
+        };
         // A node that is not admitted receives nothing.
-        let mut from = since.max(receiver.entered?).max(met?);
+        let mut from = since.max(receiver.entered?).max(met);
         let end = sender.to.unwrap_or(self.now).min(receiver.to.unwrap_or(self.now));
+
         // The spans are ordered by start, so one pass moves the window past each span that overlaps it.
         for span in self.disturbances(sender.node, receiver.node).iter() {
             if span.from > from + self.window || from + self.window > end {
@@ -184,15 +189,16 @@ impl<'a> Knowledge<'a> {
     /// Returns the faults that kept two nodes from communicating, ordered by start.
     fn disturbances(&self, a: NodeIdx, b: NodeIdx) -> Rc<[Span]> {
         let pair = (a.min(b), a.max(b));
-        let known = self.disturbances.borrow().get(&pair).cloned();
-        known.unwrap_or_else(|| {
-            let lists = [self.cuts.get(&pair), self.pauses.get(&a), self.pauses.get(&b), Some(&self.weather)];
-            let mut spans: Vec<Span> = lists.into_iter().flatten().flatten().copied().collect();
-            spans.sort_by_key(|span| span.from);
-            let spans: Rc<[Span]> = spans.into();
-            self.disturbances.borrow_mut().insert(pair, spans.clone());
-            spans
-        })
+        if let Some(spans) = self.disturbances.borrow().get(&pair) {
+            return spans.clone();
+        }
+
+        let lists = [self.cuts.get(&pair), self.pauses.get(&a), self.pauses.get(&b), Some(&self.weather)];
+        let mut spans: Vec<Span> = lists.into_iter().flatten().flatten().copied().collect();
+        spans.sort_by_key(|span| span.from);
+        let spans: Rc<[Span]> = spans.into();
+        self.disturbances.borrow_mut().insert(pair, spans.clone());
+        spans
     }
 }
 

@@ -59,7 +59,10 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
             let mut from = 0;
             while from < self.best.events.len() {
                 let to = (from + size).min(self.best.events.len());
-                if !self.try_change(|scenario| drop(scenario.events.drain(from..to))) {
+                let is_removed = self.try_change(|scenario| {
+                    scenario.events.drain(from..to);
+                });
+                if !is_removed {
                     from = to;
                 }
             }
@@ -77,7 +80,9 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
                 let end = &mut scenario.end;
                 end.stay_down.retain(|name| *name != node.name);
                 end.cut_off.retain(|name| *name != node.name);
-                end.leave.take_if(|name| *name == node.name);
+                if end.leave.as_ref() == Some(&node.name) {
+                    end.leave = None;
+                }
             });
         }
     }
@@ -100,11 +105,13 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
         for zero in zero {
             self.try_change(|scenario| zero(&mut scenario.network));
         }
+
         self.try_change(|scenario| scenario.end = EndPlan { heal: scenario.end.heal, ..EndPlan::default() });
         self.try_change(|scenario| scenario.end.join = None);
         self.try_change(|scenario| scenario.end.leave = None);
         self.try_change(|scenario| scenario.end.cut_off.clear());
         self.try_change(|scenario| scenario.end.stay_down.clear());
+
         for scope in self.best.cluster.scopes.clone() {
             self.try_change(|scenario| {
                 scenario.events.retain(|timed| timed.scope != scope);
@@ -117,6 +124,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
                 scenario.leave_out(&scope);
             });
         }
+
         self.try_change(|scenario| scenario.cluster.startup = 0);
         self.try_change(|scenario| scenario.cluster.timer_lateness = Range::ZERO);
         self.try_change(|scenario| scenario.cluster.resume = ClusterPlan::default().resume);
@@ -131,6 +139,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
                 scenario.cluster.sites.remove(&site);
             });
         }
+
         for number in 0..self.best.cluster.nodes.len() {
             self.try_change(|scenario| {
                 let node = &mut scenario.cluster.nodes[number];
@@ -150,6 +159,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
             };
             while self.try_change(halve) {}
         }
+
         let last = self.best.events.iter().map(|timed| timed.at + timed.act.lasting().unwrap_or_default()).max();
         let end = last.unwrap_or_default().max(Duration::from_secs(1));
         self.try_change(|scenario| scenario.duration = end.min(scenario.duration));

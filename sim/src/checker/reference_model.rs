@@ -37,7 +37,7 @@ impl Reference {
         Reference { me, next: 1, top: 0, seen: BTreeSet::new(), store: BTreeMap::new(), pull: None }
     }
 
-    /// R1 and R1': writes locally, replacing the held record.
+    /// Writes locally, replacing the held record (R1 and R1').
     pub fn write(&mut self, key: u64) -> Held {
         let dot = Dot { writer: self.me, n: self.next };
         self.next += 1;
@@ -48,12 +48,12 @@ impl Reference {
         held
     }
 
-    /// R2: removes the held record. Its dot remains seen.
+    /// Removes the held record. Its dot remains seen (R2).
     pub fn remove(&mut self, key: u64) -> Option<Held> {
         self.store.remove(&key)
     }
 
-    /// R3: merges a record that arrived in a datagram.
+    /// Merges a record that arrived in a datagram (R3).
     pub fn put(&mut self, key: u64, record: &Held) {
         let is_in_pull = self.pull.as_ref().is_some_and(|(snapshot, _)| snapshot.contains(&record.dot));
         if !is_in_pull {
@@ -78,7 +78,7 @@ impl Reference {
         }
     }
 
-    /// R4: applies a removal from another instance.
+    /// Applies a removal from another instance (R4).
     pub fn delete(&mut self, key: u64, dot: Dot, birth: u64) {
         self.seen.insert(dot);
         self.top = self.top.max(birth);
@@ -87,12 +87,12 @@ impl Reference {
         }
     }
 
-    /// R5, step 1: receives the peer's snapshot.
+    /// Begins a pull by receiving the peer's snapshot (R5, step 1).
     pub fn open_pull(&mut self, seen: BTreeSet<Dot>, top: u64) {
         self.pull = Some((seen, top));
     }
 
-    /// R5, steps 3 and 4: applies the peer's listing of these keys, which includes the bodies of records not yet seen here.
+    /// Applies the peer's listing of these keys, which includes the bodies of records not yet seen here (R5, steps 3 and 4).
     pub fn take(&mut self, keys: impl Fn(u64) -> bool, listed: &BTreeMap<u64, Held>) {
         let Some((snapshot, _)) = &self.pull else { return };
         let is_gone = |key: u64, held: &Held| {
@@ -107,7 +107,7 @@ impl Reference {
         }
     }
 
-    /// R5, step 5: marks everything that the peer had seen as seen here. This must not happen earlier.
+    /// Ends a pull: marks everything that the peer had seen as seen here. This must not happen earlier (R5, step 5).
     pub fn finish_pull(&mut self) {
         if let Some((seen, top)) = self.pull.take() {
             self.seen.extend(seen);

@@ -32,15 +32,15 @@ impl<'a> View<'a> {
         let is_only_one = journal.runs().iter().all(|run| run.scope == scope)
             && history.calls.iter().all(|call| scope_of(&call.command).is_none_or(|of| of == scope))
             && cluster.nodes().all(takes_part);
-        match is_only_one {
-            true => View { cluster, scope, journal: Cow::Borrowed(journal), history: Cow::Borrowed(history) },
-            false => View {
-                cluster,
-                scope,
-                // A stranger that forms its own cluster runs different children under the same ids.
-                journal: Cow::Owned(journal.within(scope, |node| !cluster.is_stranger(node))),
-                history: Cow::Owned(history.within(scope, takes_part)),
-            },
+        if is_only_one {
+            return View { cluster, scope, journal: Cow::Borrowed(journal), history: Cow::Borrowed(history) };
+        }
+        View {
+            cluster,
+            scope,
+            // A stranger that forms its own cluster runs different children under the same ids.
+            journal: Cow::Owned(journal.within(scope, |node| !cluster.is_stranger(node))),
+            history: Cow::Owned(history.within(scope, takes_part)),
         }
     }
 

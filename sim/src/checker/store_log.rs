@@ -217,14 +217,16 @@ impl StoreLog {
 
     /// Returns the faults that affected a node at any time from `from` to `to`.
     pub(crate) fn faults_of(&self, node: NodeIdx, from: Time, to: Time) -> impl Iterator<Item = &StoreFault> {
-        self.faults.iter().filter(move |it| it.node.is_none_or(|it| it == node) && it.from <= to && from <= it.to)
+        self.faults.iter().filter(move |fault| {
+            fault.node.is_none_or(|affected| affected == node) && fault.from <= to && from <= fault.to
+        })
     }
 
     /// Returns for how long a run has saved after a stop that waits for its saves.
     pub(crate) fn time_in_saves(&self, entry: usize, until: Time) -> Duration {
         let Some(stop) = self.own_stops.get(&entry) else { return Duration::ZERO };
-        let saves = self.accesses.iter().filter(|it| it.run == entry && it.kind != AccessKind::Load);
-        saves.map(|it| it.answered.unwrap_or(until).since(it.asked.max(stop.at))).sum()
+        let saves = self.accesses.iter().filter(|access| access.run == entry && access.kind != AccessKind::Load);
+        saves.map(|save| save.answered.unwrap_or(until).since(save.asked.max(stop.at))).sum()
     }
 
     /// Returns the index of the issue of a token that a run held at `at`. After a restore, a number may be issued twice.

@@ -61,25 +61,31 @@ impl<'a> Awareness<'a> {
     /// Whether the two runs may come from applies on two nodes that were apart, whose versions may have the same logical clock. A list
     /// without the child must have ended the version of the earlier run, and missed that of the later one.
     fn may_be_applied_twice(&self, earlier: &Run, later: &Run) -> bool {
-        let lists = |set: &ChildSet| set.children().iter().any(|it| *it.id() == later.id && *it.spec() == *later.spec);
+        let lists =
+            |set: &ChildSet| set.children().iter().any(|child| *child.id() == later.id && *child.spec() == *later.spec);
         let Some(stopped) = earlier.signalled else { return false };
         let were_apart = |one: &Call, other: &Call| {
             let from = one.called.min(other.called);
             let to = one.called.max(other.called);
             one.node != other.node && self.facts.kept_apart([one.node, other.node], from, to)
         };
-        applied(self.facts.history).values().any(|applies| {
+
+        for applies in applied(self.facts.history).values() {
             let makers = |by: Time| {
                 applies.iter().filter(move |(set, call)| call.called <= by && lists(set)).map(|(_, call)| *call)
             };
             let removals = || applies.iter().filter(|(set, _)| set.lacks(&later.id)).map(|(_, call)| *call);
-            makers(earlier.began).any(|first| {
+            for first in makers(earlier.began) {
                 let ends_first = |removal: &&Call| (first.called..=stopped).contains(&removal.called);
-                makers(later.began).filter(|second| were_apart(first, second)).any(|second| {
-                    removals().filter(ends_first).any(|it| it.called <= second.called || were_apart(second, it))
-                })
-            })
-        })
+                for second in makers(later.began).filter(|second| were_apart(first, second)) {
+                    let misses_second = |removal: &Call| removal.called <= second.called || were_apart(second, removal);
+                    if removals().filter(ends_first).any(misses_second) {
+                        return true;
+                    }
+                }
+            }
+        }
+        false
     }
 
     /// Whether two concurrent starts had the same spec, and a fault may have delayed one version until the other was ended or replaced.
@@ -105,6 +111,7 @@ impl<'a> Awareness<'a> {
         let crosses = |start: &Entry<'_>| {
             made().any(|other| other.instance != start.instance && self.knowledge.have_crossed(start, other))
         };
+
         self.facts.excused([earlier.node, later.node], earlier.began, later.began)
             && made().any(|start| is_delayed(start) && crosses(start))
             && may_be_over()
@@ -124,6 +131,7 @@ impl<'a> Awareness<'a> {
                     && facts.had_met(by, of, later.began - facts.gossip_time())
         };
         let were_strangers = || !knows(later.instance, earlier.instance) && !knows(earlier.instance, later.instance);
+
         facts.kept_apart(nodes, earlier.began, later.began)
             || facts.excused(nodes, earlier.began, later.began) && were_strangers()
             || instances.iter().any(|instance| facts.is_still_alone(*instance, before))
@@ -153,7 +161,10 @@ impl<'a> Awareness<'a> {
             return at <= by;
         }
         // A claim spreads only while it is held. A removal always spreads.
-        let by = run.ended.filter(|ended| *ended > at).map_or(by, |ended| by.min(ended));
+        let by = match run.ended {
+            Some(ended) if ended > at => by.min(ended),
+            _ => by,
+        };
         let spans = (0..SPANS_MAX).map(|step| at + STEP * step).map(|from| (from, from + self.facts.gossip_time()));
         spans.take_while(|(_, to)| *to < by).any(|(from, to)| self.are_in_contact([run.instance, member], from, to))
     }

@@ -21,6 +21,7 @@ pub(super) fn first_fault(cluster: &Cluster) -> Time {
     if has_outsider || has_sites || cluster.has_first_release() {
         return Time::ZERO;
     }
+
     let counts = |fault: &&Fault| !matches!(fault.kind, FaultKind::Loss(loss) if loss <= MILD_LOSS);
     let faults = history.faults.iter().filter(counts).map(|fault| fault.from);
     let of_store = store.faults.iter().map(|fault| fault.from).chain(store.restores.iter().map(|restore| restore.at));

@@ -33,8 +33,11 @@ impl Cases {
 
     /// Counts one case, and returns whether it has to be judged.
     pub(crate) fn judges(&mut self, is_excused: bool) -> bool {
-        self.judged += u64::from(!is_excused);
-        self.excused += u64::from(is_excused);
+        if is_excused {
+            self.excused += 1;
+        } else {
+            self.judged += 1;
+        }
         !is_excused
     }
 }
@@ -80,7 +83,7 @@ impl CaseCounts {
 
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &CaseCounts) {
-        for (name, cases) in other.0.iter() {
+        for (name, cases) in &other.0 {
             self.note(name, *cases);
         }
     }

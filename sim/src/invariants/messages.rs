@@ -12,7 +12,6 @@ use super::{Cases, Checked, END, Evidence};
 use crate::base::trace::At;
 use crate::checker::history::{Life, LifeEnd};
 use crate::checker::message_log::{Books, MessageLog, Transaction, WakeCall};
-use crate::checker::store_log::StoreLog;
 use crate::checker::verdict::Violation;
 
 /// The most open wake calls of a node for one kind: the first ones, and the repeats.
@@ -25,10 +24,6 @@ const LEAVE_MAX: Duration = Duration::from_secs(30);
 const CRASH_WATCH: Duration = Duration::from_secs(3);
 /// How long it may take until a child's node knows that a caller waits.
 const REMINDED_WITHIN: Duration = Duration::from_millis(100);
-
-fn logs<'a>(evidence: &Evidence<'a>) -> (&'a MessageLog, &'a StoreLog, Cases) {
-    (&evidence.view.cluster.messages, evidence.view.cluster.store_log(), Cases::default())
-}
 
 fn describe(log: &MessageLog, index: usize) -> String {
     let sent = &log.sent[index];
@@ -55,7 +50,8 @@ fn difference(one: &[usize], other: &[usize]) -> Vec<usize> {
 }
 
 pub(super) fn money_is_conserved(evidence: &Evidence<'_>) -> Checked {
-    let (log, _, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let mut cases = Cases::default();
     for Transaction { at, pending, books, is_restore_hidden, .. } in &log.transactions {
         let [before, after] = [0, 1].map(|side| {
             let credits = pending[side].iter().map(|index| log.sent[*index].cents);
@@ -70,7 +66,9 @@ pub(super) fn money_is_conserved(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     let mut stored = BTreeMap::new();
     for transaction @ Transaction { at, pending: [before, after], released, .. } in &log.transactions {
         let broken = |index, what| violation("messages-count-once", *at, log, index, what);
@@ -84,21 +82,27 @@ pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
         if let Some(lost) = removed.iter().find(|index| !released.contains(index) && !transaction.is_restore_hidden) {
             return broken(*lost, "was removed without changing a state");
         }
+
         for index in difference(after, before) {
-            if stored.insert(index, *at).is_some_and(|first| !store.may_be_lost(first, first)) {
+            let earlier = stored.insert(index, *at);
+            if earlier.is_some_and(|first| !store.may_be_lost(first, first)) {
                 return broken(index, "was stored a second time");
             }
         }
-        if let Some(lost) = transaction.moved.iter().find(|index| cases.judges(false) && !stored.contains_key(index)) {
-            return broken(*lost, "was dropped as a repeat, but was never stored");
+        for index in &transaction.moved {
+            cases.judged += 1;
+            if !stored.contains_key(index) {
+                return broken(*index, "was dropped as a repeat, but was never stored");
+            }
         }
     }
     Ok(cases)
 }
 
 pub(super) fn rows_match_state(evidence: &Evidence<'_>) -> Checked {
-    let (log, _, mut cases) = logs(evidence);
-    for transaction in log.transactions.iter().filter(|it| it.with_right_rows > 0) {
+    let log = &evidence.view.cluster.messages;
+    let mut cases = Cases::default();
+    for transaction in log.transactions.iter().filter(|transaction| transaction.with_right_rows > 0) {
         if cases.judges(transaction.is_restore_hidden)
             && let Some(id) = &transaction.wrong_rows
         {
@@ -110,34 +114,42 @@ pub(super) fn rows_match_state(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn reads_match_state(evidence: &Evidence<'_>) -> Checked {
-    let (log, _, mut cases) = logs(evidence);
-    match log.reads.iter().find(|read| cases.judges(read.is_restore_hidden) && !read.is_own) {
-        Some(read) => {
-            Err(Violation::safety("reads-match-state", read.at, "a run has read rows that are not its own")
-                .of(&read.of))
+    let log = &evidence.view.cluster.messages;
+    let mut cases = Cases::default();
+    for read in &log.reads {
+        if cases.judges(read.is_restore_hidden) && !read.is_own {
+            let detail = "a run has read rows that are not its own";
+            return Err(Violation::safety("reads-match-state", read.at, detail).of(&read.of));
         }
-        None => Ok(cases),
     }
+    Ok(cases)
 }
 
 pub(super) fn nothing_is_early(evidence: &Evidence<'_>) -> Checked {
-    let (log, _, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         let Some(due) = sent.due else { continue };
-        if let Some(fetch) = sent.fate.fetches.iter().find(|fetch| cases.judges(false) && fetch.store_clock < due) {
-            let what = format!("was fetched {} µs before it was due", due - fetch.store_clock);
-            return violation("nothing-is-early", fetch.at, log, index, what);
+        for fetch in &sent.fate.fetches {
+            cases.judged += 1;
+            if fetch.store_clock < due {
+                let what = format!("was fetched {} µs before it was due", due - fetch.store_clock);
+                return violation("nothing-is-early", fetch.at, log, index, what);
+            }
         }
     }
     Ok(cases)
 }
 
 pub(super) fn cancels_are_final(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         let Some(cancelled) = sent.fate.cancelled else { continue };
         if cases.judges(store.may_be_lost(cancelled, cancelled))
-            && let Some(late) = sent.fate.deliveries.iter().find(|it| it.at > cancelled && !it.is_superseded)
+            && let Some(late) =
+                sent.fate.deliveries.iter().find(|delivery| delivery.at > cancelled && !delivery.is_superseded)
         {
             let what = format!("was delivered, although it was cancelled at {}", At(cancelled));
             return violation("cancels-are-final", late.at, log, index, what);
@@ -147,24 +159,21 @@ pub(super) fn cancels_are_final(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn messages_keep_order(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for transaction @ Transaction { at, pending: [before, _], .. } in &log.transactions {
         let applied = applied(transaction);
         for (place, &index) in applied.iter().enumerate().filter(|(_, index)| log.sent[**index].due.is_none()) {
             let later = &log.sent[index];
             for &other in before.iter().take_while(|other| **other < index) {
                 let earlier = &log.sent[other];
-                if earlier.due.is_some() || (&earlier.from, &earlier.to) != (&later.from, &later.to) {
+                if earlier.due.is_some() || earlier.from != later.from || earlier.to != later.to {
                     continue;
                 }
+                let mut kept_fetches = earlier.fate.fetches.iter().filter(|fetch| !fetch.is_returned);
                 let is_excused = earlier.fate.failed.is_some_and(|failed| failed <= *at)
-                    || earlier
-                        .fate
-                        .fetches
-                        .iter()
-                        .filter(|it| !it.is_returned)
-                        .nth(1)
-                        .is_some_and(|second| second.at < *at)
+                    || kept_fetches.nth(1).is_some_and(|second| second.at < *at)
                     || store.clock_steps_back.iter().any(|step| (earlier.at..=*at).contains(step))
                     || store.may_be_lost(earlier.at, *at);
                 if cases.judges(is_excused) && !applied[..place].contains(&other) {
@@ -189,7 +198,8 @@ struct Batch {
 pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked {
     /// One fetch comes before a lookahead. A run that loads again begins with another.
     const PASSES_MAX: usize = 3;
-    let (log, _, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let mut cases = Cases::default();
     let calm_until = first_fault(evidence.view.cluster);
     let mut stored_at = BTreeMap::new();
     for transaction in &log.transactions {
@@ -197,6 +207,7 @@ pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked
             stored_at.entry(index).or_insert(transaction.at);
         }
     }
+
     let mut batches: BTreeMap<(u64, u64), Batch> = BTreeMap::new();
     for sent in &log.sent {
         for fetch in &sent.fate.fetches {
@@ -207,15 +218,16 @@ pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked
             batch.has_others |= sent.alarm.is_none();
         }
     }
+
     for (index, sent) in log.sent.iter().enumerate() {
         let (Some(fetch), Some(&stored)) = (sent.fate.fetches.first(), stored_at.get(&index)) else { continue };
-        let passes_it = |batch: &&Batch| {
+        let overtakes = |batch: &&Batch| {
             let has_its_sort = if sent.alarm.is_some() { batch.has_alarms } else { batch.has_others };
             !has_its_sort && batch.at > stored && sent.due.is_none_or(|due| due <= batch.store_clock)
         };
         let (token, _) = fetch.request;
         let earlier = batches.range((token, 0)..fetch.request).rev().map(|(_, batch)| batch);
-        let passes = earlier.take_while(passes_it).count();
+        let passes = earlier.take_while(overtakes).count();
         if passes > 0 && cases.judges(fetch.at >= calm_until) && passes > PASSES_MAX {
             let what = format!("was due, and has waited for {passes} fetches without any of its sort");
             return violation("alarms-take-turns", fetch.at, log, index, what);
@@ -225,17 +237,14 @@ pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked
 }
 
 pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         for fetch in sent.fate.fetches.iter().filter(|fetch| sent.fate.ended_run.is_some_and(|at| at < fetch.at)) {
             if cases.judges(sent.fate.failed.is_some() || store.may_be_lost(sent.at, fetch.at)) && !fetch.is_alone {
-                return violation(
-                    "poison-is-isolated",
-                    fetch.at,
-                    log,
-                    index,
-                    "has ended a run, and shares a fetch again",
-                );
+                let what = "has ended a run, and shares a fetch again";
+                return violation("poison-is-isolated", fetch.at, log, index, what);
             }
         }
     }
@@ -243,7 +252,9 @@ pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         let mut counted = 0;
         for (earlier, fetch) in sent.fate.fetches.iter().enumerate() {
@@ -255,14 +266,18 @@ pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
                 let what = format!("is at attempt {}, but only {counted} earlier runs have kept it", fetch.attempt);
                 return violation("stops-count-no-attempt", fetch.at, log, index, what);
             }
-            counted += u32::from(!fetch.is_returned);
+            if !fetch.is_returned {
+                counted += 1;
+            }
         }
     }
     Ok(cases)
 }
 
 pub(super) fn failures_count(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         let Some((reported, earlier)) = sent.fate.reported else { continue };
         let Some(next) = sent.fate.fetches.get(earlier) else { continue };
@@ -275,7 +290,9 @@ pub(super) fn failures_count(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn carried_are_new(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         for (earlier, delivery) in sent.fate.deliveries.iter().enumerate() {
             if !delivery.is_carried {
@@ -294,19 +311,28 @@ pub(super) fn carried_are_new(evidence: &Evidence<'_>) -> Checked {
 
 /// Checks the first message to each on-demand receiver whose kind answers its wake calls.
 pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
-    let (log, store, mut cases) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
     let calm_until = first_fault(evidence.view.cluster);
-    let failing: BTreeSet<_> = log.wake_calls.iter().filter(|it| it.has_failed).map(|it| it.kind.as_ref()).collect();
+    let failing: BTreeSet<_> =
+        log.wake_calls.iter().filter(|call| call.has_failed).map(|call| call.kind.as_ref()).collect();
     let woken: BTreeMap<_, _> = log.wake_calls.iter().rev().map(|wake_call| (&wake_call.to, wake_call.at)).collect();
     let lives = &evidence.view.cluster.history().lives;
+
     let mut receivers = BTreeSet::new();
-    for (index, sent) in log.sent.iter().enumerate().filter(|(_, sent)| receivers.insert(&sent.to)) {
+    for (index, sent) in log.sent.iter().enumerate() {
+        let is_first = receivers.insert(&sent.to);
+        if !is_first {
+            continue;
+        }
         let (Some(spec), Some(fetch)) = (&sent.spec, sent.fate.fetches.first()) else { continue };
         let woken = woken.get(&sent.to).map_or(fetch.at, |at| fetch.at.min(*at));
         // A retry moves the wake time behind the cursors, where only the next sweep finds it.
         let retries = log.retries.iter().filter(|(at, to)| *to == sent.to && *at < woken);
         let due = retries.map(|(at, _)| *at).fold(sent.at + sent.delay, Time::max);
         let due = due.max(end_of_crash_watch(lives, woken));
+
         let is_excused = due + WAKE_CALL_WITHIN >= calm_until
             || lives.iter().any(|life| life.to.is_some_and(|to| (sent.at..woken + LEAVE_MAX).contains(&to)))
             || store.clock_steps_back.iter().any(|step| *step <= woken)
@@ -332,7 +358,7 @@ fn end_of_crash_watch(lives: &[Life], at: Time) -> Time {
 
 /// Checks each move of messages from outside. The kind of an actor is the part of its id before the first slash.
 pub(super) fn kinds_move_apart(evidence: &Evidence<'_>) -> Checked {
-    let (log, ..) = logs(evidence);
+    let log = &evidence.view.cluster.messages;
     let kind_of = |index: &usize| {
         let id = log.sent[*index].to.as_bytes();
         id.iter().position(|byte| *byte == b'/').map(|slash| &id[..slash])
@@ -352,14 +378,19 @@ pub(super) fn kinds_move_apart(evidence: &Evidence<'_>) -> Checked {
 pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
+    if cluster.messages.sent.is_empty() {
+        return Ok(cases);
+    }
+
     let calm_until = first_fault(cluster);
     let runs = cluster.journal().runs();
     let called: BTreeMap<_, _> = cluster.asks().iter().rev().map(|ask| (&ask.to.1, ask)).collect();
-    for (id, ask) in called.iter().filter(|_| !cluster.messages.sent.is_empty()) {
+    for (id, ask) in &called {
         let Some(own) = cluster.journal().of(id).next().filter(|run| run.spec.is_on_demand()) else { continue };
         let waited = ask.asked + REMINDED_WITHIN..own.began.min(ask.until);
-        let others =
-            runs.iter().filter(|it| it.node == own.node && it.spec.kind == own.spec.kind && waited.contains(&it.began));
+        let others = runs
+            .iter()
+            .filter(|run| run.node == own.node && run.spec.kind == own.spec.kind && waited.contains(&run.began));
         let (with_callers, without): (Vec<_>, Vec<_>) = others.partition(|run| called.contains_key(&run.id));
         // Those without callers get one turn in eight.
         if cases.judges(waited.end >= calm_until) && without.len() > 1 + with_callers.len() / 7 {
@@ -371,21 +402,23 @@ pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn wakes_are_kept(evidence: &Evidence<'_>) -> Checked {
-    let (log, ..) = logs(evidence);
-    match log.transactions.iter().find_map(|it| Some((it.at, it.without_wake?))) {
-        Some((at, index)) => violation("wakes-are-kept", at, log, index, "would not wake its receiver in time"),
-        None => Ok(Cases::judged(log.transactions.len())),
+    let log = &evidence.view.cluster.messages;
+    for transaction in &log.transactions {
+        if let Some(index) = transaction.without_wake {
+            return violation("wakes-are-kept", transaction.at, log, index, "would not wake its receiver in time");
+        }
     }
+    Ok(Cases::judged(log.transactions.len()))
 }
 
 pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
-    let stops = &logs(evidence).0.idle_stops;
+    let stops = &evidence.view.cluster.messages.idle_stops;
     let Some((at, id, held)) = stops.iter().find(|(.., held)| *held > 0) else { return Ok(Cases::judged(stops.len())) };
     Err(Violation::safety("messages-prevent-idle", *at, format!("it was stopped as idle with {held} messages")).of(id))
 }
 
 pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
-    let wake_calls = &logs(evidence).0.wake_calls;
+    let wake_calls = &evidence.view.cluster.messages.wake_calls;
     match wake_calls.iter().find(|wake_call| wake_call.open > WAKE_CALLS_MAX) {
         Some(WakeCall { at, node, open, .. }) => {
             Err(Violation::safety("knocks-are-bounded", *at, format!("{open} are open")).on(*node))
@@ -395,7 +428,7 @@ pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
-    let wake_calls = &logs(evidence).0.wake_calls_received;
+    let wake_calls = &evidence.view.cluster.messages.wake_calls_received;
     match wake_calls.iter().find(|(.., is_known)| !is_known) {
         Some((at, node, _)) => {
             Err(Violation::safety("knocks-are-understood", *at, "an older node got a knock").on(*node))
@@ -405,8 +438,8 @@ pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
 }
 
 pub(super) fn messages_arrive(evidence: &Evidence<'_>) -> Checked {
-    let (log, _, cases) = logs(evidence);
-    let Some(undelivered) = &log.undelivered else { return Ok(cases) };
+    let log = &evidence.view.cluster.messages;
+    let Some(undelivered) = &log.undelivered else { return Ok(Cases::default()) };
     let Some(&index) = undelivered.first() else {
         return Ok(Cases::judged(log.sent.iter().filter(|sent| !sent.fate.deliveries.is_empty()).count()));
     };

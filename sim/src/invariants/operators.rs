@@ -40,10 +40,18 @@ impl Step<'_> {
     }
 }
 
+/// A step, with its time and its node.
+#[derive(Clone, Copy)]
+struct TimedStep<'a> {
+    at: Time,
+    node: NodeIdx,
+    step: Step<'a>,
+}
+
 /// The steps of a run, in order.
 struct Steps<'a> {
     view: &'a View<'a>,
-    all: Vec<(Time, NodeIdx, Step<'a>)>,
+    all: Vec<TimedStep<'a>>,
     /// Nothing is judged from then on.
     end: Time,
 }
@@ -51,33 +59,47 @@ struct Steps<'a> {
 impl<'a> Steps<'a> {
     /// Returns `None` outside the main scope.
     fn of(evidence: &Evidence<'a>) -> Option<Self> {
-        let view = Some(evidence.view).filter(|view| view.scope == view.cluster.scope())?;
-        let of_command = |call: &'a Call| match &call.command {
-            Command::Leave { .. } => Some(Step::Goes),
-            Command::Drain { is_drained } => Some(Step::Drain(*is_drained)),
-            Command::Restart { id, .. } => Some(Step::Restart(id)),
-            Command::Start { .. } | Command::Update { .. } | Command::Apply { .. } => Some(Step::Other),
-            Command::Terminate { .. } | Command::Delete { .. } => Some(Step::Other),
-            _ => None,
-        };
-        let commands = view.history.calls.iter().filter_map(|call| Some((call.called, call.node, of_command(call)?)));
-        let lives = || view.history.lives.iter();
-        let joins = lives().map(|life| (life.from, life.node, Step::Joins(life.instance)));
-        let crashes = lives().filter(|life| life.end != Some(LifeEnd::Left));
-        let crashes = crashes.filter_map(|life| Some((life.to?, life.node, Step::Goes)));
+        let view = evidence.view;
+        if view.scope != view.cluster.scope() {
+            return None;
+        }
+
+        let mut all = Vec::new();
+        for call in &view.history.calls {
+            let step = match &call.command {
+                Command::Leave { .. } => Step::Goes,
+                Command::Drain { is_drained } => Step::Drain(*is_drained),
+                Command::Restart { id, .. } => Step::Restart(id),
+                Command::Start { .. } | Command::Update { .. } | Command::Apply { .. } => Step::Other,
+                Command::Terminate { .. } | Command::Delete { .. } => Step::Other,
+                _ => continue,
+            };
+            all.push(TimedStep { at: call.called, node: call.node, step });
+        }
+        for life in &view.history.lives {
+            all.push(TimedStep { at: life.from, node: life.node, step: Step::Joins(life.instance) });
+        }
+        for life in view.history.lives.iter().filter(|life| life.end != Some(LifeEnd::Left)) {
+            if let Some(crashed) = life.to {
+                all.push(TimedStep { at: crashed, node: life.node, step: Step::Goes });
+            }
+        }
         let acts_alone =
             |run: &&Run| run.spec.is_on_demand() || run.signalled.is_none() && run.ending != Some(Ending::Killed);
-        let ends =
-            view.journal.runs().iter().filter(acts_alone).filter_map(|run| Some((run.ended?, run.node, Step::Other)));
-        let mut all: Vec<_> = commands.chain(joins).chain(crashes).chain(ends).collect();
-        all.sort_by_key(|(at, ..)| *at);
+        for run in view.journal.runs().iter().filter(acts_alone) {
+            if let Some(ended) = run.ended {
+                all.push(TimedStep { at: ended, node: run.node, step: Step::Other });
+            }
+        }
+
+        all.sort_by_key(|timed| timed.at);
         Some(Steps { view, all, end: first_fault(view.cluster).min(view.cluster.now()) })
     }
 
     /// Whether all steps up to `to` had taken effect by `from`, apart from those that `is_own` selects.
     fn rest(&self, from: Time, to: Time, is_own: impl Fn(Time, Step<'a>) -> bool) -> bool {
-        let mut earlier = self.all.iter().take_while(|(at, ..)| *at <= to);
-        to < self.end && earlier.all(|&(at, _, step)| at + step.takes() <= from || is_own(at, step))
+        let mut earlier = self.all.iter().take_while(|timed| timed.at <= to);
+        to < self.end && earlier.all(|&TimedStep { at, step, .. }| at + step.takes() <= from || is_own(at, step))
     }
 
     /// Returns the node and the epoch of each child that was running at a time.
@@ -104,9 +126,9 @@ impl<'a> Steps<'a> {
 
     /// Returns by when a plan must have come true, if its change was made next, and nothing else happened.
     fn due(&self, plan: &Planned) -> Option<Time> {
-        let &(at, node, step) = self.all.iter().find(|(at, ..)| *at > plan.at)?;
+        let &TimedStep { at, node, step } = self.all.iter().find(|timed| timed.at > plan.at)?;
         let member = |name: &str| self.members(plan.at).find(|(other, _)| *other == name).map(|(_, instance)| instance);
-        let placed_by = |instance| self.setup(instance).map(|it| (&it.kinds, &it.labels, it.weight));
+        let placed_by = |instance| self.setup(instance).map(|setup| (&setup.kinds, &setup.labels, setup.weight));
         let (name, is_planned) = match (&plan.change, step) {
             (Change::Without(name), _) => (name, matches!(step, Step::Goes | Step::Drain(true))),
             (Change::With { name, like: Some(like) }, Step::Joins(new)) => {
@@ -114,8 +136,9 @@ impl<'a> Steps<'a> {
             }
             (Change::With { name, like }, _) => (name, like.is_none() && step == Step::Drain(false)),
         };
+
         let due = at + step.takes();
-        let is_alone = self.all.iter().filter(|(other, ..)| *other == at).count() == 1;
+        let is_alone = self.all.iter().filter(|other| other.at == at).count() == 1;
         let is_made = is_planned && is_alone && self.view.cluster.name(node) == name;
         (is_made && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
     }
@@ -123,7 +146,8 @@ impl<'a> Steps<'a> {
     /// Returns the inspections of a cluster at rest, and counts the others.
     fn inspections(&self, cases: &mut Cases) -> Vec<&'a Inspection> {
         let all = self.view.cluster.operator.inspections.iter();
-        let (judged, excused): (Vec<_>, Vec<_>) = all.partition(|it| self.rest(it.at, it.at, |_, _| false));
+        let (judged, excused): (Vec<_>, Vec<_>) =
+            all.partition(|inspection| self.rest(inspection.at, inspection.at, |_, _| false));
         *cases += Cases::excused(excused.len());
         judged
     }
@@ -137,6 +161,7 @@ pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     if commands.is_empty() {
         return supervision::temporary_stays(evidence);
     }
+
     let is_ordered = |run: &Run| {
         let mut before =
             commands.iter().filter(|call| call.instance == Some(run.instance) && Some(call.called) <= run.signalled);
@@ -154,7 +179,11 @@ pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
 pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
     let plans = &evidence.view.cluster.operator.plans;
     let mut cases = Cases::default();
-    let Some(steps) = plans.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
+    if plans.is_empty() {
+        return Ok(cases);
+    }
+    let Some(steps) = Steps::of(evidence) else { return Ok(cases) };
+
     for plan in plans {
         let due = steps.due(plan);
         cases.judges(due.is_none());
@@ -166,11 +195,16 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
         let after = nodes(due);
         for planned in moves {
             match &planned.to {
-                Some(to) => _ = expected.insert(&planned.id, to),
+                Some(to) => {
+                    expected.insert(&planned.id, to);
+                }
                 None if steps.members(due).any(|(name, _)| planned.from.as_deref() == Some(name)) => {}
-                None => _ = expected.remove(&planned.id),
+                None => {
+                    expected.remove(&planned.id);
+                }
             }
         }
+
         if let Some(id) = expected.keys().chain(after.keys()).find(|id| expected.get(*id) != after.get(*id)) {
             let is = after.get(id);
             let said = expected.get(id);
@@ -183,15 +217,18 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
 pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
-    let Some(steps) = cluster.operator.inspections.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
+    if cluster.operator.inspections.is_empty() {
+        return Ok(cases);
+    }
+    let Some(steps) = Steps::of(evidence) else { return Ok(cases) };
+
     for inspection in steps.inspections(&mut cases) {
         for (&node, stuck) in &inspection.drained {
             cases.judged += 1;
             let running = steps.places(inspection.at).into_iter().filter(|(_, (name, _))| *name == cluster.name(node));
             if !running.map(|(id, _)| id).eq(stuck.keys()) || stuck.values().any(Option::is_none) {
-                return Err(
-                    Violation::safety("drains-name-what-stays", inspection.at, format!("it lists {stuck:?}")).on(node)
-                );
+                let detail = format!("it lists {stuck:?}");
+                return Err(Violation::safety("drains-name-what-stays", inspection.at, detail).on(node));
             }
         }
     }
@@ -201,17 +238,22 @@ pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
 pub(super) fn explanations_are_true(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
-    let Some(steps) = cluster.operator.inspections.first().and_then(|_| Steps::of(evidence)) else { return Ok(cases) };
+    if cluster.operator.inspections.is_empty() {
+        return Ok(cases);
+    }
+    let Some(steps) = Steps::of(evidence) else { return Ok(cases) };
+
     for Inspection { at, node, explained, drained } in steps.inspections(&mut cases) {
         let places = steps.places(*at);
         for child in explained {
             cases.judged += 1;
             let runs_on = places.get(&child.id).map(|(node, _)| *node);
-            let is_true =
-                match child.candidates.iter().find(|it| matches!(it.verdict, Verdict::Owner | Verdict::Eligible)) {
-                    Some(first) => first.verdict == Verdict::Owner && (child.stays || runs_on == Some(&first.node)),
-                    None => runs_on.is_none_or(|name| drained.keys().any(|node| cluster.name(*node) == name)),
-                };
+            let mut candidates = child.candidates.iter();
+            let first = candidates.find(|candidate| matches!(candidate.verdict, Verdict::Owner | Verdict::Eligible));
+            let is_true = match first {
+                Some(first) => first.verdict == Verdict::Owner && (child.stays || runs_on == Some(&first.node)),
+                None => runs_on.is_none_or(|name| drained.keys().any(|node| cluster.name(*node) == name)),
+            };
             if !is_true || child.candidates.len() != steps.members(*at).count() {
                 let detail = format!("{} runs on {runs_on:?}, but its candidates are {:?}", child.id, child.candidates);
                 return Err(Violation::safety("explanations-are-true", *at, detail).on(*node).of(&child.id));
@@ -230,13 +272,15 @@ pub(super) fn restarts_run_again(evidence: &Evidence<'_>) -> Checked {
         let called = call.called;
         let due = call.called + SOON;
         let Some(&(_, epoch)) = steps.places(called).get(id) else { continue };
+
         let is_near = |at: Time| at + SOON > called && at <= due;
-        let is_once = steps.all.iter().filter(|(at, _, step)| is_near(*at) && *step == Step::Restart(id)).count() == 1;
+        let is_once =
+            steps.all.iter().filter(|timed| is_near(timed.at) && timed.step == Step::Restart(id)).count() == 1;
         let is_accepted = matches!(call.answer, Some((_, Reply::Restarting(Ok(())))));
         let next = steps.places(due).get(id).map(|(_, epoch)| *epoch);
-        if cases.judges(!is_once || !steps.rest(called, due, |_, step| matches!(step, Step::Restart(_))))
-            && next != Some(Epoch { run: epoch.run + u32::from(is_accepted), ..epoch })
-        {
+        let is_excused = !is_once || !steps.rest(called, due, |_, step| matches!(step, Step::Restart(_)));
+        let expected = if is_accepted { Epoch { run: epoch.run + 1, ..epoch } } else { epoch };
+        if cases.judges(is_excused) && next != Some(expected) {
             let detail = format!("run {epoch} of {id} is followed by {next:?}");
             return Err(Violation::safety("restarts-run-again", due, detail).on(call.node).of(id));
         }

@@ -21,6 +21,10 @@ pub(crate) fn instance(node: usize) -> InstanceId {
     InstanceId::new(node as u64 + 1)
 }
 
+pub(crate) fn epoch(birth: u64, run: u32) -> Epoch {
+    Epoch { birth, run }
+}
+
 pub(crate) fn scope() -> ScopeId {
     ScopeId::of("s")
 }
@@ -56,7 +60,8 @@ impl Fixture {
     pub(crate) fn new(nodes: usize) -> Self {
         let mut history = History::default();
         for node in 0..nodes {
-            let (node, instance) = (NodeIdx(node), instance(node));
+            let instance = instance(node);
+            let node = NodeIdx(node);
             let life = Life { node, instance, from: at(0), told_before: 0, entered: Some(at(0)), to: None, end: None };
             history.lives.push(life);
         }
@@ -78,7 +83,7 @@ impl Fixture {
 
     /// Adds a run with the next epoch, between two times in seconds. An end of 0 means that it never ends.
     pub(crate) fn run(&mut self, id: &str, node: usize, from: u64, to: u64) -> &mut Self {
-        self.run_of(&spec(id), node, (1, 0), (from, to), Outcome::Stopped)
+        self.run_of(&spec(id), node, epoch(1, 0), from, to, Outcome::Stopped)
     }
 
     /// Adds a run with this spec, epoch and outcome. A run number of 0 means the next one.
@@ -86,8 +91,9 @@ impl Fixture {
         &mut self,
         child: &ChildSpec,
         node: usize,
-        (birth, run): (u64, u32),
-        (from, to): (u64, u64),
+        epoch: Epoch,
+        from: u64,
+        to: u64,
         outcome: Outcome,
     ) -> &mut Self {
         let next = self.journal.of(child.id()).map(|run| run.epoch.run).max().unwrap_or(0) + 1;
@@ -96,7 +102,7 @@ impl Fixture {
             instance: instance(node),
             scope: scope(),
             id: child.id().clone(),
-            epoch: Epoch { birth, run: if run == 0 { next } else { run } },
+            epoch: if epoch.run == 0 { Epoch { run: next, ..epoch } } else { epoch },
             spec: Arc::new(child.spec().clone()),
             reason: StartReason::FirstKnown,
             began: at(from),

@@ -36,9 +36,9 @@ fn inert(json: &str) -> String {
 fn fill(template: &str, values: &[(&str, &str)]) -> String {
     let mut page = String::new();
     let mut rest = template;
-    while let Some((at, (mark, value))) =
-        values.iter().filter_map(|entry| Some((rest.find(entry.0)?, entry))).min_by_key(|(at, _)| *at)
-    {
+    loop {
+        let found = values.iter().filter_map(|&(mark, value)| Some((rest.find(mark)?, mark, value)));
+        let Some((at, mark, value)) = found.min_by_key(|(at, ..)| *at) else { break };
         page.push_str(&rest[..at]);
         page.push_str(value);
         rest = &rest[at + mark.len()..];

@@ -24,11 +24,12 @@ pub fn report(recording: &Recording, width: usize) -> String {
 pub fn table(recording: &Recording) -> String {
     let rows = &recording.figures.rows;
     let widest = rows.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-    rows.iter().fold(String::new(), |mut text, (name, value)| {
+    let mut text = String::new();
+    for (name, value) in rows {
         // Writing to a String never fails.
         let _ = writeln!(text, "{name:>widest$}  {value}");
-        text
-    })
+    }
+    text
 }
 
 /// Returns a timeline with a row per node and a column per interval. It shows how many children ran, and which faults were active.
@@ -36,6 +37,7 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     let widest = recording.nodes.iter().map(|lane| lane.name.chars().count()).max().unwrap_or_default();
     let names = widest.clamp("nowhere".len(), NAME_MAX);
     let grid = Grid { end: recording.end.max(1), columns: width.saturating_sub(names + 1).max(COLUMNS_MIN) };
+
     let mut cells: Vec<Vec<Cell>> = recording.nodes.iter().map(|lane| alive(&grid, lane)).collect();
     let mut nowhere = vec![Cell::default(); grid.columns];
     for run in &recording.runs {
@@ -51,7 +53,7 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     }
     for cut in recording.faults.iter().filter(|fault| fault.kind == "cut") {
         for column in grid.span(cut.from, cut.to) {
-            for &node in cut.nodes.iter() {
+            for &node in &cut.nodes {
                 cells[node][column].cut = true;
             }
         }
@@ -61,6 +63,7 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
             nowhere[column].running += 1;
         }
     }
+
     let scale = Scale::of(cells.iter().flatten());
     let lost = Scale::of(&nowhere);
     let mut text = format!("{:names$} {}\n", "", grid.axis());
@@ -73,7 +76,7 @@ pub fn timeline(recording: &Recording, width: usize) -> String {
     let _ = writeln!(text, "{:names$} {row}", "nowhere");
     if !recording.violations.is_empty() {
         let mut marks = vec![' '; grid.columns];
-        for violation in recording.violations.iter() {
+        for violation in &recording.violations {
             marks[grid.column(violation.at)] = 'V';
         }
         let _ = writeln!(text, "{:names$} {}", "failure", marks.into_iter().collect::<String>().trim_end());

@@ -201,7 +201,8 @@ pub(crate) fn command(command: &Command) -> String {
         Command::Watch { id, .. } => format!("watch {id}"),
         Command::SetKeyring { keys } => format!("use a new keyring with {} keys", keys.len()),
         Command::Restart { id, .. } => format!("restart {id}"),
-        Command::Drain { is_drained } => if *is_drained { "drain" } else { "undrain" }.into(),
+        Command::Drain { is_drained: true } => "drain".into(),
+        Command::Drain { is_drained: false } => "undrain".into(),
         Command::Leave { timeout } => format!("leave within {}", short(*timeout)),
     }
 }
@@ -251,9 +252,22 @@ pub(crate) fn answer(answer: &Reply, after: Duration) -> String {
     }
 }
 
-/// Returns the name of an event, the child that it is about, and a description to follow the node's name.
-pub(crate) fn event(cluster: &Cluster, event: &Event) -> (String, Option<ChildId>, String) {
-    let entry = |name: &str, child: Option<&ChildId>, text: String| (name.to_owned(), child.cloned(), text);
+/// An event in words.
+pub(crate) struct EventDescription {
+    pub(crate) name: String,
+    /// The child that the event is about.
+    pub(crate) child: Option<ChildId>,
+    /// The words that follow the node's name.
+    pub(crate) text: String,
+}
+
+/// Describes an event.
+pub(crate) fn event(cluster: &Cluster, event: &Event) -> EventDescription {
+    let entry = |name: &str, child: Option<&ChildId>, text: String| EventDescription {
+        name: name.to_owned(),
+        child: child.cloned(),
+        text,
+    };
     match event {
         Event::Settled => entry("Settled", None, "settled".into()),
         Event::ChildStarted { id, epoch } => {
@@ -386,8 +400,11 @@ pub(crate) fn lasting(from: Time, to: Option<Time>) -> String {
 
 /// Describes why a run is done, if its restart policy never restarts it.
 pub(crate) fn done(run: &Run) -> Option<String> {
-    run.is_done()
-        .then(|| format!("it is {:?} and {}", run.spec.restart, run.ending.as_ref().map_or_else(String::new, ending)))
+    if !run.is_done() {
+        return None;
+    }
+    let how = run.ending.as_ref().map_or_else(String::new, ending);
+    Some(format!("it is {:?} and {how}", run.spec.restart))
 }
 
 /// Formats a time in seconds with milliseconds, for the margin of an explanation.

@@ -74,7 +74,7 @@ impl Story {
         for life in cluster.history().lives.iter().filter(|life| nodes.contains(&life.node)) {
             let name = describe::instance_named(cluster, life.node, life.instance);
             self.context(life.from, format!("{name} was started (instance {}).", life.instance));
-            let Some((to, end)) = life.to.zip(life.end) else { continue };
+            let (Some(to), Some(end)) = (life.to, life.end) else { continue };
             let runs = cluster.journal().runs().iter();
             let lost = runs.filter(|run| run.instance == life.instance && run.ended == Some(to)).count();
             let with_it = if lost > 0 { format!("; {lost} runs ended with it") } else { String::new() };
@@ -90,7 +90,12 @@ impl Story {
             match fault.kind {
                 FaultKind::Cut(from, to, Class::All) => {
                     for &node in nodes.iter().filter(|&&node| node == from || node == to) {
-                        Cuts::note(&mut cuts, node, (from, to), fault.from, fault.to);
+                        let cut = Cuts::find_or_add(&mut cuts, node, fault.from, fault.to);
+                        if node == from {
+                            cut.outbound.push(to);
+                        } else {
+                            cut.inbound.push(from);
+                        }
                     }
                 }
                 kind => {
@@ -107,6 +112,7 @@ impl Story {
                 }
             }
         }
+
         for cut in cuts.iter().filter(|cut| !cut.is_reported_for_peer(nodes)) {
             cut.add_to(cluster, self);
         }
@@ -125,16 +131,13 @@ struct Cuts {
 }
 
 impl Cuts {
-    fn note(cuts: &mut Vec<Cuts>, node: NodeIdx, link: (NodeIdx, NodeIdx), from: Time, to: Option<Time>) {
-        let place = cuts.iter().rposition(|cut| (cut.node, cut.from, cut.to) == (node, from, to));
-        let place = place.unwrap_or_else(|| {
+    fn find_or_add(cuts: &mut Vec<Cuts>, node: NodeIdx, from: Time, to: Option<Time>) -> &mut Cuts {
+        let found = cuts.iter().rposition(|cut| cut.node == node && cut.from == from && cut.to == to);
+        let place = found.unwrap_or(cuts.len());
+        if found.is_none() {
             cuts.push(Cuts { node, from, to, outbound: Vec::new(), inbound: Vec::new() });
-            cuts.len() - 1
-        });
-        match link {
-            (source, target) if source == node => cuts[place].outbound.push(target),
-            (source, _) => cuts[place].inbound.push(source),
         }
+        &mut cuts[place]
     }
 
     /// Whether this is a cut between two nodes that is already reported for the other one.

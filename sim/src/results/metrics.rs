@@ -62,10 +62,8 @@ impl Coverage {
 
     /// Returns the events that occurred fewer than `least` times, although random scenarios can cause them.
     pub fn below(&self, least: u64) -> Vec<String> {
-        let rare = self
-            .0
-            .iter()
-            .filter(|(name, count)| **count < least && !MAY_BE_MISSING.iter().any(|(exempt, _)| exempt == *name));
+        let is_exempt = |name: &str| MAY_BE_MISSING.iter().any(|(exempt, _)| *exempt == name);
+        let rare = self.0.iter().filter(|(name, count)| **count < least && !is_exempt(name));
         rare.map(|(name, count)| format!("{name} ({count})")).collect()
     }
 }
@@ -122,6 +120,7 @@ fn fault_counts(history: &History) -> BTreeMap<&'static str, u64> {
         "joins",
     ];
     let mut fault_counts: BTreeMap<&'static str, u64> = all.into_iter().map(|name| (name, 0)).collect();
+
     let faults = history.faults.iter().map(|fault| match fault.kind {
         FaultKind::Cut(..) => "fault_cut",
         FaultKind::Rejects(..) => "fault_reject",
@@ -149,6 +148,7 @@ fn fault_counts(history: &History) -> BTreeMap<&'static str, u64> {
         LifeEnd::Left => "leaves",
     });
     let joins = history.lives.iter().filter(|life| life.from > Time::ZERO).map(|_| "joins");
+
     for name in faults.chain(long).chain(ends).chain(joins) {
         *fault_counts.entry(name).or_default() += 1;
     }
@@ -188,6 +188,7 @@ impl Tally {
         let history = cluster.history();
         let traffic = cluster.traffic();
         let lives = history.lives.iter();
+
         let mut coverage = Coverage(cluster.total_stats().counters().collect());
         coverage.0.extend(cluster.traffic().injected());
         coverage.0.extend(fault_counts(history));
@@ -198,6 +199,7 @@ impl Tally {
         coverage.0.insert("overlaps_declared_down", excuses.declared_down as u64);
         coverage.0.insert("overlaps_unconfirmed", excuses.unconfirmed as u64);
         coverage.0.insert("overlaps_of_strangers", excuses.strangers as u64);
+
         Tally {
             digest: cluster.digest(),
             simulated: now.since(Time::ZERO),
@@ -266,7 +268,9 @@ impl Total {
         self.node_time += tally.node_time;
         self.simulated += tally.simulated;
         self.messages += tally.messages;
-        self.converged_in.extend(tally.converged_in);
+        if let Some(converged_in) = tally.converged_in {
+            self.converged_in.push(converged_in);
+        }
         self.duplicates.extend(&tally.duplicates);
         self.orphans.extend(&tally.orphans);
         self.coverage.add(&tally.coverage);

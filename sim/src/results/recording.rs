@@ -15,11 +15,11 @@ use serde::Serialize;
 pub use metrics::Figures;
 pub(crate) use spans::{Absence, absences};
 
-use crate::checker::history::{FaultKind, LifeEnd, scope_of};
+use crate::checker::history::{FaultKind, scope_of};
 use crate::checker::journal::Run;
 use crate::checker::verdict::{Class, Violation};
 use crate::cluster::Cluster;
-use crate::results::describe::{self, Excuse, micros};
+use crate::results::describe::{self, EventDescription, Excuse, micros};
 
 /// The facts about a run that the cluster does not have.
 #[derive(Clone)]
@@ -293,7 +293,8 @@ impl Children {
         let of = |violation: &Violation| violation.scope.unwrap_or(scope);
         let broken = violations.iter().filter_map(|violation| Some((of(violation), violation.child.clone()?)));
         let reported = cluster.nodes().flat_map(|node| cluster.events(node));
-        let reported = reported.filter_map(|(_, scope, event)| Some((*scope, describe::event(cluster, event).1?)));
+        let reported = reported.filter_map(|(_, scope, event)| Some((*scope, describe::event(cluster, event).child?)));
+
         let keys: std::collections::BTreeSet<_> = ran.chain(called).chain(broken).chain(reported).collect();
         let mut keys: Vec<_> = keys.into_iter().collect();
         keys.sort_by_key(|(_, id)| natural(&id.to_string()));
@@ -324,8 +325,7 @@ fn lanes(cluster: &Cluster) -> Vec<Lane> {
         .map(|node| Lane { name: cluster.name(node).to_owned(), lives: Vec::new(), pauses: Vec::new() })
         .collect();
     for life in &history.lives {
-        let end: Option<LifeEnd> = life.end;
-        let span = LifeSpan { from: micros(life.from), to: life.to.map(micros), end: end.map(describe::life_end) };
+        let span = LifeSpan { from: micros(life.from), to: life.to.map(micros), end: life.end.map(describe::life_end) };
         lanes[life.node.0].lives.push(span);
     }
     for fault in &history.faults {
@@ -405,7 +405,7 @@ fn events(cluster: &Cluster, children: &Children) -> Vec<Told> {
             if matches!(event, Event::ChildStarted { .. } | Event::ChildExited { .. }) {
                 continue;
             }
-            let (kind, child, text) = describe::event(cluster, event);
+            let EventDescription { name: kind, child, text } = describe::event(cluster, event);
             let child = child.and_then(|id| children.place(*scope, &id));
             all.push(Told { at: micros(*at), node: node.0, kind, child, text });
         }

@@ -32,10 +32,13 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
             *instance = InstanceId::LOWEST;
             continue;
         }
-        failed.extend(run.failed_to_start().then_some(run));
-        // A case is a child whose first start failed. Whether it must move is known only after the last allowed failure.
-        if run.failed_to_start() && failed.len() == 1 {
-            cases.judges(runs_its_kind(facts, failed).is_none());
+
+        if run.failed_to_start() {
+            failed.push(run);
+            // A case is a child whose first start failed. Whether it must move is known only after the last allowed failure.
+            if failed.len() == 1 {
+                cases.judges(runs_its_kind(facts, failed).is_none());
+            }
         }
         if failed.len() >= FAILURES_MAX
             && let Some(able) = runs_its_kind(facts, failed)

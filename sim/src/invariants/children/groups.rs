@@ -24,6 +24,7 @@ fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a s
     let runs = evidence.view.journal.runs();
     let is_ours = |run: &&Run| run.is_alive() && members.iter().any(|member| member.instance == run.instance);
     let alive: BTreeMap<&ChildId, &Run> = runs.iter().filter(is_ours).map(|run| (&run.id, run)).collect();
+
     let mut unclear: BTreeSet<&str> = BTreeSet::new();
     let down: BTreeSet<&ChildId> =
         converged.iter().filter(|child| child.state != ChildState::Running).map(|child| &child.id).collect();
@@ -35,6 +36,7 @@ fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a s
     let failing: BTreeSet<_> = evidence.view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
     let is_odd = |run: &&Run| run.ending == Some(Ending::Declined) || failing.contains(&run.spec.kind);
     unclear.extend(runs.iter().filter(is_odd).filter_map(|run| run.spec.group()));
+
     let mut groups: BTreeMap<&str, BTreeMap<&ChildId, &Run>> = BTreeMap::new();
     for (id, run) in alive {
         if let Some(group) = run.spec.group() {
@@ -50,7 +52,8 @@ fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a s
 }
 
 pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked {
-    let (view, Some(&node)) = (evidence.view, evidence.core.first()) else { return Ok(Cases::default()) };
+    let Some(&node) = evidence.core.first() else { return Ok(Cases::default()) };
+    let view = evidence.view;
     let members = view.members(node);
     let names: BTreeSet<&str> = members.iter().map(|member| &*member.name).collect();
     // Of two members with the same name only one owns children, and nodes of 0.1.0 run no children of groups.
@@ -58,6 +61,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
     let groups = if is_excused { BTreeMap::new() } else { groups(evidence, members) };
     let running: BTreeSet<&str> = view.journal.alive().filter_map(|run| run.spec.group()).collect();
     let mut cases = Cases::excused(running.len() - groups.len());
+
     for (name, children) in groups {
         cases.judged += 1;
         let Some(spec) = children.values().next().map(|run| &run.spec) else { continue };
@@ -66,6 +70,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
         if able.iter().any(|member| !member.waits_for_place) {
             able.retain(|member| !member.waits_for_place);
         }
+
         let weight: usize = able.iter().map(|member| usize::from(member.weight)).sum();
         let broken = |id: &ChildId, wrong: String| {
             Err(Violation::safety("groups-are-even", view.cluster.now(), format!("group {name}: {wrong}")).of(id))
@@ -80,6 +85,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
                 return broken(id, format!("{} has {has} of {} children", member.name, children.len()));
             }
         }
+
         let hashes: Vec<_> = children.keys().map(|id| hash_key(id.as_bytes())).collect();
         let candidates: Vec<_> =
             able.iter().map(|member| Candidate::new(member.place.clone(), member.weight)).collect();

@@ -46,8 +46,8 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let needs_store = || {
         last.is_none_or(|run| {
             let commands = command_index::by_child(facts.history).remove(&call.to).unwrap_or_default();
-            let later = commands.iter().filter(|it| it.done() >= run.began && it.call.called <= due);
-            let mut specs = later.filter_map(|it| it.may_have_made()).chain([&*run.spec]);
+            let later = commands.iter().filter(|entry| entry.done() >= run.began && entry.call.called <= due);
+            let mut specs = later.filter_map(|entry| entry.may_have_made()).chain([&*run.spec]);
             specs.any(|spec| spec.is_exclusive() || spec.restart == Restart::Temporary)
         })
     };
@@ -57,6 +57,7 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
             && facts.view(call.instance, life.instance, due - BEGUN_WITHIN / 2) == Some(true)
     };
     let is_released = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
+
     backs_off
         || awaits_node
         || awaits_lock

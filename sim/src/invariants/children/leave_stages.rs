@@ -25,14 +25,18 @@ fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
         if !runs.iter().any(|other| is_lower(&other)) {
             continue;
         }
+
         // A duplicate waits for no stage, and the node that stops it may not know yet that the other run has ended.
         let is_other = |other: &&Run| other.id == run.id && other.scope == run.scope && other.instance != run.instance;
         let lately = |other: &Run| other.ended.is_none_or(|ended| ended + facts.bounds.reach >= signalled);
         let is_duplicate = runs.iter().filter(is_other).any(|other| other.began < signalled && lately(other));
         let since = leaving_since(facts, journal, run, signalled);
-        if cases.judges(is_duplicate || since.is_none())
-            && let Some(lower) =
-                runs.iter().filter(is_lower).find(|other| other.ended.is_none_or(|ended| ended > signalled))
+        if !cases.judges(is_duplicate || since.is_none()) {
+            continue;
+        }
+
+        let still_runs = |other: &&Run| other.ended.is_none_or(|ended| ended > signalled);
+        if let Some(lower) = runs.iter().filter(is_lower).find(still_runs)
             && since.is_some_and(|since| lower.began < since)
         {
             let detail = format!("{} of stage {stage} was stopped while {} still ran", run.id, lower.id);
@@ -57,6 +61,7 @@ fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> O
             is_here && other.ended.is_none_or(|ended| ended + backoff >= call.called)
         };
         let stages: BTreeSet<i8> = journal.runs().iter().filter(was_there).map(|run| run.spec.leave_stage()).collect();
+
         // Clocks may run a little fast, or jump.
         let mut faults = facts.history.faults_between(call.called, at);
         if faults.any(|fault| fault.kind == FaultKind::ClockJump(run.node)) {
@@ -75,7 +80,7 @@ mod tests {
     use haulout::Outcome;
 
     use super::*;
-    use crate::invariants::testing::{Fixture, at, spec};
+    use crate::invariants::testing::{Fixture, at, epoch, spec};
 
     /// Goal: a child that stops before its stage is detected, unless the earlier stages have timed out. Method: two children on a node
     /// that leaves at second 100 with a timeout of 40 s.
@@ -84,7 +89,7 @@ mod tests {
         let check = |first_ended: u64, second_signalled: u64| {
             let mut fixture = Fixture::new(2);
             let first = spec("first").leave_stage(-1).expect("room for a stage");
-            fixture.run_of(&first, 0, (1, 0), (10, first_ended), Outcome::Stopped).run(
+            fixture.run_of(&first, 0, epoch(1, 0), 10, first_ended, Outcome::Stopped).run(
                 "second",
                 0,
                 10,
@@ -105,13 +110,13 @@ mod tests {
         let check = |second_signalled: u64| {
             let mut fixture = Fixture::new(2);
             let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
-            fixture.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run(
+            fixture.run_of(&staged("first", -1), 0, epoch(1, 0), 10, 0, Outcome::Stopped).run(
                 "second",
                 0,
                 10,
                 second_signalled,
             );
-            fixture.run_of(&staged("third", 1), 0, (1, 0), (101, 0), Outcome::Stopped);
+            fixture.run_of(&staged("third", 1), 0, epoch(1, 0), 101, 0, Outcome::Stopped);
             fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
             fixture.journal.give_away(1, at(second_signalled));
             lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()
@@ -126,8 +131,8 @@ mod tests {
             let mut fixture = Fixture::new(2);
             fixture.bounds.backoff_max = Duration::from_secs(8);
             let staged = |id, stage| spec(id).leave_stage(stage).expect("room for a stage");
-            fixture.run_of(&staged("first", -1), 0, (1, 0), (10, 0), Outcome::Stopped).run("second", 0, 10, 114);
-            fixture.run_of(&staged("third", 1), 0, (1, 0), (11, failed), Outcome::Error("tired".into()));
+            fixture.run_of(&staged("first", -1), 0, epoch(1, 0), 10, 0, Outcome::Stopped).run("second", 0, 10, 114);
+            fixture.run_of(&staged("third", 1), 0, epoch(1, 0), 11, failed, Outcome::Error("tired".into()));
             fixture.call(0, 100, Command::Leave { timeout: Duration::from_secs(40) }, None);
             fixture.journal.give_away(1, at(114));
             lower_stages_go_first(&fixture.facts(), &fixture.journal).is_ok()

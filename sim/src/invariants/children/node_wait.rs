@@ -30,6 +30,7 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
             members.insert(member.instance, member);
         }
     }
+
     let mut last: BTreeMap<&ChildId, &Run> = BTreeMap::new();
     for run in facts.journal.runs() {
         let Some(before) = last.insert(&run.id, run) else { continue };
@@ -55,19 +56,29 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
 /// Returns until when a child waits for the node of its last run, or `None` if it does not wait, as after a drain. Allows for
 /// fast clocks.
 fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
-    let wait = run.spec.waits_for_node().filter(|_| has_home(&run.spec))?.mul_f64(0.98);
+    let wait = run.spec.waits_for_node()?;
+    if !has_home(&run.spec) {
+        return None;
+    }
+    let wait = wait.mul_f64(0.98);
+
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
-    let ended = before.ended.filter(|ended| is_same && *ended <= run.began)?;
+    let ended = before.ended?;
+    if !is_same || ended > run.began {
+        return None;
+    }
     let gone = facts.life(before.instance)?.to?;
     let mut commands =
-        facts.history.calls.iter().filter(|it| it.instance == Some(before.instance) && it.called <= ended);
+        facts.history.calls.iter().filter(|call| call.instance == Some(before.instance) && call.called <= ended);
     if commands.any(|call| matches!(call.command, Command::Drain { is_drained: true })) {
         return None;
     }
+
     // The next node does not wait for a node that, in its view, takes longer to leave than the child waits.
     let by = run.began.min(ended + wait);
     let is_gone = gone <= by && facts.view(run.instance, before.instance, by) != Some(true);
-    Some(if is_gone { gone } else { ended } + wait)
+    let since = if is_gone { gone } else { ended };
+    Some(since + wait)
 }
 
 /// Whether a fault may have kept the next node from knowing which node the child waits for, or that node has been back.
@@ -82,6 +93,7 @@ fn is_excused(facts: &Facts<'_>, before: &Run, run: &Run) -> bool {
     });
     // A node that joins while the other one leaves may believe that it stays.
     let is_newcomer = facts.life(run.instance).is_none_or(|life| life.from + KNOWN_AFTER > ended);
+
     is_newcomer
         || before.started.is_none_or(|started| started + KNOWN_AFTER > ended)
         || is_back
@@ -97,7 +109,7 @@ mod tests {
     use super::*;
     use crate::NodeIdx;
     use crate::checker::history::{FaultKind, LifeEnd};
-    use crate::invariants::testing::{Fixture, at, instance, spec};
+    use crate::invariants::testing::{Fixture, at, epoch, instance, spec};
 
     /// Goal: a child that does not wait is detected, unless a fault explains it. Method: its node leaves at second 100, and it starts
     /// on a node that placement ranks lower.
@@ -113,8 +125,8 @@ mod tests {
             let mut fixture = Fixture::new(2);
             fixture.up(0, 1, 1).up(1, 0, 1);
             fixture.history.end_life(instance(0), at(100), LifeEnd::Left);
-            fixture.run_of(&child, 0, (1, 1), (10, 100), Outcome::Stopped);
-            fixture.run_of(&child, 1, (1, 2), (began, 0), Outcome::Stopped);
+            fixture.run_of(&child, 0, epoch(1, 1), 10, 100, Outcome::Stopped);
+            fixture.run_of(&child, 1, epoch(1, 2), began, 0, Outcome::Stopped);
             if let Some(fault) = fault {
                 fixture.fault(fault, 99, 99);
             }

@@ -69,13 +69,15 @@ fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
         let detail = format!("{}; no recorded cause excuses it", describe(overlap, facts));
         return Err(Violation::safety("no-overlap", overlap.from, detail).on(overlap.later).of(&overlap.id));
     }
+
     // A case is a run that follows one on another node. It is excused if an overlap of the two would have been.
     let runs = facts.journal.runs();
     let mut cases = Cases::default();
     let mut last: BTreeMap<&ChildId, usize> = BTreeMap::new();
     for (place, run) in runs.iter().enumerate() {
-        if let Some(before) = last.insert(&run.id, place).filter(|before| runs[*before].instance != run.instance) {
-            cases.judges(excuse(facts, &chains, (before, place), run.began).is_some());
+        let Some(before) = last.insert(&run.id, place) else { continue };
+        if runs[before].instance != run.instance {
+            cases.judges(excuse(facts, &chains, before, place, run.began).is_some());
         }
     }
     Ok(cases)
@@ -86,12 +88,12 @@ fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
 /// outside, because a node may have yielded during backoff and been permitted again. So every run of a chain counts.
 pub(in crate::invariants) fn chains(runs: &[Run]) -> Vec<Option<usize>> {
     let mut last: BTreeMap<(InstanceId, &ChildId), usize> = BTreeMap::new();
-    let before = |(place, run): (usize, _)| {
-        let run: &Run = run;
+    let mut chains = Vec::with_capacity(runs.len());
+    for (place, run) in runs.iter().enumerate() {
         let before = last.insert((run.instance, &run.id), place);
-        before.filter(|&before| is_restart_in_place(&runs[before], run))
-    };
-    runs.iter().enumerate().map(before).collect()
+        chains.push(before.filter(|&before| is_restart_in_place(&runs[before], run)));
+    }
+    chains
 }
 
 fn is_restart_in_place(before: &Run, run: &Run) -> bool {
@@ -103,12 +105,13 @@ fn is_restart_in_place(before: &Run, run: &Run) -> bool {
 }
 
 fn excuse_of(facts: &Facts<'_>, chains: &[Option<usize>], overlap: &Overlap) -> Option<Cause> {
-    excuse(facts, chains, overlap.runs, overlap.from)
+    let (earlier, later) = overlap.runs;
+    excuse(facts, chains, earlier, later, overlap.from)
 }
 
 /// Returns the excuse for an overlap of the runs at these indices that begins at `from`: a recorded cause, and a fault that can have
 /// led to it.
-fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), from: Time) -> Option<Cause> {
+fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], first: usize, second: usize, from: Time) -> Option<Cause> {
     /// For a child that keeps failing, the latest runs suffice.
     const LINKS_MAX: usize = 50;
     let runs = facts.journal.runs();
@@ -116,15 +119,17 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
         let places = std::iter::successors(Some(place), |&place: &usize| chains[place]);
         places.take(LINKS_MAX).map(|place| &runs[place]).collect()
     };
-    let ones = chain(places.0);
-    let others = chain(places.1);
+    let ones = chain(first);
+    let others = chain(second);
     if ones[0].instance == others[0].instance {
         return None;
     }
+
     let pairs = ones.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
-    let mut causes = pairs.filter_map(|(one, other)| Some((cause(facts, one, other)?, one.began.max(other.began))));
     let nodes = [ones[0].node, others[0].node];
-    causes.find_map(|(cause, later)| {
+    for (one, other) in pairs {
+        let Some(cause) = cause(facts, one, other) else { continue };
+        let later = one.began.max(other.began);
         let is_excused = match cause {
             // The nodes that could have introduced them may have been unreachable.
             Cause::Strangers => {
@@ -136,8 +141,11 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], places: (usize, usize), f
             // The nodes are on two sides of a partition, and one has not noticed it yet.
             Cause::Unintroduced => facts.is_link_faulty(nodes, later, later),
         };
-        is_excused.then_some(cause)
-    })
+        if is_excused {
+            return Some(cause);
+        }
+    }
+    None
 }
 
 /// Returns the recorded cause of an overlap, in either direction. The later node may have considered the earlier one down. Or the
@@ -158,6 +166,7 @@ fn cause<'a>(facts: &Facts<'a>, one: &'a Run, other: &'a Run) -> Option<Cause> {
         let counts_it = facts.view(later.instance, earlier.instance, later.began) == Some(true);
         !counts_it || later.began.since(earlier.began) <= facts.bounds.permission
     };
+
     let declared_down = held_down(later, earlier) || held_down(earlier, later) && may_use_old_permission();
     if declared_down {
         Some(Cause::DeclaredDown)
@@ -165,8 +174,10 @@ fn cause<'a>(facts: &Facts<'a>, one: &'a Run, other: &'a Run) -> Option<Cause> {
         Some(Cause::Unconfirmed)
     } else if either(&lost_newcomer) || !either(&had_met) {
         Some(Cause::Strangers)
+    } else if !had_met(later, earlier) {
+        Some(Cause::Unintroduced)
     } else {
-        (!had_met(later, earlier)).then_some(Cause::Unintroduced)
+        None
     }
 }
 
@@ -176,7 +187,8 @@ fn overlaps_are_resolved(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let runs = facts.journal.runs();
     for overlap in facts.journal.overlaps() {
-        let pair = [&runs[overlap.runs.0], &runs[overlap.runs.1]];
+        let (earlier, later) = overlap.runs;
+        let pair = [&runs[earlier], &runs[later]];
         let is_temporary = pair.iter().any(|run| run.spec.restart == Restart::Temporary);
         let stops = pair.iter().filter_map(|run| run.signalled.into_iter().chain(run.ended).min());
         let stopped = stops.min().unwrap_or(facts.now);
@@ -200,7 +212,9 @@ fn overlaps_are_resolved(facts: &Facts<'_>) -> Checked {
 
 fn describe(overlap: &Overlap, facts: &Facts<'_>) -> String {
     let runs = facts.journal.runs();
-    let [earlier, later] = [overlap.runs.0, overlap.runs.1].map(|place| &runs[place]);
+    let (earlier, later) = overlap.runs;
+    let earlier = &runs[earlier];
+    let later = &runs[later];
     format!(
         "{} ran on {} ({}, from {}) and on {} ({}, from {}) for {:?}",
         overlap.id,

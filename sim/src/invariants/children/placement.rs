@@ -27,6 +27,7 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
     if members.share_names {
         return Ok(Cases::excused(converged.len()));
     }
+
     let mut runs = Runs::new(view.journal.runs(), members.all);
     runs.is_mixed = view.cluster.has_first_release();
     runs.failing = view.journal.failing();
@@ -34,6 +35,7 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
     for (id, entries) in by_child(&view.history) {
         runs.asked.entry(id).or_default().extend(entries.iter().filter_map(Entry::may_have_made));
     }
+
     let mut cases = Cases::default();
     for child in converged {
         let place = check_place(child, &members, &runs);
@@ -107,6 +109,7 @@ impl<'a> Runs<'a> {
                 declined.entry(&run.id).or_default().push((run, member));
             }
         }
+
         // A node that stays cut off may run another version of the child.
         let is_ours = |run: &&Run| members.iter().any(|member| member.instance == run.instance);
         let alive = runs.iter().filter(|run| run.is_alive()).filter(is_ours).map(|run| (&run.id, run)).collect();
@@ -160,6 +163,7 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
             if is_never_moved(&run.spec) || run.spec.group().is_some() || may_lack_owner {
                 return None;
             }
+
             let may_refuse = |member: &MemberInfo| {
                 member.instance != run.instance && runs.failing.contains(&(member.instance, &run.spec.kind))
             };
@@ -172,10 +176,10 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
                 return None;
             }
             let names: Vec<_> = owners.iter().map(|owner| owner.map(|member| &*member.name)).collect();
-            Some(match names.contains(&child.node.as_deref()) {
-                true => Ok(()),
-                false => Err(format!("{} runs on {:?}, but belongs on {:?}", child.id, child.node, names[0])),
-            })
+            if names.contains(&child.node.as_deref()) {
+                return Some(Ok(()));
+            }
+            Some(Err(format!("{} runs on {:?}, but belongs on {:?}", child.id, child.node, names[0])))
         }
         // The listing does not say which version is unplaced. So exclude members that declined any version, and require what any
         // version requires of its node.
@@ -185,9 +189,9 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
             if runs.is_mixed && asked.iter().any(|spec| has_options(spec)) {
                 return None;
             }
-            let is_able =
+            let fits_specs =
                 |member: &MemberInfo| asked.iter().all(|spec| spec.kind != child.kind || is_able(spec, member));
-            let is_able = |member: &MemberInfo| member.kinds.contains(&child.kind) && is_able(member);
+            let is_able = |member: &MemberInfo| member.kinds.contains(&child.kind) && fits_specs(member);
             Some(match members.owner(&child.id, false, &declined, is_able) {
                 None => Ok(()),
                 Some(owner) => Err(format!("{} is unplaced ({reason}), but {} could run it", child.id, owner.name)),
@@ -220,8 +224,9 @@ impl Snapshot {
         let failing: BTreeSet<&Kind> = view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
         let is_mixed = view.cluster.has_first_release();
         let is_odd = |spec: &Spec| spec.group().is_some() || is_mixed && has_options(spec);
-        let stays = |run: &&Run| stays(run) || failing.contains(&run.spec.kind) || is_odd(&run.spec);
-        let exempt: BTreeSet<&ChildId> = runs.iter().filter(stays).map(|run| &run.id).collect();
+        let is_exempt = |run: &&Run| stays(run) || failing.contains(&run.spec.kind) || is_odd(&run.spec);
+        let exempt: BTreeSet<&ChildId> = runs.iter().filter(is_exempt).map(|run| &run.id).collect();
+
         let members = core.first().map_or(Vec::new(), |&node| view.members(node).to_vec());
         let is_ours = |run: &&Run| run.is_alive() && members.iter().any(|member| member.instance == run.instance);
         let specs = runs.iter().filter(is_ours).map(|run| (run.id.clone(), run.spec.clone())).collect();
@@ -244,7 +249,7 @@ pub fn minimum_moves(before: &Snapshot, after: &Snapshot) -> Result<(), Violatio
         let (Some(is), Some(spec)) = (now.get(&was.id), before.specs.get(&was.id)) else { continue };
         let is_able = |member: &MemberInfo| is_able(spec, member);
         let owners = [&members, &later]
-            .map(|members| members.owner(&was.id, has_home(spec), &[], is_able).map(|it| it.instance));
+            .map(|members| members.owner(&was.id, has_home(spec), &[], is_able).map(|owner| owner.instance));
         let has_moved = was.node != is.node;
         let was_restarted = !has_moved && was.epoch != is.epoch && was.restarts == is.restarts;
         let wrong = match owners[0] == owners[1] {

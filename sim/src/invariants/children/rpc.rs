@@ -41,9 +41,18 @@ impl<'a> Asked<'a> {
     }
 }
 
+/// A call, with the time at which a run took it or replied to it.
+#[derive(Clone, Copy)]
+struct Served<'a> {
+    ask: &'a Ask,
+    at: Time,
+    run: &'a Run,
+}
+
 fn violation(name: &'static str, at: Time, ask: &Ask, detail: String) -> Violation {
-    let detail = format!("the call to {} at {:?} {detail}", ask.to.1, ask.asked);
-    Violation::safety(name, at, detail).on(ask.node).of(&ask.to.1)
+    let (_, id) = &ask.to;
+    let detail = format!("the call to {id} at {:?} {detail}", ask.asked);
+    Violation::safety(name, at, detail).on(ask.node).of(id)
 }
 
 pub(in crate::invariants) fn asked_once(evidence: &Evidence<'_>) -> Checked {
@@ -107,18 +116,19 @@ pub(in crate::invariants) fn asks_keep_order(evidence: &Evidence<'_>) -> Checked
 fn are_in_order(asked: &Asked<'_>) -> Checked {
     let mut cases = Cases::default();
     for asks in asked.by_caller().into_values() {
-        // The earlier call that was taken last, and when.
-        let mut last: Option<(Time, usize, &Ask)> = None;
+        // The earlier call that was taken last.
+        let mut last: Option<Served<'_>> = None;
         for ask in asks {
             let Some(&(taken, by)) = ask.taken.first() else { continue };
-            if let Some((before, other, earlier)) = last
-                && cases.judges(!has_stayed(asked.runs, &asked.runs[by], &asked.runs[other], earlier.asked, before))
-                && taken < before
-            {
-                return Err(violation("asks-keep-order", taken, ask, "overtook an earlier call".into()));
+            let run = &asked.runs[by];
+            if let Some(earlier) = last {
+                let has_moved = !has_stayed(asked.runs, run, earlier.run, earlier.ask.asked, earlier.at);
+                if cases.judges(has_moved) && taken < earlier.at {
+                    return Err(violation("asks-keep-order", taken, ask, "overtook an earlier call".into()));
+                }
             }
-            if last.is_none_or(|(before, ..)| taken > before) {
-                last = Some((taken, by, ask));
+            if last.is_none_or(|earlier| taken > earlier.at) {
+                last = Some(Served { ask, at: taken, run });
             }
         }
     }
@@ -127,10 +137,10 @@ fn are_in_order(asked: &Asked<'_>) -> Checked {
 
 /// Whether a child ran on the same node for the whole interval.
 fn has_stayed(runs: &[Run], one: &Run, other: &Run, from: Time, to: Time) -> bool {
-    let between = runs.iter().filter(|run| {
+    let mut between = runs.iter().filter(|run| {
         run.id == one.id && run.scope == one.scope && run.began <= to && run.ended.is_none_or(|ended| ended >= from)
     });
-    one.instance == other.instance && between.into_iter().all(|run| run.instance == one.instance)
+    one.instance == other.instance && between.all(|run| run.instance == one.instance)
 }
 
 pub(in crate::invariants) fn replies_never_go_back(evidence: &Evidence<'_>) -> Checked {
@@ -140,15 +150,18 @@ pub(in crate::invariants) fn replies_never_go_back(evidence: &Evidence<'_>) -> C
 fn never_go_back(asked: &Asked<'_>) -> Checked {
     let mut cases = Cases::default();
     for asks in asked.by_caller().into_values() {
-        let replied = |ask: &&Ask| Some((ask.ended.as_ref()?.0, *ask.ended.as_ref()?.1.as_ref().ok()?));
-        let mut replies: Vec<_> = asks.iter().filter_map(|ask| replied(ask).map(|(at, run)| (at, run, *ask))).collect();
+        let mut replies = Vec::new();
+        for ask in asks {
+            if let Some((at, Ok(run))) = ask.ended {
+                replies.push(Served { ask, at, run: &asked.runs[run] });
+            }
+        }
         // Replies that arrived together stay in the order of their calls.
-        replies.sort_by_key(|(at, ..)| *at);
+        replies.sort_by_key(|reply| reply.at);
+
         for pair in replies.windows(2) {
-            let [(_, before, _), (at, now, ask)] = pair else { continue };
+            let [Served { run: before, .. }, Served { ask, at, run: now }] = pair else { continue };
             cases.judged += 1;
-            let before = &asked.runs[*before];
-            let now = &asked.runs[*now];
             let is_same_version = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
             let is_older = is_same_version && now.epoch.run < before.epoch.run;
             // Regardless of epochs, this run ended before the other one began.

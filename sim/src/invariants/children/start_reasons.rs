@@ -29,9 +29,10 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
             cases.judges(is_same_version(before, run) && may_be_unknown(facts, &awareness, before, run));
         }
         if !is_explained(facts, &awareness, run, latest) {
-            let before = latest().next().map_or("there was no previous run".into(), |before| {
-                format!("{} on {} ended as {:?}", before.epoch, facts.name(before.node), before.ending)
-            });
+            let before = match latest().next() {
+                Some(before) => format!("{} on {} ended as {:?}", before.epoch, facts.name(before.node), before.ending),
+                None => "there was no previous run".into(),
+            };
             let detail = format!("{} was given the start reason: {}. In fact {before}", run.id, run.reason);
             return Err(Violation::safety("reasons-are-true", run.began, detail).on(run.node).of(&run.id));
         }

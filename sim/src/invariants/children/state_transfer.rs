@@ -27,13 +27,14 @@ fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: i
     if !journal.hands_over() {
         return Ok(Cases::default());
     }
+
     let mut runs: BTreeMap<&ChildId, Vec<(usize, &Run)>> = BTreeMap::new();
     for (place, run) in journal.runs().iter().enumerate().filter(|(_, run)| is_here(run)) {
         let before = runs.entry(&run.id).or_default();
         let was_up = |(_, other): &&(usize, &Run)| other.started.is_some() && other.epoch.birth == run.epoch.birth;
         let last = before.iter().rev().find(was_up);
-        if let Some((last_place, last)) = last
-            && let Some(wrong) = what_is_wrong(facts, journal, (place, run), (*last_place, last), &mut cases)
+        if let Some(&(last_place, last)) = last
+            && let Some(wrong) = what_is_wrong(facts, journal, place, last_place, &mut cases)
         {
             let detail = format!("{} {wrong}, which ran on {} before", run.id, facts.name(last.node));
             return Err(Violation::safety("states-go-along", run.began, detail).on(run.node).of(&run.id));
@@ -43,41 +44,59 @@ fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: i
     Ok(cases)
 }
 
+/// Compares the run at the index `place` with the last one that started before it, at `last_place`.
 fn what_is_wrong(
     facts: &Facts<'_>,
     journal: &Journal,
-    (place, run): (usize, &Run),
-    (last_place, last): (usize, &Run),
+    place: usize,
+    last_place: usize,
     cases: &mut Cases,
 ) -> Option<String> {
+    let run = &journal.runs()[place];
+    let last = &journal.runs()[last_place];
     let is_touched = |from: Time| {
         [last.node, run.node].iter().any(|&node| facts.touched(node, from - facts.bounds.reach, run.began))
     };
+
     if let Some(inherited) = journal.inherited(place) {
         // If runs overlapped, as after a split, the state of either may count.
         let is_last = inherited == last_place || journal.runs()[inherited].ended.is_none_or(|ended| ended > last.began);
         let since = last.ended.map_or(last.began, |ended| ended.min(run.began));
         // A start with the same epoch on the other side of a split keeps its state until the two sides have synchronised.
         let is_tied = || {
-            let mut ties = facts.journal.of(&run.id).filter(|it| it.epoch == last.epoch);
-            ties.any(|it| facts.touched(it.node, since - facts.bounds.reach, run.began))
+            let mut ties = facts.journal.of(&run.id).filter(|other| other.epoch == last.epoch);
+            ties.any(|other| facts.touched(other.node, since - facts.bounds.reach, run.began))
         };
-        let is_wrong = cases.judges(is_touched(since) || is_tied()) && !is_last;
-        return is_wrong.then(|| format!("began {} with a state older than that of {}", run.epoch, last.epoch));
-    }
-    let ended = last.ended.filter(|ended| journal.has_left(last_place) && *ended <= run.began)?;
-    // A start that fails takes the state to its node, or drops it if that is of 0.1.0: such nodes neither send nor receive state.
-    let between = (last_place + 1..place).map(|at| (at, &journal.runs()[at]));
-    let failed = between.filter(|(_, it)| (it.scope, &it.id, it.epoch.birth) == (run.scope, &run.id, run.epoch.birth));
-    let holder = failed.clone().rfind(|(at, _)| journal.inherited(*at) == Some(last_place)).map_or(last, |(_, it)| it);
-    let is_first_release = failed.map(|(_, it)| it).chain([last, run]).any(|it| facts.is_first_release(it.instance));
-    let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
-    let is_relisted = is_relisted(last, run);
-    // A fault anywhere may hide a run between the two, or a removal.
-    let is_excused = || is_touched(ended) || is_relisted && facts.disturbed(ended - facts.bounds.reach, run.began);
-    if is_first_release || !(has_moved || is_relisted) || !cases.judges(is_excused()) {
+        if cases.judges(is_touched(since) || is_tied()) && !is_last {
+            return Some(format!("began {} with a state older than that of {}", run.epoch, last.epoch));
+        }
         return None;
     }
+
+    let ended = last.ended?;
+    if !journal.has_left(last_place) || ended > run.began {
+        return None;
+    }
+
+    // A start that fails takes the state to its node, or drops it if that is of 0.1.0: such nodes neither send nor receive state.
+    let between = (last_place + 1..place).map(|at| (at, &journal.runs()[at]));
+    let failed = between
+        .filter(|(_, other)| other.scope == run.scope && other.id == run.id && other.epoch.birth == run.epoch.birth);
+    let holder =
+        failed.clone().rfind(|(at, _)| journal.inherited(*at) == Some(last_place)).map_or(last, |(_, other)| other);
+    let is_first_release =
+        failed.map(|(_, other)| other).chain([last, run]).any(|other| facts.is_first_release(other.instance));
+    let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
+    let is_relisted = is_relisted(last, run);
+    if is_first_release || !(has_moved || is_relisted) {
+        return None;
+    }
+    // A fault anywhere may hide a run between the two, or a removal.
+    let is_excused = is_touched(ended) || is_relisted && facts.disturbed(ended - facts.bounds.reach, run.began);
+    if !cases.judges(is_excused) {
+        return None;
+    }
+
     if has_waited_for(facts, holder, run) {
         return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
     }

@@ -9,8 +9,9 @@ use haulout::{ChildId, Event, Outcome, Shutdown, Spec, StartReason};
 use super::placement::is_never_moved;
 use crate::NodeIdx;
 use crate::base::trace::At;
-use crate::checker::history::{FaultKind, LifeEnd};
+use crate::checker::history::{FaultKind, Life, LifeEnd};
 use crate::checker::journal::{Ending, Run};
+use crate::checker::time_bounds::Bounds;
 use crate::checker::verdict::Violation;
 use crate::children::MISREAD_STATE;
 use crate::invariants::awareness::Awareness;
@@ -51,7 +52,7 @@ struct Intensity {
 
 impl Intensity {
     /// Returns the minimum time from a failed run to the next one.
-    fn gap_min(&mut self, failed: &Run, ended: Time, backoff: (Duration, Duration), drift_ppm: i32) -> Duration {
+    fn gap_min(&mut self, failed: &Run, ended: Time, bounds: &Bounds, drift_ppm: i32) -> Duration {
         let Spec { max_restarts, max_restart_window: window, .. } = *failed.spec;
         let is_outside = |since: Time| by_clock(ended.since(since), drift_ppm) > window;
         while self.at_once.front().is_some_and(|restart| is_outside(*restart)) {
@@ -60,8 +61,9 @@ impl Intensity {
         if failed.started.is_some() && is_outside(failed.began) {
             self.pauses = 0;
         }
+
         let may_restart = failed.started.is_some() && self.pauses == 0 && self.at_once.len() < max_restarts as usize;
-        let doubled = backoff.0.saturating_mul(1 << self.pauses.min(20)).min(backoff.1.mul_f64(0.75));
+        let doubled = bounds.backoff_min.saturating_mul(1 << self.pauses.min(20)).min(bounds.backoff_max.mul_f64(0.75));
         if may_restart { Duration::ZERO } else { doubled }
     }
 
@@ -79,26 +81,28 @@ impl Intensity {
 /// measured by the node's clock, which drifts and may jump.
 fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i32) -> Checked {
     let mut cases = Cases::default();
-    let backoff = (facts.bounds.backoff_min, facts.bounds.backoff_max);
     let mut backoffs: BTreeMap<(InstanceId, &ChildId), Vec<Time>> = BTreeMap::new();
     for report in &facts.reports {
         if let Event::ChildBackoff { id, .. } = report.event {
             backoffs.entry((report.by, id)).or_default().push(report.at);
         }
     }
+
     let mut last: BTreeMap<(InstanceId, &ChildId), (&Run, Intensity)> = BTreeMap::new();
     for run in facts.journal.runs() {
         let key = (run.instance, &run.id);
         let mut intensity = Intensity::default();
         if let Some((before, counted)) = last.remove(&key)
-            && let Some(ended) = before.ended.filter(|_| is_next_in_place(before, run))
+            && let Some(ended) = before.ended
+            && is_next_in_place(before, run)
         {
             intensity = counted;
             let gap = by_clock(run.began.since(ended), drift_ppm(run.node));
-            let gap_min = intensity.gap_min(before, noticed(facts, before, ended), backoff, drift_ppm(run.node));
+            let gap_min = intensity.gap_min(before, noticed(facts, before, ended), facts.bounds, drift_ppm(run.node));
             let counted_since = intensity.at_once.front().map_or(before.began, |first| before.began.min(*first));
             let mut reported = backoffs.get(&key).into_iter().flatten();
             let has_backed_off = reported.any(|at| (ended..=run.began).contains(at));
+
             // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
             let may_have_moved = || {
                 (intensity.pauses > 0 || has_backed_off) && facts.disturbed(ended - facts.bounds.reach, run.began)
@@ -120,6 +124,7 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 || run.spec.is_exclusive() && facts.has_store_failed(ended - facts.bounds.reach, run.began);
             let was_away = || was_left() || lost_lease() || owned_elsewhere() || may_have_moved();
             let is_fresh = !is_restart && was_away() || jumped();
+
             if !gap_min.is_zero() && cases.judges(is_fresh) && gap < gap_min {
                 let detail = format!(
                     "{} failed at {} and ran again after {gap:?}; after {} immediate restarts and {} backoffs it had to wait \
@@ -131,11 +136,12 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 );
                 return Err(Violation::safety("restart-intensity", run.began, detail).on(run.node).of(&run.id));
             }
+
             if is_fresh {
                 intensity = Intensity::default();
             } else {
                 // A long gap alone proves no backoff: a restart also waits for the start budget, for its lock or for a slow node.
-                intensity.note(ended, gap >= backoff.0 && has_backed_off);
+                intensity.note(ended, gap >= facts.bounds.backoff_min && has_backed_off);
             }
         }
         last.insert(key, (run, intensity));
@@ -151,7 +157,10 @@ fn noticed(facts: &Facts<'_>, run: &Run, ended: Time) -> Time {
         is_of_run && report.by == run.instance && report.at >= ended
     };
     let is_slow = facts.history.faults_between(ended, ended).any(|fault| fault.kind == FaultKind::Slow(run.node));
-    is_slow.then(|| facts.reports.iter().find(is_exit)).flatten().map_or(ended, |report| report.at)
+    if !is_slow {
+        return ended;
+    }
+    facts.reports.iter().find(is_exit).map_or(ended, |report| report.at)
 }
 
 /// Converts a duration to a clock with this drift, rounding up to the nanosecond.
@@ -160,12 +169,9 @@ fn by_clock(gap: Duration, drift_ppm: i32) -> Duration {
 }
 
 fn newcomers(facts: &Facts<'_>, from: Time, to: Time) -> bool {
-    let from = from - facts.bounds.reach;
-    facts
-        .history
-        .lives
-        .iter()
-        .any(|life| life.from >= from && life.from <= to || life.to.is_some_and(|end| end >= from && end <= to))
+    let interval = from - facts.bounds.reach..=to;
+    let has_changed = |life: &Life| interval.contains(&life.from) || life.to.is_some_and(|end| interval.contains(&end));
+    facts.history.lives.iter().any(has_changed)
 }
 
 fn is_next_in_place(before: &Run, run: &Run) -> bool {
@@ -185,11 +191,13 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         cases.judged += 1;
         let violation =
             |detail: String| Err(Violation::safety("stop-budget", signalled, detail).on(run.node).of(&run.id));
-        if let Some(shutdown) =
-            run.shutdown.filter(|shutdown| *shutdown != run.spec.shutdown && !facts.has_lost_lease(run))
+        if let Some(shutdown) = run.shutdown
+            && shutdown != run.spec.shutdown
+            && !facts.has_lost_lease(run)
         {
             return violation(format!("{} was stopped by {shutdown:?} and not by {:?}", run.id, run.spec.shutdown));
         }
+
         let timeout = match run.spec.shutdown {
             Shutdown::Timeout(timeout) => timeout,
             Shutdown::Brutal => Duration::ZERO,
@@ -246,6 +254,7 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
             facts.history.lives.iter().any(|life| facts.touched(life.node, since, stopped))
                 || facts.may_have_lost_commits(run.began, stopped)
         };
+
         let has_reason = asked || leaves || has_other || facts.has_lost_lease(run);
         if cases.judges(!has_reason && touched()) && !has_reason {
             let detail = format!("{} was stopped although no user had asked for that", run.id);
@@ -307,10 +316,16 @@ fn no_rerun(facts: &Facts<'_>, wrong: Wrong) -> Checked {
         if let Some(earlier) = latest().find(|earlier| wrong.holds(earlier, later) && !is_excused(earlier)) {
             return Err(wrong.violation(facts, earlier, later));
         }
+
         match wrong {
-            Wrong::Epoch => latest().take(1).for_each(|earlier| _ = cases.judges(is_excused(earlier))),
+            Wrong::Epoch => {
+                if let Some(earlier) = latest().next() {
+                    cases.judges(is_excused(earlier));
+                }
+            }
             Wrong::Done if latest().any(|earlier| wrong.holds(earlier, later)) => cases.excused += 1,
-            Wrong::Done => cases.judged += u64::from(later.is_done()),
+            Wrong::Done if later.is_done() => cases.judged += 1,
+            Wrong::Done => {}
         }
         earlier.push(later);
     }

@@ -44,7 +44,11 @@ fn is_behind(evidence: &Evidence<'_>, watch: &Watch, runs: &[&Run]) -> bool {
     let goes_on = !watch.is_refused
         && evidence.core.contains(&watch.node)
         && evidence.view.cluster.instance(watch.node) == Some(watch.instance);
-    let Some(listing) = evidence.converged.filter(|_| goes_on) else { return false };
+    if !goes_on {
+        return false;
+    }
+    let Some(listing) = evidence.converged else { return false };
+
     let known = match watch.last() {
         Some(ChildStatus::Running(location)) => Some(location.epoch),
         _ => None,

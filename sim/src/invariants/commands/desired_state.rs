@@ -52,14 +52,8 @@ impl<'a> Knowledge<'a> {
             return Vec::new();
         }
         let holds = |of: &InstanceId, at: Time| self.facts.view(entry.instance, *of, at) == Some(true);
-        let all: Vec<InstanceId> = self
-            .facts
-            .history
-            .lives
-            .iter()
-            .map(|life| life.instance)
-            .filter(|of| holds(of, entry.call.called))
-            .collect();
+        let instances = self.facts.history.lives.iter().map(|life| life.instance);
+        let all: Vec<InstanceId> = instances.filter(|of| holds(of, entry.call.called)).collect();
         if all.len() > entry.replicated() || all.iter().any(|of| !holds(of, entry.done())) { Vec::new() } else { all }
     }
 
@@ -154,14 +148,13 @@ impl<'a> AtEnd<'a> {
 }
 
 pub(in crate::invariants) fn no_start_lost(evidence: &Evidence<'_>) -> Checked {
-    AtEnd::of(evidence)
-        .map_or(Ok(Cases::default()), |end| acknowledged_starts_stand(&Facts::of(evidence.view, evidence.bounds), &end))
+    let Some(end) = AtEnd::of(evidence) else { return Ok(Cases::default()) };
+    acknowledged_starts_stand(&Facts::of(evidence.view, evidence.bounds), &end)
 }
 
 pub(in crate::invariants) fn no_resurrection(evidence: &Evidence<'_>) -> Checked {
-    AtEnd::of(evidence).map_or(Ok(Cases::default()), |end| {
-        terminated_children_are_gone(&Facts::of(evidence.view, evidence.bounds), &end)
-    })
+    let Some(end) = AtEnd::of(evidence) else { return Ok(Cases::default()) };
+    terminated_children_are_gone(&Facts::of(evidence.view, evidence.bounds), &end)
 }
 
 pub(in crate::invariants) fn terminated_stays_terminated(evidence: &Evidence<'_>) -> Checked {
@@ -200,11 +193,13 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     }
     let losses: Vec<&Report<'_>> =
         facts.reports.iter().filter(|report| matches!(report.event, Event::StartLost { .. })).collect();
+
     let calls = by_child(facts.history);
     if let Some(id) = startup.iter().find(|id| !listed.contains(id) && !calls.contains_key(id)) {
         let detail = format!("{id} is a start-up child and is gone, although it was never terminated");
         return Err(Violation::safety("no-start-lost", facts.now, detail).of(id));
     }
+
     for (id, entries) in calls {
         let done = done.get(id).map_or(&[][..], Vec::as_slice);
         let ends = || entries.iter().filter(|entry| entry.what == What::Terminate);
@@ -229,7 +224,8 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
 
 /// Whether a version may be Temporary, and a fault may have kept it from starting on the node that the store has recorded for it.
 fn may_have_ended_unstarted(facts: &Facts<'_>, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
-    let is_temporary = |entry: &&Entry<'_>| entry.may_have_made().is_some_and(|it| it.restart == Restart::Temporary);
+    let is_temporary =
+        |entry: &&Entry<'_>| entry.may_have_made().is_some_and(|spec| spec.restart == Restart::Temporary);
     let is_disturbed = |from: Time| {
         let has_ended = facts.history.lives.iter().any(|life| life.to.is_some_and(|to| to >= from));
         has_ended || facts.disturbed(from, facts.now) || facts.has_store_failed(from, facts.now)
@@ -272,6 +268,7 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
                 && starts().all(|start| knowledge.covers(end, start, entries))
                 && knowledge.survives(end, core)
         };
+
         let is_of_set = || sets.values().flatten().any(|(set, _)| set.children().iter().any(|child| child.id() == id));
         let is_started =
             || starts().next().is_some() || startup.contains(id) || ever_listed.contains_key(id) || is_of_set();
@@ -279,12 +276,15 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
             let detail = format!("{id} exists, although it was never started");
             return Err(Violation::safety("no-resurrection", facts.now, detail).of(id));
         }
-        let end = entries.iter().filter(|_| !has_changed).find(ended_all);
+
+        let end = if has_changed { None } else { entries.iter().find(ended_all) };
         // A case is a child that was terminated and not started again.
         if entries.iter().any(|end| end.removed() && starts().all(|start| start.call.called <= end.done())) {
             cases.judges(end.is_none());
         }
-        if let Some(end) = end.filter(|_| listed.contains(id)) {
+        if let Some(end) = end
+            && listed.contains(id)
+        {
             let detail = format!("{id} was terminated by a node that knew all its starts, but is back");
             return Err(Violation::safety("no-resurrection", end.done(), detail).on(end.call.node).of(id));
         }
@@ -302,9 +302,10 @@ fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
     let knowledge = Knowledge::new(facts);
     let calls = by_child(facts.history);
     let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
-    for run in facts.journal.runs().iter() {
+    for run in facts.journal.runs() {
         runs.entry(&run.id).or_default().push(run);
     }
+
     for (id, entries) in calls.iter().filter(|(id, _)| !has_entry_changed(facts.history, id)) {
         let of_child = runs.get(id).map_or(&[][..], Vec::as_slice);
         for end in entries.iter().filter(|entry| entry.what == What::Terminate && entry.removed()) {
@@ -326,6 +327,7 @@ fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
                 };
                 before.iter().filter(is_same).any(was_known) || knew_all()
             };
+
             // A case is the terminate of a version that has run.
             if let Some(last) = before.last() {
                 cases.judges(!knew(last) || !is_one_version(entries, last, &knowledge));
@@ -355,14 +357,14 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
     for dead in facts.journal.runs().iter().filter(|run| run.ending == Some(Ending::Killed)) {
         let (Some(gone), Some(entries)) = (dead.ended, calls.get(&dead.id)) else { continue };
         let starts = || entries.iter().filter(|entry| entry.may_have_made().is_some());
-        let ended_it = |end: &&Entry<'_>| {
+        let ended_version = |end: &&Entry<'_>| {
             end.removed()
                 && end.done() < gone
                 && end.call.called > dead.began
                 && end.instance != dead.instance
                 && starts().all(|start| knowledge.covers(end, start, entries))
         };
-        for end in entries.iter().filter(ended_it) {
+        for end in entries.iter().filter(ended_version) {
             cases.judged += 1;
             let mut runs = facts.journal.of(&dead.id);
             let takes_over = |run: &&Run| {
@@ -407,6 +409,7 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             let [first] = others.map(|(_, entry)| entry).collect::<Vec<_>>()[..] else { continue };
             let is_permanent = first.may_have_made().is_some_and(|made| made.restart == Restart::Permanent);
             let stays = first.made() && first.done() <= life.from && is_permanent && spec.restart == Restart::Permanent;
+
             let from = first.call.called;
             let to = second.done();
             let others = || {
@@ -425,7 +428,10 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             };
             let may_lack_seed = || facts.history.lives.iter().any(is_down);
             let is_undisturbed = !facts.touched(life.node, life.from, to) && !may_lack_seed();
-            if stays && others().next().is_some() && cases.judges(!is_undisturbed || !all_knew()) && second.made() {
+            if !stays || others().next().is_none() {
+                continue;
+            }
+            if cases.judges(!is_undisturbed || !all_knew()) && second.made() {
                 let detail = format!("{id} existed when {} joined, but a start there created it again", life.instance);
                 return Err(Violation::safety("newcomers-know", to, detail).on(life.node).of(id));
             }
@@ -460,12 +466,13 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
             if !follows || read.done() == END {
                 continue;
             }
+
             let crosses = |other: &Entry<'_>| {
                 let before = other.precedes(write)
                     && knowledge.reaches(other.instance, other.done(), write.instance, write.call.called);
                 !before && other.call.called <= read.done()
             };
-            let others = entries.iter().filter(|other| {
+            let mut others = entries.iter().filter(|other| {
                 let request = other.call.request;
                 other.may_have_written() && request != write.call.request && request != read.call.request
             });
@@ -473,7 +480,8 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
                 entries.iter().filter_map(Entry::may_have_made).any(|spec| spec.restart != Restart::Permanent);
             // A terminated start-up child starts again when its entry changes.
             let may_be_listed_anew = write.removed() && is_relisted;
-            if cases.judges(ends_itself || may_be_listed_anew || others.clone().any(crosses))
+            let is_excused = ends_itself || may_be_listed_anew || others.any(crosses);
+            if cases.judges(is_excused)
                 && let Some(wrong) = contradiction(write, read)
             {
                 let detail = format!("{wrong} (request {} after {})", read.call.request.0, write.call.request.0);
@@ -487,7 +495,7 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
 /// Returns how a reply contradicts the previous command on the same instance, if it does.
 fn contradiction(write: &Entry<'_>, read: &Entry<'_>) -> Option<&'static str> {
     let (_, reply) = read.call.answer.as_ref()?;
-    let spec = write.may_have_made().filter(|_| write.made());
+    let spec = if write.made() { write.may_have_made() } else { None };
     match (spec, read.what, reply) {
         (Some(_), What::Start(_), Reply::Started(Ok(true))) => Some("a child that was just started was created again"),
         (Some(held), What::Start(_), Reply::Started(Err(StartError::AlreadyStarted { existing }))) => {

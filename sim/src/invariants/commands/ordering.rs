@@ -39,7 +39,8 @@ enum Did<'a> {
 #[derive(Clone, Copy, Debug)]
 struct Op<'a> {
     did: Did<'a>,
-    on: (NodeIdx, InstanceId),
+    node: NodeIdx,
+    instance: InstanceId,
     called: Time,
     answered: Time,
     /// The index of the command, which orders commands at the same instant.
@@ -62,30 +63,31 @@ impl<'a> Op<'a> {
         if call.answer.is_none() && matches!(call.command, Command::WaitUntilRunning { .. }) {
             return None;
         }
-        let did = call.answer.as_ref().and_then(|(answered, reply)| {
-            let did = match (reply, spec) {
-                (Reply::Started(Ok(true)), Some(spec)) => Did::Started(spec),
-                (Reply::Started(Ok(false)) | Reply::Updated(Ok(false)), Some(spec)) => Did::Found(spec),
-                (Reply::Started(Err(StartError::AlreadyStarted { existing })), _) => Did::FoundOther(existing),
-                (Reply::Updated(Ok(true)), Some(spec)) => Did::Updated(spec),
-                (Reply::Updated(Err(UpdateError::NotFound)), _)
-                | (Reply::Terminated(Err(TerminateError::NotFound)), _) => Did::FoundNothing,
-                (Reply::Terminated(Ok(())), _) => Did::Removed,
-                (Reply::Running(Ok(_)), _) => Did::Awaited,
-                _ => return None,
-            };
-            Some((*answered, did))
-        });
-        let op = did.map(|(answered, did)| Op {
+
+        let Some((answered, reply)) = &call.answer else { return Some((id, None)) };
+        let did = match (reply, spec) {
+            (Reply::Started(Ok(true)), Some(spec)) => Did::Started(spec),
+            (Reply::Started(Ok(false)) | Reply::Updated(Ok(false)), Some(spec)) => Did::Found(spec),
+            (Reply::Started(Err(StartError::AlreadyStarted { existing })), _) => Did::FoundOther(existing),
+            (Reply::Updated(Ok(true)), Some(spec)) => Did::Updated(spec),
+            (Reply::Updated(Err(UpdateError::NotFound)), _) | (Reply::Terminated(Err(TerminateError::NotFound)), _) => {
+                Did::FoundNothing
+            }
+            (Reply::Terminated(Ok(())), _) => Did::Removed,
+            (Reply::Running(Ok(_)), _) => Did::Awaited,
+            _ => return Some((id, None)),
+        };
+        let op = Op {
             did,
-            on: (call.node, instance),
+            node: call.node,
+            instance,
             called: call.called,
-            answered,
+            answered: *answered,
             place: call.request.0,
             is_seen: !matches!(call.command, Command::Start { .. }),
             sees_all: matches!(call.command, Command::Terminate { .. }),
-        });
-        Some((id, op))
+        };
+        Some((id, Some(op)))
     }
 
     fn changes(&self) -> bool {
@@ -93,10 +95,11 @@ impl<'a> Op<'a> {
     }
 
     fn is_before(&self, later: &Op<'_>) -> bool {
+        let is_same_node = self.node == later.node && self.instance == later.instance;
         // At the same instant, the order is known only within one node.
-        let is_over = self.answered < later.called
-            || self.answered == later.called && self.place < later.place && self.on == later.on;
-        is_over && (self.is_seen || later.sees_all || self.on == later.on)
+        let is_over =
+            self.answered < later.called || self.answered == later.called && self.place < later.place && is_same_node;
+        is_over && (self.is_seen || later.sees_all || is_same_node)
     }
 }
 
@@ -146,12 +149,13 @@ impl<'a> Search<'a> {
         let mut before: Vec<u128> = Vec::new();
         for later in &ops {
             // Operations that were answered earlier have lower indices.
-            let earlier = ops
-                .iter()
-                .enumerate()
-                .filter(|(_, earlier)| earlier.is_before(later) && !unrest.was_between(earlier.called, later.called));
-            let before_it = earlier.fold(0, |all, (place, _)| all | 1 << place | before.get(place).unwrap_or(&0));
-            before.push(before_it);
+            let mut predecessors = 0;
+            for (place, earlier) in ops.iter().enumerate() {
+                if earlier.is_before(later) && !unrest.was_between(earlier.called, later.called) {
+                    predecessors |= 1 << place | before.get(place).unwrap_or(&0);
+                }
+            }
+            before.push(predecessors);
         }
         Search { ops, before, is_there, tried: BTreeSet::new() }
     }
@@ -179,6 +183,7 @@ impl<'a> Search<'a> {
         {
             done |= 1 << place;
         }
+
         if done.count_ones() as usize == self.ops.len() {
             return Ok(self.is_there.is_none_or(|is_there| is_there == state.spec.is_some()));
         }
@@ -188,7 +193,9 @@ impl<'a> Search<'a> {
         if !self.tried.insert((done, state.by)) {
             return Ok(false);
         }
-        for place in (0..self.ops.len()).filter(|&place| is_free(self, done, place)).collect::<Vec<_>>() {
+
+        let free: Vec<usize> = (0..self.ops.len()).filter(|&place| is_free(self, done, place)).collect();
+        for place in free {
             let done = done | 1 << place;
             let spec = match self.ops[place].did {
                 Did::Started(spec) | Did::Updated(spec) => Some(spec),
@@ -215,7 +222,8 @@ fn ends<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (&'a ChildId, Op<'a>)> {
         let ended = runs.filter_map(|run| run.ended).filter(|ended| *ended <= report.at).max()?;
         let op = Op {
             did: Did::Removed,
-            on: (report.node, report.by),
+            node: report.node,
+            instance: report.by,
             called: ended,
             answered: report.at,
             place: u64::MAX,
@@ -240,29 +248,41 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
     for (id, op) in facts.history.calls.iter().filter_map(Op::of) {
         let ops = children.entry(id).or_insert_with(|| Some(Vec::new()));
         match op {
-            Some(op) => ops.iter_mut().for_each(|ops| ops.push(op)),
+            Some(op) => {
+                if let Some(ops) = ops {
+                    ops.push(op);
+                }
+            }
             // The command may have done anything.
             None => *ops = None,
         }
     }
     for (id, op) in ends(facts) {
-        for ops in children.entry(id).or_default().iter_mut() {
+        if let Some(ops) = children.entry(id).or_default() {
             ops.push(op);
         }
     }
+
     let unrest = Disturbances::new(facts);
     for (id, ops) in children {
-        let Some(ops) = ops.filter(|_| !startup.contains_key(id)) else {
-            cases.excused += 1;
-            continue;
+        let ops = match ops {
+            Some(ops) if !startup.contains_key(id) => ops,
+            _ => {
+                cases.excused += 1;
+                continue;
+            }
         };
         if ops.len() > CALLS_MAX {
             cases.undecided += 1;
             continue;
         }
+
         let Some(first) = ops.iter().map(|op| op.called).min() else { continue };
-        let is_there = listed.filter(|_| !unrest.was_between(first, facts.now)).map(|listed| listed.contains(id));
-        let last = ops.iter().map(|op| (op.answered, op.on.0)).max();
+        let is_there = match listed {
+            Some(listed) if !unrest.was_between(first, facts.now) => Some(listed.contains(id)),
+            _ => None,
+        };
+        let last = ops.iter().map(|op| (op.answered, op.node)).max();
         let mut search = Search::new(ops, &unrest, is_there);
         let Ok(has_order) = search.goes_on(0, State::default()) else {
             cases.undecided += 1;
@@ -296,7 +316,7 @@ fn describe_ops(ops: &[Op<'_>], facts: &Facts<'_>) -> String {
     let all = ops.iter().map(|op| {
         let called = op.called.since(Time::ZERO);
         let answered = op.answered.since(Time::ZERO);
-        format!("{} by {} ({called:?} to {answered:?})", word(&op.did), facts.name(op.on.0))
+        format!("{} by {} ({called:?} to {answered:?})", word(&op.did), facts.name(op.node))
     });
     all.collect::<Vec<_>>().join(", ")
 }

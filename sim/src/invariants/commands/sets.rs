@@ -42,15 +42,18 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
         // By then every member has the set, and it survives as long as one of them does.
         let known =
             calls.iter().map(|(_, call)| call.answer.as_ref().map_or(now, |(at, _)| *at + facts.gossip_time())).max();
-        let is_disturbed = first.zip(known).is_none_or(|(first, known)| {
+        let is_disturbed = if let (Some(first), Some(known)) = (first, known) {
             let lives = || view.history.lives.iter().filter(|life| life.to.is_none_or(|to| to >= first));
             let is_kept =
                 lives().any(|life| life.from < first && life.to.is_none() && evidence.core.contains(&life.node));
             unrest.was_between(first, known) || !is_kept || lives().any(|life| facts.is_first_release(life.instance))
-        });
+        } else {
+            true
+        };
         if !cases.judges(!is_sure || is_disturbed) {
             continue;
         }
+
         let broken = |id: &ChildId, what: &str| {
             let detail = format!("{id} {what}, after {set} was applied");
             Err(Violation::safety("sets-are-exact", now, detail).of(id))

@@ -37,19 +37,21 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
 fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
     let view = evidence.view;
     let facts = Facts::of(evidence.view, evidence.bounds);
-    let lacks_it = |instance| {
-        view.history.calls.iter().filter(|call| call.instance == Some(instance)).any(|call| {
-            matches!(&call.command, Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)
-                if haulout::proto::ScopeId::of(&setup.name) == view.scope && setup.children.iter().all(|it| it.id() != id))
-        })
+    let joins_without_child = |command: &Command| {
+        let (Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)) = command else { return false };
+        haulout::proto::ScopeId::of(&setup.name) == view.scope && setup.children.iter().all(|child| child.id() != id)
     };
+    let lacks_child = |instance| {
+        view.history.calls.iter().any(|call| call.instance == Some(instance) && joins_without_child(&call.command))
+    };
+
     // The side of the old node may run the child until the removal reaches it.
     let last_start = view.journal.of(id).map(|run| run.began).max();
     let old = || {
         let lives = view.history.lives.iter().filter(|life| view.cluster.is_first_release(life.instance));
         lives.filter(|life| life.to.is_none() || life.to > last_start)
     };
-    view.journal.of(id).filter(|run| lacks_it(run.instance)).any(|run| {
+    view.journal.of(id).filter(|run| lacks_child(run.instance)).any(|run| {
         let is_hidden = |at| {
             old().any(|life| {
                 life.to.is_none_or(|to| to > at) && facts.view(run.instance, life.instance, at) != Some(true)
@@ -71,10 +73,14 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
     if view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
         return Ok(Cases::excused(ever.len()));
     }
+
     let listing: BTreeSet<&ChildId> = converged.iter().map(|child| &child.id).collect();
     let is_users = |id: &ChildId| calls.contains_key(id);
     let mut cases = Cases::default();
-    ever.keys().for_each(|id| _ = cases.judges(is_users(id)));
+    for id in ever.keys() {
+        cases.judges(is_users(id));
+    }
+
     let broken =
         |id: &ChildId, what: &str| Err(Violation::safety("lists-are-followed", now, format!("{id} {what}")).of(id));
     for (id, spec) in lists.iter().flatten() {
@@ -86,7 +92,11 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
             return broken(id, "is listed by a member but does not run");
         }
     }
-    let Some(first) = lists.first().filter(|first| lists.iter().all(|list| list == *first)) else { return Ok(cases) };
+
+    let Some(first) = lists.first() else { return Ok(cases) };
+    if lists.iter().any(|list| list != first) {
+        return Ok(cases);
+    }
     for id in ever.keys().filter(|id| listing.contains(**id) && !is_users(id)) {
         let Some(listed) = first.get(*id) else { return broken(id, "runs, but no member lists it any more") };
         let mut runs = view.journal.alive().filter(|run| evidence.core.contains(&run.node) && run.id == **id);

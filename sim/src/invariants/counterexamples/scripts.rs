@@ -208,7 +208,7 @@ fn join_with_other_weights(cluster: &mut Cluster) {
 }
 
 fn list_on_another_node(cluster: &Cluster, listing: &mut [ChildInfo]) {
-    for child in listing.iter_mut() {
+    for child in listing {
         child.node = Some(cluster.name(A).into());
     }
 }

@@ -22,10 +22,12 @@ pub(in crate::invariants) fn runs_are_on_those_who_joined(evidence: &Evidence<'_
     let view = evidence.view;
     let facts = LazyCell::new(|| Facts::of(view, evidence.bounds));
     let mut judged = BTreeSet::new();
-    // The first run of each instance shows whether it may run anything.
-    let runs =
-        view.cluster.journal().runs().iter().filter(|run| run.scope == view.scope && judged.insert(run.instance));
-    for run in runs {
+    for run in view.cluster.journal().runs().iter().filter(|run| run.scope == view.scope) {
+        // The first run of each instance shows whether it may run anything.
+        let is_first = judged.insert(run.instance);
+        if !is_first {
+            continue;
+        }
         let Some(life) = view.cluster.history().lives.iter().find(|life| life.instance == run.instance) else {
             continue;
         };
@@ -54,6 +56,7 @@ fn may_run_nothing<'a>(
     let Some(entered) = life.entered.filter(|entered| *entered <= at) else {
         return Some("which had not been admitted".into());
     };
+
     // A node that gave up too early, but joined before it ran anything, has done no harm.
     let is_alone = || {
         let reports = cluster.events(node).iter().filter(|(when, ..)| (entered..=at).contains(when));
@@ -126,12 +129,14 @@ fn strangers_are_no_members(view: &View<'_>) -> Result<(), Violation> {
     if lives.is_empty() {
         return Ok(());
     }
-    for (node, (_, at, event)) in nodes.into_iter().flat_map(|node| view.events(node).map(move |report| (node, report)))
-    {
-        let Event::MemberUp(member) = event else { continue };
-        if lives.iter().any(|life| life.instance == member.instance) {
-            let detail = format!("{} was accepted as a member, although it can't be admitted", member.name);
-            return Err(Violation::safety("runs-where-joined", at, detail).on(node));
+
+    for node in nodes {
+        for (_, at, event) in view.events(node) {
+            let Event::MemberUp(member) = event else { continue };
+            if lives.iter().any(|life| life.instance == member.instance) {
+                let detail = format!("{} was accepted as a member, although it can't be admitted", member.name);
+                return Err(Violation::safety("runs-where-joined", at, detail).on(node));
+            }
         }
     }
     Ok(())

@@ -44,14 +44,17 @@ fn if_converged(
 }
 
 pub(in crate::invariants) fn nothing_pending(evidence: &Evidence<'_>) -> Checked {
+    if evidence.converged.is_none() {
+        return Ok(Cases::default());
+    }
     let cluster = evidence.view.cluster;
     let busy = |node: &crate::NodeIdx| cluster.node(*node).is_some_and(|node| !node.is_quiet());
-    match evidence.core.iter().find(|node| evidence.converged.is_some() && busy(node)) {
+    match evidence.core.iter().find(|node| busy(node)) {
         Some(&node) => {
             let detail = format!("{} is still waiting for something", cluster.name(node));
             Err(Violation::liveness("nothing-pending", cluster.now(), detail).on(node))
         }
-        None => Ok(Cases::judged(evidence.converged.map_or(0, |_| evidence.core.len()))),
+        None => Ok(Cases::judged(evidence.core.len())),
     }
 }
 
@@ -113,12 +116,13 @@ pub(in crate::invariants) fn rests(evidence: &Evidence<'_>) -> Checked {
 fn nothing_changes(journal: &Journal, core: &[NodeIdx], bounds: &Bounds, now: Time) -> Checked {
     let since = now - bounds.rest;
     for run in journal.runs().iter().filter(|run| core.contains(&run.node)) {
-        let changes = [("began", Some(run.began)), ("ended", run.ended)];
-        if let Some((what, at)) = changes.into_iter().find_map(|(what, at)| Some((what, at.filter(|at| *at > since)?)))
-        {
-            let detail = format!("{} {what} in a converged cluster", run.id);
-            return Err(Violation::liveness("rests", at, detail).on(run.node).of(&run.id));
-        }
+        let (what, at) = match run.ended {
+            _ if run.began > since => ("began", run.began),
+            Some(ended) if ended > since => ("ended", ended),
+            _ => continue,
+        };
+        let detail = format!("{} {what} in a converged cluster", run.id);
+        return Err(Violation::liveness("rests", at, detail).on(run.node).of(&run.id));
     }
     Ok(Cases::judged(journal.alive().filter(|run| core.contains(&run.node)).count()))
 }

@@ -55,24 +55,26 @@ pub(in crate::invariants) fn members_are_as_they_joined(evidence: &Evidence<'_>)
     let mut cases = Cases::default();
     let view = evidence.view;
     let core = if evidence.converged.is_some() { evidence.core } else { &[] };
-    let joins = view.history.calls.iter().filter_map(|call| match &call.command {
-        Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => {
-            let mut setup = setup.clone();
-            // Listings have them sorted.
-            setup.kinds.sort();
-            Some((call.instance?, setup))
-        }
-        _ => None,
-    });
-    let joins: BTreeMap<InstanceId, ScopeSetup> = joins.collect();
-    for (node, member) in core.iter().flat_map(|&node| view.members(node).iter().map(move |member| (node, member))) {
-        let Some(setup) = joins.get(&member.instance) else { continue };
-        cases.judged += 1;
-        let says = (member.weight, &member.kinds, &member.labels, &member.version);
-        let joined = (setup.weight, &setup.kinds, &setup.labels, &setup.version);
-        if says != joined {
-            let detail = format!("{} is listed as {says:?}, but joined as {joined:?}", member.name);
-            return Err(Violation::safety("members-are-as-they-joined", view.cluster.now(), detail).on(node));
+    let mut joins: BTreeMap<InstanceId, ScopeSetup> = BTreeMap::new();
+    for call in &view.history.calls {
+        let (Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)) = &call.command else { continue };
+        let Some(instance) = call.instance else { continue };
+        let mut setup = setup.clone();
+        // Listings have them sorted.
+        setup.kinds.sort();
+        joins.insert(instance, setup);
+    }
+
+    for &node in core {
+        for member in view.members(node) {
+            let Some(setup) = joins.get(&member.instance) else { continue };
+            cases.judged += 1;
+            let says = (member.weight, &member.kinds, &member.labels, &member.version);
+            let joined = (setup.weight, &setup.kinds, &setup.labels, &setup.version);
+            if says != joined {
+                let detail = format!("{} is listed as {says:?}, but joined as {joined:?}", member.name);
+                return Err(Violation::safety("members-are-as-they-joined", view.cluster.now(), detail).on(node));
+            }
         }
     }
     Ok(cases)
@@ -87,18 +89,24 @@ fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     for (observer, member, seen) in facts.views() {
         let first = seen.iter().take(1).filter(|(_, up)| *up);
-        let later = seen.windows(2).filter(|pair| pair[1].1 && pair[1].0.since(pair[0].0) < REMEMBERED);
+        let later =
+            seen.windows(2).filter(|pair| matches!(pair, [(before, _), (at, true)] if at.since(*before) < REMEMBERED));
         let ups = first.chain(later.map(|pair| &pair[1]));
         for (returns, (at, _)) in ups.enumerate() {
             let renewed = facts.renewed(member, *at);
-            cases.judged += u64::from(returns > 0);
+            if returns > 0 {
+                cases.judged += 1;
+            }
             if returns > renewed {
                 let detail = format!(
                     "{member} came up here {} times, but had renewed its identity only {renewed} times",
                     returns + 1
                 );
-                let violation = Violation::safety("down-is-final", *at, detail);
-                return Err(facts.node_of(observer).into_iter().fold(violation, Violation::on));
+                let mut violation = Violation::safety("down-is-final", *at, detail);
+                if let Some(node) = facts.node_of(observer) {
+                    violation = violation.on(node);
+                }
+                return Err(violation);
             }
         }
     }
@@ -120,6 +128,7 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
     for times in deaths.values_mut() {
         times.sort_unstable();
     }
+
     for (instance, renewals) in facts.renewals() {
         let Some(life) = facts.life(instance) else { continue };
         let inherited = inherited(facts, life.node, life.from) + usize::from(facts.newcomers_present_themselves());
@@ -131,6 +140,7 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
             let unreported =
                 renewals[..=before].iter().filter(|&&at| facts.is_missed_by_somebody(instance, at)).count();
             let unreported = if facts.touched(life.node, since, *at) { unreported } else { 0 };
+
             cases.judged += 1;
             if before >= declared + inherited + unreported {
                 let detail = format!(
@@ -167,8 +177,11 @@ fn deaths_are_real(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let mut leaves: BTreeMap<InstanceId, Time> = BTreeMap::new();
     for call in facts.history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. })) {
-        call.instance.map(|instance| leaves.entry(instance).or_insert(call.called));
+        if let Some(instance) = call.instance {
+            leaves.entry(instance).or_insert(call.called);
+        }
     }
+
     for Report { at, node, event, .. } in &facts.reports {
         let Event::MemberDown(MemberInfo { instance, name, .. }) = event else { continue };
         let Some(life) = facts.life(*instance) else { continue };
@@ -188,15 +201,16 @@ fn deaths_are_real(facts: &Facts<'_>) -> Checked {
 /// connecting to it and hearing it, and no audible witness could reach it. A pause, slowness, a cut or a firewall alone is not an
 /// excuse.
 fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) -> Checked {
-    let mut cases = Cases::default();
     /// The number of witnesses that are asked.
     const WITNESSES: usize = 3;
+    let mut cases = Cases::default();
     for Report { at, node, by, event } in &facts.reports {
         let Event::MemberCrashed(MemberInfo { instance, name, .. }) = event else { continue };
         let Some(life) = facts.life(*instance).filter(|life| life.to.is_none_or(|to| to > *at)) else {
             cases.judged += 1;
             continue;
         };
+
         let since = facts.heard_since(*node, *at - facts.bounds.look, *at);
         let is_lost_to = |observer| facts.is_lost_to(observer, life.node, since, *at);
         let others: Vec<NodeIdx> = facts.living(*at).filter(|other| ![life.node, *node].contains(other)).collect();
@@ -229,6 +243,7 @@ fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
             return Err(Violation::safety("blocked-ways-are-real", *at, detail).on(*node));
         }
     }
+
     // A case is a node and a member about which it could have reported that.
     let mut cases = Cases::default();
     for (observer, member, _) in facts.views() {
@@ -245,7 +260,10 @@ fn conflicts_are_real(facts: &Facts<'_>) -> Checked {
         faults.any(|fault| matches!(fault.kind, FaultKind::Twin(one, other) if one == node || other == node))
     };
     let mut cases = Cases::default();
-    facts.history.lives.iter().for_each(|life| _ = cases.judges(had_twin(life.node, life.to.unwrap_or(facts.now))));
+    for life in &facts.history.lives {
+        cases.judges(had_twin(life.node, life.to.unwrap_or(facts.now)));
+    }
+
     let conflicts = facts.reports.iter().filter(|report| *report.event == Event::AddressConflict);
     for Report { at, node, by, .. } in conflicts {
         let mut lives = facts.history.lives.iter().filter(|life| life.node == *node && life.instance != *by);

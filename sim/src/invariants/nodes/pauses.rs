@@ -27,26 +27,27 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
     if heard.is_empty() {
         return Ok(Cases::default());
     }
+
     for overlap in facts.journal.overlaps() {
-        let pair = [&runs[overlap.runs.0], &runs[overlap.runs.1]];
-        for [stale, other] in [pair, [pair[1], pair[0]]] {
-            let mut overlapped =
-                heard.iter().filter(|(_, report)| report.by == stale.instance && overlap.from < report.at);
-            let goes_on = overlapped.find(|(pause, report)| {
-                overlap.to.is_none_or(|to| to >= report.at)
-                    && cases.judges(!is_taken_over(facts, stale, other, pause, report.at))
-                    && stale.ended.is_none_or(|ended| ended > report.at)
-                    && !is_signalled_by(stale, report.at)
-            });
-            if let Some((_, report)) = goes_on {
-                let detail = format!(
-                    "{} also ran on {} when {} learnt that it had been declared down, at {}, and kept running there",
-                    stale.id,
-                    facts.name(other.node),
-                    facts.name(stale.node),
-                    At(report.at)
-                );
-                return Err(Violation::safety("stale-runs-stop", report.at, detail).on(stale.node).of(&stale.id));
+        let (earlier, later) = overlap.runs;
+        for (stale, other) in [(&runs[earlier], &runs[later]), (&runs[later], &runs[earlier])] {
+            for (pause, report) in &heard {
+                let is_during_overlap = overlap.from < report.at && overlap.to.is_none_or(|to| to >= report.at);
+                if report.by != stale.instance || !is_during_overlap {
+                    continue;
+                }
+                let is_excused = !is_taken_over(facts, stale, other, pause, report.at);
+                let goes_on = stale.ended.is_none_or(|ended| ended > report.at) && !is_signalled_by(stale, report.at);
+                if cases.judges(is_excused) && goes_on {
+                    let detail = format!(
+                        "{} also ran on {} when {} learnt that it had been declared down, at {}, and kept running there",
+                        stale.id,
+                        facts.name(other.node),
+                        facts.name(stale.node),
+                        At(report.at)
+                    );
+                    return Err(Violation::safety("stale-runs-stop", report.at, detail).on(stale.node).of(&stale.id));
+                }
             }
         }
     }
@@ -89,7 +90,7 @@ fn is_signalled_by(run: &Run, at: Time) -> bool {
 mod tests {
     use super::*;
     use crate::NodeIdx;
-    use crate::invariants::testing::{Fixture, at, spec};
+    use crate::invariants::testing::{Fixture, at, epoch, spec};
     use haulout::Outcome;
 
     /// Goal: a stale run that continues is detected, and nothing else is. Method: node 0 pauses and node 1 takes over. The stale run is
@@ -100,8 +101,8 @@ mod tests {
             let mut fixture = Fixture::new(2);
             let child = spec("x").restart(restart);
             fixture.up(0, 1, 1);
-            fixture.run_of(&child, 0, (1, 0), (50, stale_until), Outcome::Stopped);
-            fixture.run_of(&child, 1, (1, 0), (110, 0), Outcome::Stopped);
+            fixture.run_of(&child, 0, epoch(1, 0), 50, stale_until, Outcome::Stopped);
+            fixture.run_of(&child, 1, epoch(1, 0), 110, 0, Outcome::Stopped);
             fixture.fault(FaultKind::Paused(NodeIdx(0)), 100, 120);
             change(&mut fixture);
             are_stopped(&fixture.facts())

@@ -14,10 +14,9 @@ pub(in crate::invariants) fn limits_hold(evidence: &Evidence<'_>) -> Checked {
 pub(in crate::invariants) fn sizes_are_within(evidence: &Evidence<'_>, max: fn(&Size) -> Option<usize>) -> Checked {
     let wrong = |size: &Size| max(size).is_some_and(|max| size.len > max);
     let nodes = evidence.view.cluster.up();
-    first_wrong(evidence, &nodes, wrong).map_or(Ok(Cases::judged(nodes.len())), |(node, size)| {
-        let detail = format!("{} has {} of at most {:?}", size.name, size.len, max(&size).unwrap_or_default());
-        Err(Violation::safety("limits-hold", evidence.view.cluster.now(), detail).on(node))
-    })
+    let Some((node, size)) = first_wrong(evidence, &nodes, wrong) else { return Ok(Cases::judged(nodes.len())) };
+    let detail = format!("{} has {} of at most {:?}", size.name, size.len, max(&size).unwrap_or_default());
+    Err(Violation::safety("limits-hold", evidence.view.cluster.now(), detail).on(node))
 }
 
 pub(in crate::invariants) fn nothing_left_over(evidence: &Evidence<'_>) -> Checked {
@@ -25,15 +24,21 @@ pub(in crate::invariants) fn nothing_left_over(evidence: &Evidence<'_>) -> Check
         return Ok(Cases::default());
     }
     let wrong = |size: &Size| size.is_empty_when_idle && size.len > 0;
-    first_wrong(evidence, evidence.core, wrong).map_or(Ok(Cases::judged(evidence.core.len())), |(node, size)| {
-        let detail = format!("{} still has {} in an idle cluster", size.name, size.len);
-        Err(Violation::liveness("nothing-left-over", evidence.view.cluster.now(), detail).on(node))
-    })
+    let Some((node, size)) = first_wrong(evidence, evidence.core, wrong) else {
+        return Ok(Cases::judged(evidence.core.len()));
+    };
+    let detail = format!("{} still has {} in an idle cluster", size.name, size.len);
+    Err(Violation::liveness("nothing-left-over", evidence.view.cluster.now(), detail).on(node))
 }
 
 fn first_wrong(evidence: &Evidence<'_>, nodes: &[NodeIdx], wrong: impl Fn(&Size) -> bool) -> Option<(NodeIdx, Size)> {
-    let sizes = nodes.iter().filter_map(|&node| Some((node, evidence.view.cluster.node(node)?.sizes())));
-    sizes.flat_map(|(node, sizes)| sizes.into_iter().map(move |size| (node, size))).find(|(_, size)| wrong(size))
+    for &node in nodes {
+        let Some(state) = evidence.view.cluster.node(node) else { continue };
+        if let Some(size) = state.sizes().into_iter().find(&wrong) {
+            return Some((node, size));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

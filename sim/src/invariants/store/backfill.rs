@@ -26,18 +26,33 @@ fn is_old(view: &View<'_>, id: &ChildId, at: Time) -> bool {
     calls.peek().is_some() && calls.all(is_old_start)
 }
 
-/// Returns the moments at which an instance promises that the store is complete: what it does then, when, and since when the children
-/// that it knows must have been running.
-fn promises(view: &View<'_>, life: &Life) -> Vec<(&'static str, Time, Time)> {
+/// A moment at which an instance promises that the store is complete.
+struct Promise {
+    /// What the instance does then.
+    what: &'static str,
+    at: Time,
+    /// The promise covers the children that it knows and that were running at this time.
+    running_at: Time,
+}
+
+fn promises(view: &View<'_>, life: &Life) -> Vec<Promise> {
+    let mut promises = Vec::new();
     let events = view.events(life.node).skip_while(|(before, ..)| *before < life.told_before);
     let mut events = events.take_while(|(_, at, _)| *at <= life.to.unwrap_or(NEVER));
-    let durable = events.find(|(.., event)| matches!(event, Event::Store(StoreStatus::Durable)));
+    if let Some((_, at, _)) = events.find(|(.., event)| matches!(event, Event::Store(StoreStatus::Durable))) {
+        promises.push(Promise { what: "reports Durable", at, running_at: at });
+    }
+
     let is_leave = |call: &&Call| call.instance == Some(life.instance) && matches!(call.command, Command::Leave { .. });
-    let is_last = |to: &Time| !view.history.lives.iter().any(|it| it.from <= *to && *to < it.to.unwrap_or(NEVER));
-    let left = life.to.filter(|_| life.end == Some(LifeEnd::Left)).filter(is_last);
-    let left = left.zip(view.history.calls.iter().find(is_leave));
-    let durable = durable.map(|(_, at, _)| ("reports Durable", at, at));
-    durable.into_iter().chain(left.map(|(at, call)| ("has left as the last one", at, call.called))).collect()
+    let is_last = |to: Time| !view.history.lives.iter().any(|other| other.from <= to && to < other.to.unwrap_or(NEVER));
+    if let Some(at) = life.to
+        && life.end == Some(LifeEnd::Left)
+        && is_last(at)
+        && let Some(leave) = view.history.calls.iter().find(is_leave)
+    {
+        promises.push(Promise { what: "has left as the last one", at, running_at: leave.called });
+    }
+    promises
 }
 
 pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) -> Checked {
@@ -45,7 +60,7 @@ pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) ->
     let mut cases = Cases::default();
     let log = view.cluster.store_log();
     for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
-        for (what, at, running_at) in promises(view, life) {
+        for Promise { what, at, running_at } in promises(view, life) {
             let has_left = life.to == Some(at);
             let is_excused = log.may_be_lost(Time::ZERO, at)
                 || has_outsider(view, at, at)

@@ -74,6 +74,7 @@ impl<'a> Model<'a> {
             _ => &[],
         });
         let applied: BTreeSet<&ChildId> = applied.map(ChildSpec::id).collect();
+
         for call in &view.history.calls {
             match &call.command {
                 Command::Start { spec, .. } | Command::Update { spec, .. } => {
@@ -81,7 +82,7 @@ impl<'a> Model<'a> {
                 }
                 Command::Terminate { id, .. } => model.add(call, id, None),
                 Command::Apply { set, .. } => {
-                    for child in set.children().iter() {
+                    for child in set.children() {
                         model.add(call, child.id(), Some(child.spec()));
                     }
                     for id in applied.iter().filter(|id| set.lacks(id)) {
@@ -112,25 +113,36 @@ impl<'a> Model<'a> {
         let fate = fate_of(call);
         let called = call.called;
         let effects = self.effects.entry(id).or_default();
-        let answered = call.answer.as_ref().map(|(at, _)| *at).filter(|_| fate != Fate::InDoubt);
-        let log = self.view.cluster.store_log();
-        let is_promised = |at: &Time| !log.may_be_lost(called, *at) && !has_outsider(self.view, called, *at);
-        if fate != Fate::Failed {
-            let acknowledged = answered.filter(is_promised);
-            self.excused += usize::from(acknowledged != answered);
-            let spec = spec.filter(|_| fate != Fate::Absent);
-            effects.push(Effect { spec, called, acknowledged: acknowledged.unwrap_or(NEVER) });
+        if fate == Fate::Failed {
+            return;
         }
+
+        let mut acknowledged = NEVER;
+        if fate != Fate::InDoubt
+            && let Some((answered, _)) = call.answer
+        {
+            let log = self.view.cluster.store_log();
+            if log.may_be_lost(called, answered) || has_outsider(self.view, called, answered) {
+                self.excused += 1;
+            } else {
+                acknowledged = answered;
+            }
+        }
+        let spec = if fate == Fate::Absent { None } else { spec };
+        effects.push(Effect { spec, called, acknowledged });
     }
 
     /// Returns the specs that a child may have at `at`, given the commands that were acknowledged by `known`. `None` stands for no child.
     fn allowed(&self, id: &ChildId, known: Time, at: Time) -> Vec<Option<&'a Spec>> {
         let effects = self.effects.get(id).map_or(&[][..], Vec::as_slice);
-        let acknowledged = effects.iter().filter(|it| it.acknowledged <= known && it.acknowledged > Time::ZERO);
-        let last_call = acknowledged.map(|it| it.called).max();
-        let current =
-            effects.iter().filter(|it| it.called <= at && last_call.is_none_or(|last| it.acknowledged >= last));
-        let mut allowed: Vec<_> = current.map(|it| it.spec).collect();
+        let acknowledged =
+            effects.iter().filter(|effect| effect.acknowledged <= known && effect.acknowledged > Time::ZERO);
+        let last_call = acknowledged.map(|effect| effect.called).max();
+        let current = effects
+            .iter()
+            .filter(|effect| effect.called <= at && last_call.is_none_or(|last| effect.acknowledged >= last));
+        let mut allowed: Vec<_> = current.map(|effect| effect.spec).collect();
+
         let has_completed = |spec: &&Spec| {
             let is_done = |run: &Run| run.is_done() && run.ended <= Some(at) && *run.spec == **spec;
             spec.restart == Restart::Temporary || self.view.journal.of(id).any(is_done)
@@ -147,6 +159,7 @@ impl<'a> Model<'a> {
         if self.relisted.contains(id) || allowed.contains(&held) {
             return Ok(());
         }
+
         let show =
             |spec: &Option<&Spec>| spec.map_or("nothing".into(), |spec| format!("{} {:?}", spec.kind, spec.args));
         let allowed: Vec<String> = allowed.iter().map(show).collect();
@@ -157,10 +170,9 @@ impl<'a> Model<'a> {
     /// Checks the children of each node that began a cluster, against the commands that were acknowledged before it started.
     fn check_cold_starts(&self) -> Result<(), Violation> {
         let view = self.view;
-        for founding in view.cluster.store_log().foundings.iter().filter(|it| it.scope == view.scope) {
-            let Some((children, life)) = founding.children.as_ref().zip(life_of(view, founding.instance)) else {
-                continue;
-            };
+        for founding in view.cluster.store_log().foundings.iter().filter(|founding| founding.scope == view.scope) {
+            let Some(children) = &founding.children else { continue };
+            let Some(life) = life_of(view, founding.instance) else { continue };
             for id in self.effects.keys().filter(|id| !self.relisted.contains(*id)) {
                 let is_listed = children.iter().any(|child| child.id == **id);
                 if self.allowed(id, life.from, founding.at).iter().all(|spec| spec.is_some() != is_listed) {
@@ -186,11 +198,12 @@ fn stored_at<'a>(view: &'a View<'_>, id: &ChildId, at: Time) -> Option<(u64, &'a
 /// A start in doubt may take effect late, but not after its own version was removed.
 fn check_removals(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
     let log = view.cluster.store_log();
-    for (at, record) in rows_of(view, id).iter().filter_map(|change| Some((change.at, change.record.as_ref()?))) {
-        let removed = log.removals.get(&(view.scope, record.dot));
-        if let Some(removed) = removed.filter(|removed| **removed < at && !log.may_be_lost(**removed, at)) {
-            let detail = format!("the store has a version that was removed at {}", At(*removed));
-            return Err(Violation::safety("commands-are-durable", at, detail).of(id));
+    for change in rows_of(view, id) {
+        let Some(record) = &change.record else { continue };
+        let Some(&removed) = log.removals.get(&(view.scope, record.dot)) else { continue };
+        if removed < change.at && !log.may_be_lost(removed, change.at) {
+            let detail = format!("the store has a version that was removed at {}", At(removed));
+            return Err(Violation::safety("commands-are-durable", change.at, detail).of(id));
         }
     }
     Ok(())
@@ -202,6 +215,7 @@ pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Ch
     if !view.cluster.has_store() {
         return Ok(Cases::default());
     }
+
     let model = Model::of(view);
     let mut cases = Cases::excused(model.excused);
     for (id, effects) in &model.effects {
@@ -212,6 +226,7 @@ pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Ch
             model.check("the store", id, stored_at(view, id, at).map(|(_, spec)| spec), at)?;
         }
         check_removals(view, id)?;
+
         let run = view.journal.of(id).find(|run| run.is_alive() && evidence.core.contains(&run.node));
         let is_listed = evidence.converged.map(|children| children.iter().any(|child| child.id == **id));
         if is_listed == Some(run.is_some()) {
@@ -225,7 +240,10 @@ pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Ch
 /// Returns how many versions a run may belong to. Concurrent starts of one spec can have the same logical clock.
 fn versions_like(view: &View<'_>, run: &Run) -> usize {
     let all = view.cluster.store_log().versions.get(&(view.scope, run.id.clone()));
-    all.into_iter().flatten().filter(|it| it.birth == run.epoch.birth && it.value.spec == run.spec).count()
+    all.into_iter()
+        .flatten()
+        .filter(|version| version.birth == run.epoch.birth && version.value.spec == run.spec)
+        .count()
 }
 
 pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) -> Checked {
@@ -236,19 +254,23 @@ pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) ->
         let events = view.events(life.node).skip_while(|(before, ..)| *before < life.told_before);
         for (_, at, event) in events.take_while(|(_, at, _)| *at <= life.to.unwrap_or(NEVER)) {
             let Event::ChildCompleted { id, .. } = event else { continue };
-            let reported = *reports.entry(id).and_modify(|count| *count += 1).or_insert(1);
+            let reported = reports.entry(id).or_default();
+            *reported += 1;
+
             let is_done = |run: &Run| run.instance == life.instance && run.is_done() && run.ended <= Some(at);
             let journal = view.cluster.journal();
             let rows = rows_of(view, id);
             let runs = journal.runs().iter().enumerate().filter(|(_, run)| run.scope == view.scope && run.id == *id);
             let done = Vec::from_iter(runs.filter(|(_, run)| is_done(run)));
             let first_end = done.first().and_then(|(_, run)| run.ended).unwrap_or(at);
+
             let since = &rows[rows.iter().rposition(|change| change.at <= at).unwrap_or(0)..];
-            let stored = || since.iter().filter_map(|change| change.record.as_ref()).filter(|it| !it.is_ended());
+            let stored =
+                || since.iter().filter_map(|change| change.record.as_ref()).filter(|record| !record.is_ended());
             let has_ended = |version| stored().all(|record| record.dot != version);
             // A report does not name its run, so there must be as many ended versions as reports.
             let ended = done.iter().filter(|(entry, _)| journal.version(*entry).is_some_and(has_ended)).count();
-            if cases.judges(view.cluster.store_log().may_be_lost(first_end, at)) && ended < reported {
+            if cases.judges(view.cluster.store_log().may_be_lost(first_end, at)) && ended < *reported {
                 let detail = format!("its completion was reported at {}, but the store has it then or later", At(at));
                 return Err(Violation::safety("completions-are-durable", at, detail).of(id).on(life.node));
             }

@@ -55,6 +55,7 @@ pub(in crate::invariants) fn one_authorised_run(evidence: &Evidence<'_>) -> Chec
             return Err(wrong(run, run.began, "an exclusive run has no token".into()));
         }
     }
+
     for holders in holders(evidence.view).values() {
         for (place, later) in holders.iter().enumerate().skip(1) {
             let from = later.period.from;
@@ -78,11 +79,13 @@ pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
     let log = view.cluster.store_log();
     for holders in holders(view).values() {
         // A grant may arrive after a later one has been used. Such a run is never authorised.
-        let mut authorised: Vec<&Holder<'_>> = holders.iter().filter(|it| it.period.from < it.to()).collect();
+        let mut authorised: Vec<&Holder<'_>> =
+            holders.iter().filter(|holder| holder.period.from < holder.to()).collect();
         authorised.dedup_by_key(|holder| holder.period.run);
         for (earlier, later) in authorised.iter().zip(authorised.iter().skip(1)) {
-            let knows_earlier =
-                later.grant.is_some_and(|it| it.instance == earlier.run.instance && earlier.run.began <= it.sent);
+            let knows_earlier = later
+                .grant
+                .is_some_and(|grant| grant.instance == earlier.run.instance && earlier.run.began <= grant.sent);
             let has_lost_counter = log.clock_steps_back.iter().any(|at| *at <= later.granted()) && !knows_earlier;
             let is_restored = log.may_be_lost(earlier.granted().min(later.granted()), later.period.from);
             // After a restore, only the store's clock and the floor of the node keep tokens rising.
@@ -107,22 +110,22 @@ pub(in crate::invariants) fn jobs_are_granted_once(evidence: &Evidence<'_>) -> C
     for (id, holders) in holders(view) {
         let rows = log.rows.get(&(view.scope, id.clone())).map_or(&[][..], Vec::as_slice);
         for holder in holders.iter().filter(|holder| holder.run.succeeded() && holder.run.is_done()) {
-            let (Some((version, session)), Some(ended)) = (holder.grant.and_then(|it| it.grant), holder.run.ended)
-            else {
-                continue;
-            };
+            let Some((version, session)) = holder.grant.and_then(|issue| issue.grant) else { continue };
+            let Some(ended) = holder.run.ended else { continue };
             let lost_at = log.sessions.get(&session).map_or(NEVER, |session| session.ended);
             let is_held = |at: Time| {
-                rows.iter().rfind(|it| it.at <= at).and_then(|it| Some(it.record.as_ref()?.dot)) == Some(version)
+                let last = rows.iter().rfind(|change| change.at <= at);
+                last.and_then(|change| change.record.as_ref()).is_some_and(|record| record.dot == version)
             };
-            let was_removed = |at: Time| rows.iter().any(|it| it.at < at && is_held(it.at)) && !is_held(at);
-            let is_again =
-                |it: &&Issue| it.scope == view.scope && it.id == *id && it.grant.is_some_and(|it| it.0 == version);
-            let again = log
-                .issues
-                .iter()
-                .filter(is_again)
-                .find(|it| it.sent > ended && (it.at < lost_at || was_removed(it.at)));
+            let was_removed = |at: Time| rows.iter().any(|change| change.at < at && is_held(change.at)) && !is_held(at);
+            let is_again = |issue: &&Issue| {
+                issue.scope == view.scope
+                    && issue.id == *id
+                    && issue.grant.is_some_and(|(granted, _)| granted == version)
+            };
+
+            let mut grants = log.issues.iter().filter(is_again);
+            let again = grants.find(|issue| issue.sent > ended && (issue.at < lost_at || was_removed(issue.at)));
             if cases.judges(log.may_be_lost(holder.granted(), again.map_or(ended, |again| again.at)))
                 && let Some(again) = again
             {

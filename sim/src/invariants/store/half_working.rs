@@ -48,8 +48,8 @@ fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
             | Command::Restart { .. } => call.answer.as_ref().is_none_or(|(at, _)| *at >= from),
             _ => false,
         };
-        let is_about_it = child_called(&call.command) == Some(&run.id) && scope_of(&call.command) == Some(run.scope);
-        may_act && is_about_it && call.called <= to
+        let is_about_child = child_called(&call.command) == Some(&run.id) && scope_of(&call.command) == Some(run.scope);
+        may_act && is_about_child && call.called <= to
     })
 }
 
@@ -57,7 +57,8 @@ fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
 fn is_replaced(view: &View<'_>, run: &Run, at: Time) -> bool {
     let changes = view.cluster.store_log().rows.get(&(run.scope, run.id.clone()));
     let last = changes.into_iter().flatten().rfind(|change| change.at <= at);
-    let is_other = |it: &Record<Desired>| it.is_ended() || it.value.spec != run.spec || it.birth > run.epoch.birth;
+    let is_other =
+        |record: &Record<Desired>| record.is_ended() || record.value.spec != run.spec || record.birth > run.epoch.birth;
     last.is_some_and(|last| last.record.as_ref().is_none_or(is_other))
 }
 
@@ -66,12 +67,14 @@ pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> C
     let mut cases = Cases::default();
     for (entry, stop) in view.cluster.store_log().own_stops.iter().filter(|(_, stop)| stop.has_loaded) {
         let run = &view.cluster.journal().runs()[*entry];
+        if run.scope != view.scope {
+            continue;
+        }
         let deadline = leave_deadline(view, run);
         let is_excused = stop.at >= deadline
             || deadline != NEVER && run.spec.shutdown == Shutdown::Brutal
             || is_process_disturbed(view, run.node, stop.at - COMMITTED_WITHIN, stop.at);
-        if run.scope == view.scope
-            && cases.judges(is_excused)
+        if cases.judges(is_excused)
             && stop.committed.is_none_or(|committed| stop.at.since(committed) > COMMITTED_WITHIN)
         {
             let last = stop.committed.map_or("never".into(), |at| format!("last at {}", At(at)));
@@ -84,12 +87,16 @@ pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> C
 
 pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
-    let log = evidence.view.cluster.store_log();
+    let log = view.cluster.store_log();
     let mut cases = Cases::default();
     for (entry, stop) in &log.own_stops {
         let run = &view.cluster.journal().runs()[*entry];
         let Some(save) = stop.last_save.map(|index| &log.accesses[index]) else { continue };
-        let Some(ended) = save.answered.or(run.ended).filter(|_| run.scope == view.scope) else { continue };
+        let Some(ended) = save.answered.or(run.ended) else { continue };
+        if run.scope != view.scope {
+            continue;
+        }
+
         let is_other = |other: &Run| other.instance != run.instance && other.began <= ended && other.began >= run.began;
         // Other nodes have taken its children over, so it stops them at once.
         let was_declared_down = || {
@@ -116,18 +123,22 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
 
 pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
-    let log = evidence.view.cluster.store_log();
+    let log = view.cluster.store_log();
     let mut cases = Cases::default();
     for access in &log.accesses {
         let run = &view.cluster.journal().runs()[access.run];
-        let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
+        if run.scope != view.scope {
+            continue;
+        }
+        let Some(lease) = view.cluster.lease_of(run.instance) else { continue };
         let from = access.asked - lease * 2 - TIMEOUT_MAX;
         let to = access.answered.unwrap_or(view.cluster.now());
         if log.faults_of(run.node, access.asked, to).next().is_none() {
             continue;
         }
+
         // A first load also waits for the lock of an earlier, exclusive version.
-        let is_locked = || view.journal.of(&run.id).any(|it| it.spec.is_exclusive() && it.spec != run.spec);
+        let is_locked = || view.journal.of(&run.id).any(|other| other.spec.is_exclusive() && other.spec != run.spec);
         let is_excused = !log.faults_of(run.node, from, to).all(|fault| is_only_slow(fault, lease))
             || is_process_disturbed(view, run.node, from, to)
             || access.kind == AccessKind::Load && is_locked();
@@ -141,28 +152,32 @@ pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checke
 
 pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
-    let log = evidence.view.cluster.store_log();
+    let log = view.cluster.store_log();
     let mut cases = Cases::default();
     let runs = view.cluster.journal().runs();
-    for load in log.accesses.iter().filter(|it| it.kind == AccessKind::Load && it.token.is_none()) {
+    for load in log.accesses.iter().filter(|access| access.kind == AccessKind::Load && access.token.is_none()) {
         let run = &runs[load.run];
         let from = load.asked;
         let to = load.asked + SERVES_WITHIN;
-        let is_blocked =
-            log.faults_of(run.node, from, to).any(|it| it.effect == Effect::NoStates && it.from <= from && to <= it.to);
+        let is_blocked = log
+            .faults_of(run.node, from, to)
+            .any(|fault| fault.effect == Effect::NoStates && fault.from <= from && to <= fault.to);
         let has_loaded = |until: Time, is_relevant: &dyn Fn(&Run) -> bool| {
-            let loads = log.accesses.iter().filter(|it| matches!(it.result, AccessResult::Loaded(_)));
-            loads.filter(|it| it.answered.is_some_and(|at| at <= until)).any(|it| is_relevant(&runs[it.run]))
+            let loads = log.accesses.iter().filter(|access| matches!(access.result, AccessResult::Loaded(_)));
+            loads
+                .filter(|access| access.answered.is_some_and(|at| at <= until))
+                .any(|access| is_relevant(&runs[access.run]))
         };
         // A run that has loaded stays, because it may hold unsaved state.
         if !is_blocked
             || run.scope != view.scope
             || to > view.cluster.now()
-            || has_loaded(from, &|it| std::ptr::eq(it, run))
+            || has_loaded(from, &|other| std::ptr::eq(other, run))
         {
             continue;
         }
-        let is_later = |it: &Run| it.id == run.id && it.scope == run.scope && it.began >= run.began;
+
+        let is_later = |other: &Run| other.id == run.id && other.scope == run.scope && other.began >= run.began;
         if cases.judges(!has_somewhere_to_go(evidence, run, from, to)) && !has_loaded(to, &is_later) {
             let detail = format!("it has not loaded since {}, beside a node whose store works", At(from));
             return Err(Violation::liveness("children-can-save", to, detail).of(&run.id).on(run.node));
@@ -177,11 +192,15 @@ pub(in crate::invariants) fn work_outlasts_outages(evidence: &Evidence<'_>) -> C
     let mut cases = Cases::default();
     for save in view.cluster.jobs.values().flat_map(|jobs| &jobs.saves).map(|index| &log.accesses[*index]) {
         let run = &view.cluster.journal().runs()[save.run];
-        let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
+        if run.scope != view.scope {
+            continue;
+        }
+        let Some(lease) = view.cluster.lease_of(run.instance) else { continue };
         let Some(answered) = save.answered else { continue };
         if !save.has_store_failed && answered.since(save.asked) < lease {
             continue;
         }
+
         let mut faults = log.faults_of(run.node, save.asked - TIMEOUT_MAX, answered);
         let has_failed_alone = faults.any(|fault| !is_shared_by_all(view, fault, answered));
         // The node may then take another for working that is not.
@@ -212,13 +231,17 @@ pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Check
     let mut cases = Cases::default();
     for save in log.accesses.iter().filter(|access| access.kind != AccessKind::Load) {
         let run = &view.cluster.journal().runs()[save.run];
-        let Some(lease) = view.cluster.lease_of(run.instance).filter(|_| run.scope == view.scope) else { continue };
+        if run.scope != view.scope {
+            continue;
+        }
+        let Some(lease) = view.cluster.lease_of(run.instance) else { continue };
         let to = save.asked + SERVES_WITHIN + lease;
         let mut faults = log.faults_of(run.node, save.asked, to);
         let is_cut_off = faults.any(|fault| fault.node.is_some() && fault.from <= save.asked && to <= fault.to);
         if !view.cluster.jobs.contains_key(&save.run) || !is_cut_off || to > view.cluster.now() {
             continue;
         }
+
         // A stop waits for its save, wherever else the child could run.
         let is_stopping = run.signalled.is_some_and(|at| at <= to);
         let is_excused = is_stopping || !has_somewhere_to_go(evidence, run, save.asked, to);
@@ -233,7 +256,7 @@ pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Check
 /// Whether the child of a run may move, another node has a working store from `from` to `to`, and nothing else happens.
 fn has_somewhere_to_go(evidence: &Evidence<'_>, run: &Run, from: Time, to: Time) -> bool {
     let view = evidence.view;
-    let log = evidence.view.cluster.store_log();
+    let log = view.cluster.store_log();
     let since = from - evidence.bounds.reach;
     let mut lives = view.history.lives.iter().filter(|life| life.from <= to && life.to.is_none_or(|end| end >= since));
     let is_healthy = |node| view.cluster.takes_part(node, run.scope) && log.faults_of(node, since, to).next().is_none();
@@ -241,7 +264,7 @@ fn has_somewhere_to_go(evidence: &Evidence<'_>, run: &Run, from: Time, to: Time)
     run.spec.restart == Restart::Permanent
         && lives.clone().all(|life| life.to.is_none_or(|end| end > to) && leave_deadline(view, run) == NEVER)
         && lives.any(|life| is_healthy(life.node) && is_joined(life.instance))
-        && log.faults.iter().all(|it| it.effect == Effect::NoStates || it.to < since || it.from > to)
+        && log.faults.iter().all(|fault| fault.effect == Effect::NoStates || fault.to < since || fault.from > to)
         && view.history.faults_between(since, to).next().is_none()
         && !is_commanded(view, run, run.began, to)
         && !has_outsider(view, since, to)

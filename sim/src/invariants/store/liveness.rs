@@ -45,11 +45,13 @@ pub(crate) fn difference(
     if alive.is_empty() || alive != with_store(core) {
         return None;
     }
+
     let stored = cluster.stored(scope);
     let sessions: Vec<InstanceId> = stored.sessions.values().map(|session| session.instance).collect();
     if sessions.len() != alive.len() || BTreeSet::from_iter(sessions.clone()) != alive {
         return Some(format!("the store has sessions of {sessions:?}, and the nodes are {alive:?}"));
     }
+
     let live = stored.rows.iter().filter(|(_, row)| !row.record.is_ended());
     let live: BTreeSet<&ChildId> = live.map(|(key, _)| key.id()).collect();
     let listed: BTreeSet<&ChildId> = children.iter().map(|child| &child.id).collect();
@@ -66,6 +68,7 @@ pub(crate) fn difference(
             return Some(format!("{} has no node with a lease", key.id()));
         }
     }
+
     let status = |node: &NodeIdx| Some((*node, cluster.node(*node)?.store_status(scope)?));
     let is_working = |status: &StoreStatus| matches!(status, StoreStatus::Durable | StoreStatus::Partial { .. });
     let (node, status) = core.iter().filter_map(status).find(|(_, status)| !is_working(status))?;
@@ -75,9 +78,14 @@ pub(crate) fn difference(
 pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let cluster = evidence.view.cluster;
-    let Some(children) = evidence.converged.filter(|_| cluster.has_store()) else { return Ok(Cases::default()) };
-    difference(cluster, view.scope, evidence.core, children)
-        .map_or(Ok(Cases::judged(1)), |detail| Err(Violation::liveness("store-agrees", cluster.now(), detail)))
+    let Some(children) = evidence.converged else { return Ok(Cases::default()) };
+    if !cluster.has_store() {
+        return Ok(Cases::default());
+    }
+    match difference(cluster, view.scope, evidence.core, children) {
+        Some(detail) => Err(Violation::liveness("store-agrees", cluster.now(), detail)),
+        None => Ok(Cases::judged(1)),
+    }
 }
 
 /// Only a node that knows the token of a slot deletes it. So one whose node has died, or has not received the token, stays.
@@ -89,23 +97,25 @@ pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked 
     if evidence.converged.is_none() || !cluster.has_store() {
         return Ok(cases);
     }
+
     let stored = cluster.stored(view.scope);
     for issue in log.issues.iter().filter(|issue| issue.scope == view.scope) {
         let Some(life) = life_of(view, issue.instance) else { continue };
         // A node discards the grants of the renewal that shows it a restore.
         let session = issue.grant.and_then(|(_, session)| log.sessions.get(&session));
-        let renewed = session.and_then(|it| it.renewals.iter().copied().rfind(|at| *at < issue.at));
+        let renewed = session.and_then(|session| session.renewals.iter().copied().rfind(|at| *at < issue.at));
         let is_disturbed = log.faults_of(life.node, issue.sent, NEVER).next().is_some()
             || log.may_be_lost(renewed.unwrap_or(issue.at), NEVER);
         let is_paused =
-            view.history.faults_between(issue.sent, NEVER).any(|it| it.kind == FaultKind::Paused(life.node));
+            view.history.faults_between(issue.sent, NEVER).any(|fault| fault.kind == FaultKind::Paused(life.node));
         let is_left = stored.slots.iter().any(|(key, (slot, state))| {
             *key.id() == issue.id
                 && slot.token == issue.token
                 && state.is_none()
                 && !view.journal.of(&issue.id).any(Run::is_alive)
         });
-        if cases.judges(is_disturbed || is_paused || life.end.is_some_and(|end| end != LifeEnd::Left)) && is_left {
+        let has_died = life.end.is_some_and(|end| end != LifeEnd::Left);
+        if cases.judges(is_disturbed || is_paused || has_died) && is_left {
             let detail = format!("its slot from {} has neither a run nor a state", At(issue.at));
             return Err(Violation::liveness("empty-slots-go", cluster.now(), detail).of(&issue.id).on(life.node));
         }
@@ -117,19 +127,22 @@ pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
     let log = view.cluster.store_log();
-    for founding in log.foundings.iter().filter(|it| it.scope == view.scope && !it.had_members) {
+    for founding in log.foundings.iter().filter(|founding| founding.scope == view.scope && !founding.had_members) {
         let Some(life) = life_of(view, founding.instance) else { continue };
         let is_alive = |session: &&SessionLog| {
-            let first = session.renewals.partition_point(|at| *at <= life.from).checked_sub(1);
-            let renewals = first.map_or(&[][..], |first| &session.renewals[first..]);
+            let Some(first) = session.renewals.partition_point(|at| *at <= life.from).checked_sub(1) else {
+                return false;
+            };
+            let renewals = &session.renewals[first..];
             let times: Vec<Time> =
                 renewals.iter().copied().filter(|at| *at < founding.at).chain([founding.at]).collect();
-            let is_renewed = first.is_some() && times.windows(2).all(|pair| pair[1].since(pair[0]) <= RENEWED_WITHIN);
+            let is_renewed = times.windows(2).all(|pair| pair[1].since(pair[0]) <= RENEWED_WITHIN);
             let lives = life_of(view, session.instance).is_some_and(|life| life.to.is_none_or(|to| to > founding.at));
             session.scope == view.scope && session.ended > founding.at && is_renewed && lives
         };
         if cases.judges(log.may_be_lost(Time::ZERO, founding.at))
-            && let Some(other) = log.sessions.values().find(is_alive).and_then(|it| life_of(view, it.instance))
+            && let Some(session) = log.sessions.values().find(is_alive)
+            && let Some(other) = life_of(view, session.instance)
         {
             let detail = format!("it began a cluster while {} renewed its session", view.cluster.name(other.node));
             return Err(Violation::safety("one-cluster", founding.at, detail).on(life.node));
@@ -142,10 +155,13 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let rest = evidence.bounds.rest;
     let mut cases = Cases::default();
-    for &node in evidence.core.iter().filter(|_| evidence.converged.is_some()) {
-        let Some((instance, lease)) = cluster.instance(node).and_then(|it| Some((it, cluster.lease_of(it)?))) else {
-            continue;
-        };
+    if evidence.converged.is_none() {
+        return Ok(cases);
+    }
+
+    for &node in evidence.core {
+        let Some(instance) = cluster.instance(node) else { continue };
+        let Some(lease) = cluster.lease_of(instance) else { continue };
         let requests = cluster.store_log().requests.get(&(evidence.view.scope, instance));
         let sent = requests.into_iter().flatten().filter(|at| cluster.now().since(**at) < rest).count();
         let rate = 1.0 + f64::from(cluster.drift_ppm(node)) / 1e6;
@@ -153,7 +169,9 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
         let claims = if cluster.uses_messages(instance) { rest.mul_f64(rate).as_secs() as usize + 1 } else { 0 };
         // Once a minute, or in two steps after a delete.
         let sweeps = if cluster.sweeps(node, instance) { 2 + rest.mul_f64(rate).as_secs() as usize / 60 } else { 0 };
-        if cases.judges(false) && sent > renewals as usize + 1 + claims + sweeps {
+
+        cases.judged += 1;
+        if sent > renewals as usize + 1 + claims + sweeps {
             let detail = format!("it sent {sent} requests in {rest:?}, with a lease of {lease:?}");
             return Err(Violation::liveness("store-rests", cluster.now(), detail).on(node));
         }
@@ -168,10 +186,9 @@ pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
     for holder in holders(view).values().flatten() {
         let run = holder.run;
         let stopped = log.lease_stops.get(&holder.period.run);
-        let at = stopped.copied().or(run.ended);
+        let at = stopped.copied().or(run.ended).unwrap_or(view.cluster.now());
         let lease = view.cluster.lease_of(run.instance).unwrap_or_default();
-        let from = at.unwrap_or(view.cluster.now()) - lease * 2;
-        let at = at.unwrap_or(view.cluster.now());
+        let from = at - lease * 2;
         let outage_max = if lease >= crate::STORE.lease { OUTAGE_MAX } else { Duration::ZERO };
         let is_survivable = match log.faults_of(run.node, from, at).collect::<Vec<_>>()[..] {
             [fault] if fault.effect == Effect::Outage => fault.to.since(fault.from) <= outage_max,
@@ -210,7 +227,7 @@ pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
 /// Whether anything but the end of one run may have delayed the next.
 fn is_disturbed(evidence: &Evidence<'_>, old: &Run, new: &Run) -> bool {
     let view = evidence.view;
-    let log = evidence.view.cluster.store_log();
+    let log = view.cluster.store_log();
     let ended = old.ended.unwrap_or(NEVER);
     let from = ended - CALM_FOR;
     let to = new.began;

@@ -67,9 +67,9 @@ pub(in crate::invariants) fn losses_are_reported(evidence: &Evidence<'_>) -> Che
         let due = deadline(view, run.node, lead.from.max(failed));
         let alive_until = life_of(view, run.instance).and_then(|life| life.to).unwrap_or(view.cluster.now());
         let was_stopped = run.signalled.is_some_and(|signalled| signalled < lead.from.min(failed));
-        let names_it = |event: &Event| named_by(event).is_some_and(|children| children.contains(&&run.id));
+        let names_child = |event: &Event| named_by(event).is_some_and(|children| children.contains(&&run.id));
         let is_reported =
-            view.events(run.node).any(|(_, at, event)| (lead.from..=due).contains(&at) && names_it(event));
+            view.events(run.node).any(|(_, at, event)| (lead.from..=due).contains(&at) && names_child(event));
         if cases.judges(lead.is_hidden || was_stopped || due > alive_until) && !is_reported {
             let detail =
                 format!("the store lost commits of {} at {:?}, and its node has not said so", run.id, lead.from);
@@ -89,7 +89,8 @@ pub(in crate::invariants) fn reported_losses_are_real(evidence: &Evidence<'_>) -
             let is_real = log.restores.iter().any(|restore| restore.at <= at);
             let are_deleted = children.iter().all(|id| log.deleted_slots.contains(&(view.scope, (*id).clone())));
             let has_restarted = log.restarts.iter().any(|restart| *restart <= at);
-            if cases.judges(!is_real && has_restarted && !children.is_empty() && are_deleted) && !is_real {
+            let is_excused = !is_real && has_restarted && !children.is_empty() && are_deleted;
+            if cases.judges(is_excused) && !is_real {
                 let detail = format!("a node reports lost commits of {children:?}, although the store has lost none");
                 return Err(Violation::safety("reported-losses-are-real", at, detail).on(node));
             }

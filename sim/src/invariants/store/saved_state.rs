@@ -13,8 +13,10 @@ use crate::invariants::{Cases, Checked, Evidence};
 
 /// A load or save that may have had an effect.
 struct Placed<'a> {
-    /// The index of the issue of its token, and its own index.
-    place: (usize, usize),
+    /// The index of the issue of its token.
+    issue: usize,
+    /// Its own index.
+    index: usize,
     access: &'a Access,
     /// Whether a restore may have undone it, or revived its token.
     is_excused: bool,
@@ -27,24 +29,30 @@ fn violation(view: &View<'_>, access: &Access, detail: String) -> Violation {
 
 pub(in crate::invariants) fn saves_are_kept(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
-    let log = evidence.view.cluster.store_log();
+    let log = view.cluster.store_log();
     let mut by_child: BTreeMap<&ChildId, Vec<Placed<'_>>> = BTreeMap::new();
-    for (index, access) in log.accesses.iter().enumerate().filter(|(_, it)| it.result != AccessResult::Failed) {
+    for (index, access) in log.accesses.iter().enumerate().filter(|(_, access)| access.result != AccessResult::Failed) {
         let run = &view.cluster.journal().runs()[access.run];
         let is_ours = run.scope == view.scope && view.cluster.lease_of(run.instance).is_some();
-        let Some(token) = access.token.filter(|_| is_ours) else { continue };
+        if !is_ours {
+            continue;
+        }
+        let Some(token) = access.token else { continue };
         let Some(issue) = log.issue_of(&run.id, run.instance, token, access.answered.unwrap_or(access.asked)) else {
             return Err(violation(view, access, format!("the store never gave the token {token} to this node")));
         };
-        let finished = access.answered.filter(|_| access.result != AccessResult::InDoubt).unwrap_or(NEVER);
+
+        let finished = if access.result == AccessResult::InDoubt { NEVER } else { access.answered.unwrap_or(NEVER) };
         // A restored store whose clock was set back may issue a token again that another run still holds.
-        let first = log.issues.iter().find(|it| it.token == token && it.id == run.id).unwrap_or(&log.issues[issue]);
+        let first =
+            log.issues.iter().find(|other| other.token == token && other.id == run.id).unwrap_or(&log.issues[issue]);
         let is_excused = log.may_be_lost(first.at, finished);
-        by_child.entry(&run.id).or_default().push(Placed { place: (issue, index), access, is_excused });
+        by_child.entry(&run.id).or_default().push(Placed { issue, index, access, is_excused });
     }
+
     let mut cases = Cases::default();
     for accesses in by_child.values_mut() {
-        accesses.sort_by_key(|placed| placed.place);
+        accesses.sort_by_key(|placed| (placed.issue, placed.index));
         check_register(view, accesses, &mut cases)?;
     }
     Ok(cases)
@@ -66,23 +74,22 @@ fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -
     let mut possible = Some(vec![None]);
     let mut last_asked = Time::ZERO;
     let mut last_known = Time::ZERO;
-    for &Placed { place: (_, index), access, is_excused } in accesses {
+    for &Placed { index, access, is_excused, .. } in accesses {
         let written = (access.kind == AccessKind::Save).then_some(index);
         if !is_excused && access.result != AccessResult::InDoubt {
             if access.answered.is_some_and(|answered| answered < last_asked) {
-                return Err(violation(
-                    view,
-                    access,
-                    "a run with an older token has loaded or saved after this one".into(),
-                ));
+                let detail = "a run with an older token has loaded or saved after this one";
+                return Err(violation(view, access, detail.into()));
             }
             last_asked = last_asked.max(access.asked);
         }
+
         match access.result {
             AccessResult::Loaded(state) => {
                 let is_deleted = state.is_none() && may_be_deleted(view, access, last_known);
                 if cases.judges(is_excused || possible.is_none() || is_deleted)
-                    && let Some(possible) = possible.filter(|possible| !possible.contains(&state))
+                    && let Some(possible) = &possible
+                    && !possible.contains(&state)
                 {
                     let detail = format!("load {index} returned the state of save {state:?}, not one of {possible:?}");
                     return Err(violation(view, access, detail));
@@ -90,10 +97,19 @@ fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -
                 possible = Some(vec![state]);
             }
             AccessResult::Saved => possible = Some(vec![written]),
-            AccessResult::InDoubt | AccessResult::Failed => possible.iter_mut().for_each(|it| it.push(written)),
+            AccessResult::InDoubt | AccessResult::Failed => {
+                if let Some(possible) = &mut possible {
+                    possible.push(written);
+                }
+            }
         }
-        possible = possible.filter(|_| !is_excused);
-        last_known = if access.result == AccessResult::InDoubt { last_known } else { access.asked };
+
+        if is_excused {
+            possible = None;
+        }
+        if access.result != AccessResult::InDoubt {
+            last_known = access.asked;
+        }
     }
     Ok(())
 }

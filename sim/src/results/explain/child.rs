@@ -24,24 +24,26 @@ const LATE: std::time::Duration = std::time::Duration::from_millis(20);
 /// Explains what happened to one child, in plain sentences. If several scopes have this id, each is explained in turn.
 pub fn child(cluster: &Cluster, id: &ChildId, violations: &[Violation]) -> String {
     let stories: Vec<String> = View::all(cluster).filter_map(|view| story_of(&view, id, violations)).collect();
-    match stories.is_empty() {
-        true => {
-            let title = title(cluster, &id.to_string());
-            format!("{title}No command mentioned it, and it never ran.{}\n", meant(cluster, &id.to_string()))
-        }
-        false => stories.join("\n"),
+    if stories.is_empty() {
+        let title = title(cluster, &id.to_string());
+        return format!("{title}No command mentioned it, and it never ran.{}\n", meant(cluster, &id.to_string()));
     }
+    stories.join("\n")
 }
 
 /// Suggests the child or node with the most similar name.
 fn meant(cluster: &Cluster, id: &str) -> String {
     let mut names = BTreeSet::new();
     for view in View::all(cluster) {
-        names
-            .extend(view.journal.runs().iter().flat_map(|run| [run.id.to_string(), cluster.name(run.node).to_owned()]));
-        names.extend(
-            view.history.calls.iter().filter_map(|call| Some(describe::child_called(&call.command)?.to_string())),
-        );
+        for run in view.journal.runs() {
+            names.insert(run.id.to_string());
+            names.insert(cluster.name(run.node).to_owned());
+        }
+        for call in &view.history.calls {
+            if let Some(child) = describe::child_called(&call.command) {
+                names.insert(child.to_string());
+            }
+        }
     }
     nearest(id, names.iter().map(String::as_str)).map_or_else(String::new, |name| format!(" Did you mean {name}?"))
 }
@@ -59,6 +61,7 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     if runs.is_empty() && calls.is_empty() {
         return None;
     }
+
     let mut text = title(cluster, &describe::child_in(cluster, scope, id));
     let nodes: BTreeSet<NodeIdx> = runs.iter().map(|run| run.node).chain(calls.iter().map(|call| call.node)).collect();
     let nodes: Vec<NodeIdx> = nodes.into_iter().collect();
@@ -72,18 +75,19 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
     story.add_lives(cluster, &nodes);
     story.add_faults(cluster, &nodes);
     add_members(&mut story, view, &nodes);
-    for call in calls.iter() {
+    for call in &calls {
         add_call(&mut story, cluster, call);
     }
-    for run in runs.iter() {
+    for run in &runs {
         add_run(&mut story, view, run);
     }
     add_events(&mut story, view, id);
-    let absences: Vec<Absence> = absences(cluster).into_iter().filter(|it| it.id == *id && it.scope == scope).collect();
-    for absence in absences.iter() {
+    let absences: Vec<Absence> =
+        absences(cluster).into_iter().filter(|absence| absence.id == *id && absence.scope == scope).collect();
+    for absence in &absences {
         add_absence(&mut story, absence);
     }
-    for overlap in view.journal.overlaps().iter().filter(|it| it.id == *id) {
+    for overlap in view.journal.overlaps().iter().filter(|overlap| overlap.id == *id) {
         add_overlap(&mut story, view, overlap);
     }
     let concerns = |violation: &&Violation| {
@@ -94,6 +98,7 @@ fn story_of(view: &View<'_>, id: &ChildId, violations: &[Violation]) -> Option<S
         story.add(violation.at, format!("VIOLATED: {invariant} ({class:?}): {detail}"));
     }
     story.write(&mut text);
+
     let is_absent = absences.iter().any(|absence| absence.to.is_none());
     let _ = writeln!(text, "\n{}", ending(view, is_absent, &runs, &calls));
     if let Some(kind) = kind(&runs, &calls) {
@@ -115,12 +120,12 @@ fn kind<'a>(runs: &[&'a Run], calls: &[&'a Call]) -> Option<&'a Kind> {
 
 /// Returns the nodes that are up and advertise this kind.
 fn able(view: &View<'_>, kind: &str) -> Vec<NodeIdx> {
-    let runs_it = |node: &NodeIdx| {
+    let runs_kind = |node: &NodeIdx| {
         let name = view.cluster.name(*node);
         let mut own = view.members(*node).iter().filter(|member| *member.name == *name);
         own.any(|member| member.kinds.iter().any(|other| other.as_str() == kind))
     };
-    view.cluster.up().into_iter().filter(runs_it).collect()
+    view.cluster.up().into_iter().filter(runs_kind).collect()
 }
 
 fn is_about(call: &Call, id: &ChildId) -> bool {
@@ -154,18 +159,18 @@ fn add_run(story: &mut Story, view: &View<'_>, run: &Run) {
         (None, None) => "; its init has not returned yet".into(),
     };
     let unknown = not_counted(view, run.node, run.began);
-    let unknown = match unknown.is_empty() {
-        true => String::new(),
-        false => {
-            let names = describe::others(cluster, run.node, run.began, &unknown);
-            format!(" (Live nodes that it did not see as members: {names}.)")
-        }
+    let unknown = if unknown.is_empty() {
+        String::new()
+    } else {
+        let names = describe::others(cluster, run.node, run.began, &unknown);
+        format!(" (Live nodes that it did not see as members: {names}.)")
     };
     story.add(run.began, format!("{name} began to run it as {epoch} ({}){up}.{unknown}", describe::spec(&run.spec)));
     if let (Some(at), how) = signal(run) {
         let how = how.map(|how| format!(" ({how:?})")).unwrap_or_default();
         story.add(at, format!("{name} signalled its run {epoch} to stop{how}."));
     }
+
     let (Some(ended), Some(ending)) = (run.ended, &run.ending) else { return };
     let ran = short(ended.since(run.began));
     let how = match ending {
@@ -180,9 +185,9 @@ fn add_events(story: &mut Story, view: &View<'_>, id: &ChildId) {
     for node in view.cluster.nodes() {
         for (_, at, event) in view.events(node) {
             let from_journal = matches!(event, Event::ChildStarted { .. } | Event::ChildExited { .. });
-            let (_, about, text) = describe::event(view.cluster, event);
-            if about.as_ref() == Some(id) && !from_journal {
-                story.add(at, format!("{} {text}.", view.cluster.name(node)));
+            let description = describe::event(view.cluster, event);
+            if description.child.as_ref() == Some(id) && !from_journal {
+                story.add(at, format!("{} {}.", view.cluster.name(node), description.text));
             }
         }
     }
@@ -198,7 +203,7 @@ fn add_members(story: &mut Story, view: &View<'_>, nodes: &[NodeIdx]) {
                 event => subject(cluster, event).is_some_and(|(other, _)| other != node && nodes.contains(&other)),
             };
             if matters {
-                story.context(at, format!("{} {}.", cluster.name(node), describe::event(cluster, event).2));
+                story.context(at, format!("{} {}.", cluster.name(node), describe::event(cluster, event).text));
             }
         }
     }
@@ -211,7 +216,7 @@ fn add_absence(story: &mut Story, absence: &Absence) {
 }
 
 fn add_overlap(story: &mut Story, view: &View<'_>, overlap: &Overlap) {
-    let [earlier, later] = [overlap.earlier, overlap.later];
+    let Overlap { earlier, later, .. } = *overlap;
     let [first, second] = [earlier, later].map(|node| view.cluster.name(node));
     let until = overlap.to.map(|to| format!(" until {}", clock(to))).unwrap_or_default();
     let lasting = lasting(overlap.from, overlap.to);
@@ -254,6 +259,7 @@ fn ending(view: &View<'_>, is_absent: bool, runs: &[&Run], calls: &[&Call]) -> S
     if !alive.is_empty() {
         return format!("At the end ({now}) it {}.", alive.join(", and it "));
     }
+
     let last = runs.iter().max_by_key(|run| run.ended);
     let terminated = calls.iter().rev().find(|call| {
         let agreed = matches!(call.answer, Some((_, Reply::Terminated(Ok(())))));

@@ -33,10 +33,14 @@ pub(super) fn beliefs(view: &View<'_>, viewer: NodeIdx, at: Time) -> BTreeMap<In
     let Some(life) = life_at(view, viewer, at) else { return beliefs };
     for (_, when, event) in view.events(viewer).filter(|(_, when, _)| *when >= life.from && *when <= at) {
         match event {
-            Event::MemberUp(member) => beliefs.insert(member.instance, Belief::Up(when)),
-            Event::MemberDown(member) => beliefs.insert(member.instance, Belief::Down(when)),
-            _ => None,
-        };
+            Event::MemberUp(member) => {
+                beliefs.insert(member.instance, Belief::Up(when));
+            }
+            Event::MemberDown(member) => {
+                beliefs.insert(member.instance, Belief::Down(when));
+            }
+            _ => {}
+        }
     }
     beliefs
 }
@@ -54,7 +58,7 @@ pub(super) fn not_counted(view: &View<'_>, viewer: NodeIdx, at: Time) -> Vec<Nod
     view.cluster
         .nodes()
         .filter(|node| *node != viewer)
-        .filter(|node| alive(node).is_some_and(|it| !matches!(beliefs.get(&it), Some(Belief::Up(_)))))
+        .filter(|node| alive(node).is_some_and(|instance| !matches!(beliefs.get(&instance), Some(Belief::Up(_)))))
         .collect()
 }
 

@@ -32,6 +32,7 @@ pub fn node(cluster: &Cluster, node: NodeIdx) -> String {
     add_runs(&mut story, cluster, node);
     add_duplicates(&mut story, cluster, node);
     story.write(&mut text);
+
     let runs = cluster.journal().alive().filter(|run| run.node == node).count();
     let members = cluster.members(node).len();
     let state = format!("{:?}", cluster.state(node)).to_lowercase();
@@ -55,7 +56,7 @@ fn add_own_events(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
         );
         if !is_about_a_run {
             let scope = describe::in_scope(cluster, *scope);
-            story.add(*at, format!("It {}{scope}.", describe::event(cluster, event).2));
+            story.add(*at, format!("It {}{scope}.", describe::event(cluster, event).text));
         }
     }
 }
@@ -67,7 +68,7 @@ fn add_opinions(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
             if subject(cluster, event).is_some_and(|(about, _)| about == node) {
                 let name = cluster.name(viewer);
                 let scope = describe::in_scope(cluster, *scope);
-                story.add(*at, format!("{name} {}{scope}.", describe::event(cluster, event).2));
+                story.add(*at, format!("{name} {}{scope}.", describe::event(cluster, event).text));
             }
         }
     }
@@ -83,9 +84,11 @@ fn add_calls(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
         // The checker requests listings all the time.
         if !matches!(call.command, Command::WhichChildren { .. }) {
             let asked = describe::command(&call.command);
-            let about = scope_of(&call.command)
-                .filter(|_| !matches!(call.command, Command::JoinScope(_) | Command::JoinScopeWithStore(..)));
-            let scope = about.map(|scope| describe::in_scope(cluster, scope)).unwrap_or_default();
+            let is_join = matches!(call.command, Command::JoinScope(_) | Command::JoinScopeWithStore(..));
+            let scope = match scope_of(&call.command) {
+                Some(scope) if !is_join => describe::in_scope(cluster, scope),
+                _ => String::new(),
+            };
             story.add(call.called, format!("It was asked to {asked}{scope} and {answer}."));
         }
     }
@@ -119,8 +122,11 @@ fn add_runs(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
             Some(Ending::Exited(haulout::Outcome::Success)) => Did::EndedItself,
             Some(Ending::Exited(_)) => Did::Stopped,
         };
-        changes.extend(run.ended.map(|at| Change { at, run, did }));
+        if let Some(at) = run.ended {
+            changes.push(Change { at, run, did });
+        }
     }
+
     changes.sort_by_key(|change| (change.did, change.at));
     let together = |a: &Change<'_>, b: &Change<'_>| a.did == b.did && b.at.since(a.at) <= TOGETHER;
     for group in changes.chunk_by(together) {
@@ -147,17 +153,13 @@ fn add_duplicates(story: &mut Story, cluster: &Cluster, node: NodeIdx) {
         let ids = group.iter().map(|overlap| describe::child_in(cluster, overlap.scope, &overlap.id));
         let ids: BTreeSet<String> = ids.collect();
         let elsewhere: BTreeSet<NodeIdx> =
-            group.iter().map(|it| if it.earlier == node { it.later } else { it.earlier }).collect();
+            group.iter().map(|overlap| if overlap.earlier == node { overlap.later } else { overlap.earlier }).collect();
         let elsewhere: Vec<NodeIdx> = elsewhere.into_iter().collect();
         let longest = group.iter().map(|overlap| overlap.lasted(cluster.now())).max().unwrap_or_default();
-        story.add(
-            group[0].from,
-            format!(
-                "DUPLICATE: {} ran here and on {}, for up to {}.",
-                describe::list(&ids.iter().map(String::as_str).collect::<Vec<_>>()),
-                describe::others(cluster, node, group[0].from, &elsewhere),
-                short(longest)
-            ),
-        );
+
+        let at = group[0].from;
+        let children = describe::list(&ids.iter().map(String::as_str).collect::<Vec<_>>());
+        let others = describe::others(cluster, node, at, &elsewhere);
+        story.add(at, format!("DUPLICATE: {children} ran here and on {others}, for up to {}.", short(longest)));
     }
 }

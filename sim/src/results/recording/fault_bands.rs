@@ -19,7 +19,8 @@ pub(super) fn bands(cluster: &Cluster) -> Vec<Band> {
         match describe::fault_link(fault.kind) {
             Some(link) => {
                 let key = (fault.from, fault.to, describe::fault_name(fault.kind));
-                together.entry(key).or_insert_with(|| (fault, Links::new())).1.insert(link);
+                let (_, links) = together.entry(key).or_insert_with(|| (fault, Links::new()));
+                links.insert(link);
             }
             None => {
                 let label = describe::fault(cluster, fault.kind);
@@ -27,6 +28,7 @@ pub(super) fn bands(cluster: &Cluster) -> Vec<Band> {
             }
         }
     }
+
     for (fault, links) in together.into_values() {
         let nodes: BTreeSet<NodeIdx> = links.iter().flat_map(|&(from, to)| [from, to]).collect();
         bands.push(band(fault, label(cluster, fault, &links, &nodes), nodes));
@@ -47,7 +49,7 @@ fn band(fault: &Fault, label: String, nodes: impl IntoIterator<Item = NodeIdx>) 
 
 fn label(cluster: &Cluster, fault: &Fault, links: &Links, nodes: &BTreeSet<NodeIdx>) -> String {
     let names =
-        |nodes: &BTreeSet<NodeIdx>| describe::list(&nodes.iter().map(|&it| cluster.name(it)).collect::<Vec<_>>());
+        |nodes: &BTreeSet<NodeIdx>| describe::list(&nodes.iter().map(|&node| cluster.name(node)).collect::<Vec<_>>());
     let kind = describe::fault_name(fault.kind);
     match sides(links, nodes) {
         _ if links.len() == 1 => describe::fault(cluster, fault.kind),
@@ -60,9 +62,9 @@ fn label(cluster: &Cluster, fault: &Fault, links: &Links, nodes: &BTreeSet<NodeI
 fn sides(links: &Links, nodes: &BTreeSet<NodeIdx>) -> Option<(BTreeSet<NodeIdx>, BTreeSet<NodeIdx>)> {
     let first = *nodes.first()?;
     let (other, one): (BTreeSet<_>, BTreeSet<_>) = nodes.iter().partition(|&&node| links.contains(&(first, node)));
-    let all = one.iter().flat_map(|&a| other.iter().flat_map(move |&b| [(a, b), (b, a)]));
-    (links.len() == 2 * one.len() * other.len() && all.into_iter().all(|link| links.contains(&link)))
-        .then_some((one, other))
+    let mut between = one.iter().flat_map(|&a| other.iter().flat_map(move |&b| [(a, b), (b, a)]));
+    let is_split = links.len() == 2 * one.len() * other.len() && between.all(|link| links.contains(&link));
+    is_split.then_some((one, other))
 }
 
 #[cfg(test)]

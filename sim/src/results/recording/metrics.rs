@@ -75,10 +75,11 @@ impl Figures {
             Spread::of(of_kind.filter_map(|absence| Some(absence.to?.since(absence.from))))
         };
         let mut by_reason = BTreeMap::new();
-        for moved in moves.iter() {
+        for moved in moves {
             *by_reason.entry(moved.why).or_default() += 1;
         }
         let calls = history.calls.iter().filter(|call| super::key_of(&call.command).is_some());
+
         let mut figures = Figures {
             simulated: micros(now),
             wall: summary.wall.as_micros() as u64,
@@ -108,9 +109,11 @@ impl Figures {
 
     fn table(&self) -> Vec<(&'static str, String)> {
         let time = |micros: u64| short(std::time::Duration::from_micros(micros));
-        let by_kind = |counts: &BTreeMap<&'static str, usize>| match counts.is_empty() {
-            true => "none".into(),
-            false => counts.iter().map(|(kind, count)| format!("{kind} {count}")).collect::<Vec<_>>().join(", "),
+        let by_kind = |counts: &BTreeMap<&'static str, usize>| {
+            if counts.is_empty() {
+                return "none".into();
+            }
+            counts.iter().map(|(kind, count)| format!("{kind} {count}")).collect::<Vec<_>>().join(", ")
         };
         let speed = match self.wall {
             0 => String::new(),
@@ -163,7 +166,8 @@ fn restarts(cluster: &Cluster) -> usize {
     let mut restarts = 0;
     for run in cluster.journal().runs() {
         let place = (run.node, run.instance, run.epoch.birth);
-        if last.insert((run.scope, &run.id), place) == Some(place) {
+        let previous = last.insert((run.scope, &run.id), place);
+        if previous == Some(place) {
             restarts += 1;
         }
     }

@@ -56,6 +56,7 @@ pub(crate) fn desires(cluster: &Cluster) -> Steps {
             add(key, ended, Step::Undesired);
         }
     }
+
     for steps in steps.values_mut() {
         steps.sort();
     }
@@ -82,9 +83,13 @@ pub(crate) fn absences(cluster: &Cluster) -> Vec<Absence> {
                 }
                 Step::Desired => {}
                 Step::Began(_) => {
-                    desired |= !spoken_of;
+                    if !spoken_of {
+                        desired = true;
+                    }
                     running += 1;
-                    if let Some(mut over) = open.take().filter(|absence| absence.from < at) {
+                    if let Some(mut over) = open.take()
+                        && over.from < at
+                    {
                         over.to = Some(at);
                         absences.push(over);
                     }
@@ -100,7 +105,9 @@ pub(crate) fn absences(cluster: &Cluster) -> Vec<Absence> {
                 }
             }
         }
-        absences.extend(open);
+        if let Some(absence) = open {
+            absences.push(absence);
+        }
     }
     absences.sort_by(|a, b| (a.from, &a.id).cmp(&(b.from, &b.id)));
     absences

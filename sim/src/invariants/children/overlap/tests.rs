@@ -5,7 +5,7 @@ use haulout::{Event, Outcome};
 use super::*;
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Fixture, at, instance, spec};
+use crate::invariants::testing::{Fixture, at, epoch, instance, spec};
 
 /// Node 0 runs x from second 1, and node 1 also runs it from 100 to 104.
 fn twice() -> Fixture {
@@ -116,8 +116,15 @@ fn strangers_are_excused_only_while_a_fault_kept_them_apart_or_took_away_who_kne
 fn a_restart_in_place_by_one_that_was_declared_down_is_excused_like_its_first_run() {
     let mut fixture = Fixture::new(2);
     let failed = Outcome::Error("tired".into());
-    fixture.run_of(&spec("x"), 0, (1, 1), (1, 90), failed).run_of(&spec("x"), 1, (1, 2), (95, 0), Outcome::Success);
-    fixture.run_of(&spec("x"), 0, (1, 2), (100, 0), Outcome::Success);
+    fixture.run_of(&spec("x"), 0, epoch(1, 1), 1, 90, failed).run_of(
+        &spec("x"),
+        1,
+        epoch(1, 2),
+        95,
+        0,
+        Outcome::Success,
+    );
+    fixture.run_of(&spec("x"), 0, epoch(1, 2), 100, 0, Outcome::Success);
     fixture.up(0, 1, 0).up(1, 0, 0).down(1, 0, 94);
     assert!(!is_excused(&fixture));
     assert!(is_excused(fixture.cut(0, 1, 80, 99)));

@@ -6,13 +6,13 @@ use haulout::{ChildSpec, Outcome, Restart};
 use super::*;
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Fixture, at, scope, spec};
+use crate::invariants::testing::{Fixture, at, epoch, scope, spec};
 
 /// Creates failing runs on node 0, from their start and end in seconds.
 fn failing(child: &ChildSpec, runs: &[(u64, u64)]) -> Fixture {
     let mut fixture = Fixture::new(2);
     for &(from, to) in runs {
-        fixture.run_of(child, 0, (1, 0), (from, to), Outcome::Error("tired".into()));
+        fixture.run_of(child, 0, epoch(1, 0), from, to, Outcome::Error("tired".into()));
     }
     for pair in runs.windows(2).filter(|pair| pair[1].0 > pair[0].1) {
         let delay = Duration::from_secs(pair[1].0 - pair[0].1);
@@ -42,8 +42,8 @@ fn restarts_beyond_the_limit_wait_and_each_time_longer() {
         assert_eq!(judged, excuses, "it may have been another node's for a moment: at {seen}");
     }
     let mut slow = failing(&spec("x"), &[(10, 11)]);
-    for run in [(15, 16), (16, 17)] {
-        slow.run_of(&spec("x"), 0, (1, 0), run, Outcome::Error("tired".into()));
+    for (from, to) in [(15, 16), (16, 17)] {
+        slow.run_of(&spec("x"), 0, epoch(1, 0), from, to, Outcome::Error("tired".into()));
     }
     assert!(restarts_are_rare_or_late(&slow.facts(), |_| 0).is_ok(), "a slow restart is not a backoff");
     let mut never = spec("y").max_restarts(0, Duration::from_secs(5));
@@ -76,7 +76,14 @@ fn a_run_after_the_child_was_done_or_with_an_old_number_is_found_unless_a_fault_
     let child = spec("x").restart(Restart::Transient);
     let two = |first: Outcome, run: u32| {
         let mut fixture = Fixture::new(2);
-        fixture.run_of(&child, 0, (1, 1), (100, 110), first).run_of(&child, 1, (1, run), (120, 130), Outcome::Success);
+        fixture.run_of(&child, 0, epoch(1, 1), 100, 110, first).run_of(
+            &child,
+            1,
+            epoch(1, run),
+            120,
+            130,
+            Outcome::Success,
+        );
         fixture
     };
     let moved = two(Outcome::Stopped, 2);
@@ -100,8 +107,8 @@ fn repeated(began: u64, until: u64) -> Fixture {
     let mut fixture = Fixture::new(3);
     let child = spec("x").restart(Restart::Transient);
     fixture.all_meet();
-    fixture.run_of(&child, 0, (1, 1), (began, until), Outcome::Success);
-    fixture.run_of(&child, 1, (1, 1), (300, 0), Outcome::Success);
+    fixture.run_of(&child, 0, epoch(1, 1), began, until, Outcome::Success);
+    fixture.run_of(&child, 1, epoch(1, 1), 300, 0, Outcome::Success);
     fixture
 }
 
@@ -157,8 +164,8 @@ fn a_start_on_a_node_that_had_not_heard_of_the_first_may_have_made_another_versi
         let mut fixture = Fixture::new(3);
         let child = spec("x");
         fixture.start(0, "x", 90).start(2, "x", 200);
-        fixture.run_of(&child, 1, (1, 1), (100, 110), Outcome::Stopped);
-        fixture.run_of(&child, 1, (1, 1), (320, 0), Outcome::Stopped);
+        fixture.run_of(&child, 1, epoch(1, 1), 100, 110, Outcome::Stopped);
+        fixture.run_of(&child, 1, epoch(1, 1), 320, 0, Outcome::Stopped);
         if pause {
             fixture.fault(FaultKind::Paused(NodeIdx(2)), 50, 300);
         }
@@ -189,7 +196,7 @@ fn a_temporary_run_that_is_stopped_for_no_reason_is_found() {
     let child = spec("x").restart(Restart::Temporary);
     let stopped = || {
         let mut fixture = Fixture::new(2);
-        fixture.start(0, "x", 5).run_of(&child, 0, (1, 1), (10, 20), Outcome::Stopped);
+        fixture.start(0, "x", 5).run_of(&child, 0, epoch(1, 1), 10, 20, Outcome::Stopped);
         fixture
     };
     assert!(staying_runs_are_not_moved(&stopped().facts()).is_err());
@@ -197,7 +204,7 @@ fn a_temporary_run_that_is_stopped_for_no_reason_is_found() {
     let fault = FaultKind::Paused(NodeIdx(1));
     assert!(staying_runs_are_not_moved(&stopped().fault(fault, 12, 14).facts()).is_ok());
     let mut twice = stopped();
-    twice.run_of(&child, 1, (1, 1), (15, 0), Outcome::Success);
+    twice.run_of(&child, 1, epoch(1, 1), 15, 0, Outcome::Success);
     assert!(staying_runs_are_not_moved(&twice.facts()).is_ok(), "one of two yields");
 }
 
@@ -214,8 +221,8 @@ fn two_applies_excuse_only_runs_that_can_come_from_both() {
         }
         let Command::Apply { set, .. } = &fixture.history.calls[0].command else { unreachable!() };
         let child = set.children()[0].clone();
-        fixture.run_of(&child, 0, (1, 1), (100, 111), Outcome::Stopped);
-        fixture.run_of(&child, 1, (1, 1), (500, 0), Outcome::Stopped);
+        fixture.run_of(&child, 0, epoch(1, 1), 100, 111, Outcome::Stopped);
+        fixture.run_of(&child, 1, epoch(1, 1), 500, 0, Outcome::Stopped);
         no_rerun(&fixture.facts(), Wrong::Epoch).is_ok()
     };
     assert!(is_excused(99), "the earlier run is from the apply on node 2, and the later one from that on node 0");

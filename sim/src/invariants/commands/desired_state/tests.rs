@@ -4,7 +4,7 @@ use haulout::{Event, Outcome};
 
 use super::*;
 use crate::checker::history::FaultKind;
-use crate::invariants::testing::{Fixture, at, spec};
+use crate::invariants::testing::{Fixture, at, epoch, spec};
 
 /// All nodes that may be in the core.
 const ALL: [NodeIdx; 3] = [NodeIdx(0), NodeIdx(1), NodeIdx(2)];
@@ -74,7 +74,7 @@ fn a_start_may_go_with_its_only_knower_or_be_beaten_or_done() {
     assert!(lost(fixture.report(2, 210, event.clone())), "another node's start has lost");
     assert!(!lost(fixture.report(1, 210, event)));
     let mut done = Fixture::new(3);
-    done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
+    done.start(0, "x", 100).run_of(&spec("x"), 1, epoch(1, 1), 101, 110, Outcome::Success);
     assert!(!lost(&done));
 }
 
@@ -87,7 +87,7 @@ fn a_later_start_is_checked_whatever_became_of_earlier_ones() {
     beaten.start(0, "x", 100).report(0, 102, event).terminate(0, "x", 200);
     assert!(!lost(&beaten) && lost(beaten.start(0, "x", 300)));
     let mut done = Fixture::new(3);
-    done.start(0, "x", 100).run_of(&spec("x"), 1, (1, 1), (101, 110), Outcome::Success);
+    done.start(0, "x", 100).run_of(&spec("x"), 1, epoch(1, 1), 101, 110, Outcome::Success);
     assert!(!lost(&done) && lost(done.start(0, "x", 300)));
 }
 
@@ -118,17 +118,17 @@ fn no_run_of_a_version_begins_where_its_terminate_must_be_known() {
     fixture.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
     assert!(!check(&fixture));
     let mut soon = fixture;
-    soon.run_of(&spec("x"), 2, (1, 0), (202, 204), Outcome::Stopped);
+    soon.run_of(&spec("x"), 2, epoch(1, 0), 202, 204, Outcome::Stopped);
     assert!(!check(&soon), "it need not have been notified yet");
-    assert!(check(soon.run_of(&spec("x"), 0, (1, 0), (205, 206), Outcome::Stopped)), "the terminator itself");
+    assert!(check(soon.run_of(&spec("x"), 0, epoch(1, 0), 205, 206, Outcome::Stopped)), "the terminator itself");
     let mut late = Fixture::new(3);
     late.start(0, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
-    late.run_of(&spec("x"), 2, (2, 0), (500, 501), Outcome::Stopped);
+    late.run_of(&spec("x"), 2, epoch(2, 0), 500, 501, Outcome::Stopped);
     assert!(!check(&late), "another version");
-    assert!(check(late.run_of(&spec("x"), 2, (1, 0), (502, 503), Outcome::Stopped)));
+    assert!(check(late.run_of(&spec("x"), 2, epoch(1, 0), 502, 503, Outcome::Stopped)));
     let mut twins = Fixture::new(3);
     twins.start(0, "x", 100).start(1, "x", 100).run("x", 1, 101, 201).terminate(0, "x", 200);
-    twins.run_of(&spec("x"), 2, (1, 0), (500, 501), Outcome::Stopped);
+    twins.run_of(&spec("x"), 2, epoch(1, 0), 500, 501, Outcome::Stopped);
     assert!(!check(&twins), "two starts may share logical clock and spec");
 }
 

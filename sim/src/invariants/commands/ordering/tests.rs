@@ -4,7 +4,7 @@ use haulout::proto::{Command, Reply};
 use haulout::{Event, Outcome, TerminateError};
 
 use super::*;
-use crate::invariants::testing::{Fixture, scope, spec};
+use crate::invariants::testing::{Fixture, epoch, scope, spec};
 use crate::{Cluster, Options};
 
 fn is_broken(fixture: &Fixture, listed: Option<&[&str]>) -> bool {
@@ -78,7 +78,7 @@ fn after_its_end_was_reported_nobody_finds_a_child() {
     let play = |called: u64| {
         let mut fixture = Fixture::new(3);
         let child = spec("x");
-        fixture.start(0, "x", 500).run_of(&child, 0, (1, 0), (501, 520), Outcome::Success);
+        fixture.start(0, "x", 500).run_of(&child, 0, epoch(1, 0), 501, 520, Outcome::Success);
         fixture.report(0, 525, Event::ChildCompleted { id: child.id().clone(), outcome: Outcome::Success });
         find(&mut fixture, 1, called);
         is_broken(&fixture, None)
@@ -108,7 +108,9 @@ fn not_found_is_an_answer_like_any_other() {
 fn a_search_that_gives_up_counts_the_case_as_undecided() {
     let cases = |starts: usize| {
         let mut fixture = Fixture::new(starts);
-        (0..starts).for_each(|node| _ = fixture.start(node, "x", 500));
+        for node in 0..starts {
+            fixture.start(node, "x", 500);
+        }
         orders_exist(&fixture.facts(), Some(&BTreeSet::new())).map(|cases| (cases.judged, cases.undecided))
     };
     assert!(cases(3).is_err());
