@@ -39,7 +39,7 @@ pub use framing::{Incoming, MESSAGE_BYTES_MAX};
 use inboxes::Inboxes;
 pub use inboxes::{OtherKinds, ReplyAddress, Taken};
 use lanes::{Calling, Lanes};
-pub use load::InboxLoad;
+pub use load::{InboxLoad, UnopenedInbox};
 pub use metadata::{METADATA_BYTES_MAX, Metadata};
 use relays::Relays;
 use replies::Replies;
@@ -192,7 +192,7 @@ impl<C, W> Calls<C, W> {
             // No call has this number.
             return 0;
         }
-        let no = self.calling().call(now, (to, request, until), Some(caller));
+        let no = self.calling().call(now, until, to, request, Some(caller));
         self.settle(now, check_mark);
         no
     }
@@ -278,12 +278,13 @@ impl<C, W> Calls<C, W> {
 
     /// Reports that a connection has ended.
     pub fn closed(&mut self, now: Time, conn: ConnId) {
-        if let Some(connection) = self.conns.open.remove(&conn) {
-            self.outputs.extend(connection.waker.map(CallOutput::Wake));
-            self.forget_connection(now, conn);
-            self.calling().closed(now, conn);
-            self.settle(now, &unsure);
+        let Some(connection) = self.conns.open.remove(&conn) else { return };
+        if let Some(waker) = connection.waker {
+            self.outputs.push_back(CallOutput::Wake(waker));
         }
+        self.forget_connection(now, conn);
+        self.calling().closed(now, conn);
+        self.settle(now, &unsure);
     }
 
     fn forget_connection(&mut self, now: Time, conn: ConnId) {
@@ -302,36 +303,44 @@ impl<C, W> Calls<C, W> {
     fn take_question(&mut self, now: Time, conn: ConnId, question: Question, check_mark: CheckMark<'_>) {
         let is_draining = match self.conns.open.get_mut(&conn) {
             Some(connection) => {
-                connection.unanswered += usize::from(matches!(question, Question::Ask { .. }));
+                if matches!(question, Question::Ask { .. }) {
+                    connection.unanswered += 1;
+                }
                 connection.is_draining
             }
             None if conn == ConnId::LOCAL => false,
             None => return,
         };
+
         match question {
             // A peer that has only a dropped key must not be able to stay by keeping the connection busy.
             Question::Ask { call, .. } if is_draining => {
-                return self.conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
+                self.conns.answer(conn, Answer::Returned { call, why: Returned::AfterReturned });
             }
-            Question::Anew => return self.close_abandoned(now, conn),
-            Question::Ping => return self.conns.answer(conn, Answer::Pong),
-            _ if self.relays.has(conn) => return self.relay(now, conn, question, check_mark),
-            Question::GiveUp { call, .. } => return self.abandon_reply(now, conn, call),
-            Question::Credit { call, bytes } => return self.add_credit(conn, call, bytes),
-            _ => {}
-        }
-        if let Some(output) = self.inboxes.handle(now, conn, question, check_mark, &mut self.conns) {
-            self.outputs.push_back(output);
+            Question::Anew => self.close_abandoned(now, conn),
+            Question::Ping => self.conns.answer(conn, Answer::Pong),
+            _ if self.relays.has(conn) => self.relay(now, conn, question, check_mark),
+            Question::GiveUp { call, .. } => self.abandon_reply(now, conn, call),
+            Question::Credit { call, bytes } => self.add_credit(conn, call, bytes),
+            _ => {
+                if let Some(output) = self.inboxes.handle(now, conn, question, check_mark, &mut self.conns) {
+                    self.outputs.push_back(output);
+                }
+            }
         }
     }
 
     /// Closes the other connections from the same peer, which has abandoned them. Their waiting requests are not delivered.
     fn close_abandoned(&mut self, now: Time, conn: ConnId) {
         let Some(peer) = self.conns.open.get(&conn).map(|connection| connection.peer) else { return };
-        let of_peer = |(other, connection): (&ConnId, &Connection<W>)| {
-            (*other != conn && other.is_accepted() && connection.peer == peer).then_some(*other)
-        };
-        for other in self.conns.open.iter().filter_map(of_peer).collect::<Vec<_>>() {
+        let mut abandoned = Vec::new();
+        for (&other, connection) in &self.conns.open {
+            if other != conn && other.is_accepted() && connection.peer == peer {
+                abandoned.push(other);
+            }
+        }
+
+        for other in abandoned {
             self.conns.open.remove(&other);
             self.forget_connection(now, other);
             self.outputs.push_back(CallOutput::Close(other));
@@ -380,6 +389,7 @@ impl<C, W> Calls<C, W> {
             connection.waker = Some(waker());
             return None;
         };
+
         if connection.is_choked && connection.outgoing.waiting_bytes() < self.conns.choked_bytes / 2 {
             connection.is_choked = false;
             connection.excess_bytes = 0;
@@ -404,16 +414,18 @@ impl<C, W> Calls<C, W> {
 
     /// Sets which kinds of a scope are different types, from [`Node::other_kinds`](super::Node::other_kinds).
     pub fn set_other_kinds(&mut self, scope: ScopeId, kinds: Arc<OtherKinds>) {
-        match kinds.is_empty() {
-            true => self.inboxes.other_kinds.remove(&scope),
-            false => self.inboxes.other_kinds.insert(scope, kinds),
-        };
+        if kinds.is_empty() {
+            self.inboxes.other_kinds.remove(&scope);
+        } else {
+            self.inboxes.other_kinds.insert(scope, kinds);
+        }
     }
 
     /// Opens the inbox of a run. If it is already open, wakes the task that waits on it.
     pub fn open_inbox(&mut self, now: Time, to: Target, run: RunMark) {
-        let waker = self.inboxes.open(to, run, &mut self.conns);
-        self.outputs.extend(waker.map(CallOutput::Wake));
+        if let Some(waker) = self.inboxes.open(to, run, &mut self.conns) {
+            self.outputs.push_back(CallOutput::Wake(waker));
+        }
         self.settle(now, &unsure);
     }
 
@@ -427,7 +439,9 @@ impl<C, W> Calls<C, W> {
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
         let taken = self.inboxes.take(now, to, run, waker, &mut self.conns);
         if let Some(Taken { back, request }) = &taken {
-            self.requests_taken += u64::from(to.node().is_none());
+            if to.node().is_none() {
+                self.requests_taken += 1;
+            }
             self.begin_reply(now, to, *back, request.options.is_subscription);
         }
         self.settle(now, &unsure);
@@ -498,6 +512,7 @@ impl<C, W> Calls<C, W> {
                 break;
             }
         }
+
         if !self.conns.woken.is_empty() {
             self.outputs.extend(self.conns.woken.drain(..).map(CallOutput::Wake));
         }

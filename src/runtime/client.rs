@@ -69,7 +69,8 @@ impl Client {
     /// not resolve takes up to 6 s.
     pub async fn connect(config: Config, scope: impl AsRef<str>) -> Result<Client, ConnectError> {
         let scope: Arc<str> = scope.as_ref().into();
-        Ok(Client { gateway: dialler::connect(config, ScopeId::of(&scope), None).await?, scope, operator: None })
+        let gateway = dialler::connect(config, ScopeId::of(&scope), None).await?;
+        Ok(Client { gateway, scope, operator: None })
     }
 
     /// Like [`connect`](Self::connect), for a tool of [operators](crate::admin).
@@ -91,7 +92,8 @@ impl Client {
                 let mut scopes = discover(config.clone()).await.map_err(|_| ConnectError::NoNode(why))?;
                 let names = scopes.keys().map(|name| &**name).collect::<Vec<_>>().join(", ");
                 let unknown = || ConnectError::NoNode(format!("{UNKNOWN_SCOPE} {scope}, only {names}").into());
-                connect(scopes.remove(&scope).ok_or_else(unknown)?).await?
+                let members = scopes.remove(&scope).ok_or_else(unknown)?;
+                connect(members).await?
             }
             gateway => gateway?,
         };

@@ -145,10 +145,13 @@ pub async fn check(config: Config, mut report: impl FnMut(&Finding)) -> Result<u
     let (endpoint, listener) = Endpoint::open(config)?;
     let mut failed = 0;
     let mut note = |finding: &Finding| {
-        failed += usize::from(finding.outcome == Outcome::Failed);
+        if finding.outcome == Outcome::Failed {
+            failed += 1;
+        }
         report(finding);
     };
     note(&endpoint.describe());
+
     let endpoint = Arc::new(endpoint);
     // A peer that asks to be examined prints the findings itself.
     let (found, _) = mpsc::unbounded_channel();
@@ -204,8 +207,11 @@ async fn examine_all(endpoint: &Arc<Endpoint>, seeds: Vec<String>, note: &mut im
             }
         }
     }
+
     next.remove(&endpoint.addr());
-    if let Some(addr) = unusable.filter(|_| next.is_empty()) {
+    if next.is_empty()
+        && let Some(addr) = unusable
+    {
         let detail = format!(
             "seeds lists other nodes only with a different IP version than bind, such as {addr}: use one version"
         );
@@ -214,12 +220,23 @@ async fn examine_all(endpoint: &Arc<Endpoint>, seeds: Vec<String>, note: &mut im
         let detail = "seeds names no node but this one, so there is nothing to examine: list the other nodes";
         note(&Finding::here(Check::Seed, Outcome::Skipped, detail));
     }
+
     while !next.is_empty() {
         let room = ADDRS_MAX.saturating_sub(known.len());
-        let addrs: Vec<_> =
-            std::mem::take(&mut next).into_iter().filter(|addr| known.insert(*addr)).take(room).collect();
+        let mut addrs = Vec::new();
+        for addr in std::mem::take(&mut next) {
+            if addrs.len() == room {
+                break;
+            }
+            let is_new = known.insert(addr);
+            if is_new {
+                addrs.push(addr);
+            }
+        }
         for Examined { findings, members } in examine_at_once(endpoint, addrs).await {
-            findings.iter().for_each(&mut *note);
+            for finding in &findings {
+                note(finding);
+            }
             next.extend(members.into_iter().filter(|member| !known.contains(member)));
         }
     }

@@ -124,6 +124,7 @@ impl Driver {
                 tokio::task::yield_now().await;
             }
             self.take_waiting();
+
             let mut now = self.clock.now();
             let late = due.filter(|due| *due <= now).map(|due| now.since(due));
             if let Some(late) = late {
@@ -135,6 +136,7 @@ impl Driver {
             }
             self.report_blocking_children(now, late.unwrap_or_default());
             self.dispatcher.handlers.running.check(&self.name, now);
+
             // Uses the time that was checked for lateness. A pause right here is noticed in the next turn.
             self.fire_timers(now);
             self.flush();
@@ -146,10 +148,12 @@ impl Driver {
             #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
             self.publish(now);
         }
+
         self.histories.end_bursts(None);
         self.tasks.wake_batches.finish();
         // Fails all pending requests. Clients must learn that while still connected, so that they try another node.
-        drop((self.inputs.requests, self.pending));
+        drop(self.inputs.requests);
+        drop(self.pending);
         let closed = self.connections.finish(FLUSH_TIMEOUT, self.inputs.inbox);
         tokio::join!(self.dispatcher.finish(), closed, self.observers.flush_log());
         self.observers.finish(&self.scopes);
@@ -178,6 +182,7 @@ impl Driver {
         if !is_due {
             inputs.timer.set(due);
         }
+
         // No input starves, because every turn takes a batch of each kind.
         tokio::select! {
             biased;
@@ -234,6 +239,7 @@ impl Driver {
             let reply = self.node.write().time_out(request);
             let _ = pending.reply.send(reply.unwrap_or(Reply::Running(Err(WaitError::Timeout))));
         }
+
         if self.exit.leave_at.is_some_and(|at| at <= now) {
             self.leave(now, self.dispatcher.tasks.leave_timeout(self.config.leave_timeout));
         }

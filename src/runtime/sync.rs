@@ -33,9 +33,15 @@ pub(super) fn panic_text(panic: &(dyn Any + Send)) -> &str {
 /// Returns the result of the future that completes first. They take turns at being polled first, so none can starve the others.
 pub(super) async fn first_of<T, const N: usize>(mut futures: [Pin<&mut (dyn Future<Output = T> + Send)>; N]) -> T {
     poll_fn(|cx| {
-        let ready = futures.iter_mut().map(|future| future.as_mut().poll(cx)).find(Poll::is_ready);
+        let mut result = Poll::Pending;
+        for future in &mut futures {
+            result = future.as_mut().poll(cx);
+            if result.is_ready() {
+                break;
+            }
+        }
         futures.rotate_left(1);
-        ready.unwrap_or(Poll::Pending)
+        result
     })
     .await
 }

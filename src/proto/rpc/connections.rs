@@ -90,15 +90,18 @@ impl<W> Connections<W> {
 
     pub(super) fn ask(&mut self, conn: ConnId, mut question: Question) {
         if conn == ConnId::LOCAL {
-            return self.local.push_back(LocalMessage::Question(question));
+            self.local.push_back(LocalMessage::Question(question));
+            return;
         }
         if let Question::Ask { call, request, .. } = &question
             && let Some(feature) = self.unsupported(conn, request)
         {
             let node = if self.is_client { "this client's node" } else { "the child's node" };
             let error = Undelivered::Unsupported(format!("{node} is too old for {feature}").into()).into();
-            return self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
+            self.local.push_back(LocalMessage::Answer(conn, Answer::Failed { call: *call, error }));
+            return;
         }
+
         match &mut question {
             Question::Ask { request, .. } => {
                 if request.options.metadata.len() > 0 && !self.can(conn, Capability::Admin) {
@@ -106,14 +109,20 @@ impl<W> Connections<W> {
                 }
                 let names_kind =
                     request.options.start.is_some() && !self.is_client && self.can(conn, Capability::KindChecks);
-                request.options.kind = names_kind.then(|| request.options.kind()).flatten();
+                request.options.kind = if names_kind { request.options.kind() } else { None };
                 request.options.by = None;
-                request.options.start.take_if(|_| !self.is_client || !self.can(conn, Capability::OnDemand));
+                if request.options.start.is_some() {
+                    let peer_starts_child = self.is_client && self.can(conn, Capability::OnDemand);
+                    if !peer_starts_child {
+                        request.options.start = None;
+                    }
+                }
                 self.adapt(conn, &mut request.body);
             }
             Question::Track { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
+
         self.send(conn, false, |connection| {
             if let Question::Ask { to, .. } = &question {
                 connection.usage.note_request(to);
@@ -134,24 +143,34 @@ impl<W> Connections<W> {
 
     pub(super) fn answer(&mut self, conn: ConnId, mut answer: Answer) {
         if conn == ConnId::LOCAL {
-            return self.local.push_back(LocalMessage::Answer(conn, answer));
+            self.local.push_back(LocalMessage::Answer(conn, answer));
+            return;
         }
+
         match &mut answer {
             Answer::Replied { body, .. } => self.adapt(conn, body),
             Answer::Failed { error, .. } if !self.can(conn, Capability::OnDemand) => to_released(error),
             Answer::Taken { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}
         }
-        self.send(conn, matches!(answer, Answer::Replied { .. } | Answer::Item { .. }), |connection| {
-            connection.unanswered = connection.unanswered.saturating_sub(usize::from(answer.call().is_some()));
-            connection.is_draining |= matches!(answer, Answer::Bye);
+
+        let is_reply = matches!(answer, Answer::Replied { .. } | Answer::Item { .. });
+        self.send(conn, is_reply, |connection| {
+            if answer.call().is_some() {
+                connection.unanswered = connection.unanswered.saturating_sub(1);
+            }
+            if matches!(answer, Answer::Bye) {
+                connection.is_draining = true;
+            }
             connection.outgoing.push(&answer, answer.stream().map(Sequence::Stream));
         });
     }
 
     /// Passes an item on to a client. It counts as excess, because the child's node does not know of this connection's backlog.
     pub(super) fn relay_item(&mut self, conn: ConnId, call: CallNo, body: Bytes) {
-        self.send(conn, false, |it| it.outgoing.push(&Answer::Item { call, body }, Some(Sequence::Stream(call))));
+        self.send(conn, false, |connection| {
+            connection.outgoing.push(&Answer::Item { call, body }, Some(Sequence::Stream(call)))
+        });
     }
 
     /// Converts a request or reply to the encoding that the other end reads.
@@ -170,14 +189,26 @@ impl<W> Connections<W> {
         let Some(connection) = self.open.get_mut(&conn) else { return };
         let before = connection.outgoing.waiting_bytes();
         push(connection);
-        self.woken.extend(connection.waker.take());
+        if let Some(waker) = connection.waker.take() {
+            self.woken.push(waker);
+        }
+
         if connection.is_choked && !is_reply {
             connection.excess_bytes += connection.outgoing.waiting_bytes().saturating_sub(before);
             if connection.excess_bytes >= EXCESS_BYTES_MAX {
                 self.broken.push(conn);
             }
         }
-        connection.is_choked |= connection.outgoing.waiting_bytes() >= self.choked_bytes;
+        if connection.outgoing.waiting_bytes() >= self.choked_bytes {
+            connection.is_choked = true;
+        }
+    }
+
+    /// Queues the wake-up of a task, if one is waiting.
+    pub(super) fn wake(&mut self, waker: Option<W>) {
+        if let Some(waker) = waker {
+            self.woken.push(waker);
+        }
     }
 
     pub(super) fn is_open(&self, conn: ConnId) -> bool {

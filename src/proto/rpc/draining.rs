@@ -29,8 +29,12 @@ impl<C, W> Calls<C, W> {
     /// Counts a client request that the node answers itself, with [`answer`](Self::answer). Returns `false` if the connection is draining.
     /// The request must then go to [`handle_question`](Self::handle_question), which returns it.
     pub fn admit_client_request(&mut self, conn: ConnId) -> bool {
-        let connection = self.conns.open.get_mut(&conn).filter(|connection| !connection.is_draining);
-        connection.map(|connection| connection.unanswered += 1).is_some()
+        let Some(connection) = self.conns.open.get_mut(&conn) else { return false };
+        if connection.is_draining {
+            return false;
+        }
+        connection.unanswered += 1;
+        true
     }
 
     /// Prepares for leaving: new calls fail, and pending ones continue. Returns the accepted connections, which the driver must
@@ -66,7 +70,8 @@ impl<C, W> Calls<C, W> {
                 self.outputs.push_back(CallOutput::Close(conn));
             }
         }
-        for conn in remaining.iter() {
+
+        for conn in &remaining {
             self.part(now, *conn);
         }
         self.calling().forget_host(now, member);

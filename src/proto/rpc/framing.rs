@@ -75,14 +75,17 @@ struct Large {
 impl Outgoing {
     /// Queues a message. Messages of the same sequence keep their order.
     pub(super) fn push<M: Serialize>(&mut self, message: &M, to: Option<Sequence<&Target>>) {
-        let sequence = to.as_ref().filter(|_| !self.large.is_empty()).map(Sequence::cloned);
-        let before = self.large.iter_mut().rev().find(|large| sequence.is_some() && large.to == sequence);
-        if let Some(large) = before {
+        if !self.large.is_empty()
+            && let Some(sequence) = to.as_ref().map(Sequence::cloned)
+            && let Some(large) = self.large.iter_mut().rev().find(|large| large.to.as_ref() == Some(&sequence))
+        {
             // Serializing into memory fails only for sequences of unknown length, which no message has.
             let Ok(bytes) = encoded(message) else { return };
             self.waiting_bytes += bytes.len();
-            return large.behind.push(bytes);
+            large.behind.push(bytes);
+            return;
         }
+
         // Nearly all messages are small, and are serialized directly into their frame.
         let is_small = self.add_small(|frame| {
             let end_max = frame.len() + CHUNK_BYTES;
@@ -100,6 +103,7 @@ impl Outgoing {
             self.small.push_back(Vec::with_capacity(FIRST_BYTES));
         }
         let Some(frame) = self.small.back_mut() else { return false };
+
         let start = frame.len();
         put_head(frame, 0, 0);
         let is_written = write(frame);
@@ -139,7 +143,10 @@ impl Outgoing {
     pub(super) fn next_frame(&mut self) -> Option<Vec<u8>> {
         let mut frame = self.small.pop_front().unwrap_or_default();
         self.waiting_bytes = self.waiting_bytes.saturating_sub(frame.len());
-        self.small_sent += u64::from(!frame.is_empty());
+        if !frame.is_empty() {
+            self.small_sent += 1;
+        }
+
         let is_due = self.large.front().is_some_and(|large| large.after <= self.small_sent);
         if is_due && let Some(mut large) = self.large.pop_front() {
             let end = large.bytes.len().min(large.sent + CHUNK_BYTES);
@@ -153,6 +160,7 @@ impl Outgoing {
             frame.extend_from_slice(chunk);
             self.waiting_bytes = self.waiting_bytes.saturating_sub(chunk.len());
             large.sent = end;
+
             if large.sent < large.bytes.len() {
                 // Round-robin among as many messages as the receiver accepts at once.
                 self.large.insert(self.large.len().min(LARGE_MAX - 1), large);
@@ -180,7 +188,8 @@ impl Outgoing {
 /// Uses the flavor of small messages, so that each serializer is compiled once.
 fn encoded(message: &impl Serialize) -> postcard::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    postcard::serialize_with_flavor(message, Appending { frame: &mut bytes, end_max: usize::MAX }).map(|()| bytes)
+    postcard::serialize_with_flavor(message, Appending { frame: &mut bytes, end_max: usize::MAX })?;
+    Ok(bytes)
 }
 
 /// A postcard flavor that appends to a frame, up to a size limit.
@@ -237,7 +246,9 @@ impl Incoming {
             let (chunk, rest) = frame.split_at_checked(length).ok_or(Malformed)?;
             frame = rest;
             let message = if number == 0 { postcard::from_bytes(chunk).ok() } else { self.collect(number, chunk)? };
-            message.into_iter().for_each(&mut take);
+            if let Some(message) = message {
+                take(message);
+            }
         }
         Ok(())
     }
@@ -254,6 +265,7 @@ impl Incoming {
             }
             self.large.insert(number, (length, Vec::new()));
         }
+
         let Some((length, bytes)) = self.large.get_mut(&number) else { return Err(Malformed) };
         if bytes.len() + chunk.len() > *length || chunk.is_empty() {
             return Err(Malformed);

@@ -41,7 +41,7 @@ pub(super) struct Usage {
 
 impl Usage {
     pub(super) fn note_taken(&mut self) {
-        self.open = self.open + 1;
+        self.open += 1;
         self.expects_until = Time::ZERO;
     }
 
@@ -57,9 +57,13 @@ impl Usage {
         std::mem::take(&mut self.is_woken)
     }
 
-    /// A11: returns `true` once for an on-demand run that has had no request, because a wake call may have started it and timed out.
+    /// Returns `true` once for an on-demand run that has had no request, because a wake call may have started it and timed out (A11).
     fn assume_wake_call(&mut self) -> bool {
-        self.expects_until != Time::ZERO && !std::mem::replace(&mut self.has_assumed_wake_call, true)
+        if self.expects_until == Time::ZERO || self.has_assumed_wake_call {
+            return false;
+        }
+        self.has_assumed_wake_call = true;
+        true
     }
 
     pub(super) fn note_answered(&mut self, now: Time) {
@@ -79,8 +83,10 @@ impl Usage {
         // With a short timeout, every run would otherwise end before its first request arrives.
         let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
         let is_working = self.has_work && !rules.lacks(Rule::WorkPreventsIdle);
-        (!is_awaited && !is_working && !self.is_woken && !self.has_messages)
-            .then(|| (self.last + timeout).max(expects_until))
+        if is_awaited || is_working || self.is_woken || self.has_messages {
+            return None;
+        }
+        Some((self.last + timeout).max(expects_until))
     }
 }
 
@@ -96,14 +102,18 @@ impl Candidates {
     }
 
     pub(super) fn remove(&mut self, to: &Target, usage: &mut Usage) {
-        if let Some((kind, at)) = usage.listed.take().map(|listed| *listed) {
-            self.0.entry((to.scope(), kind)).and_modify(|runs| _ = runs.remove(&(at, to.clone())));
+        let Some(listed) = usage.listed.take() else { return };
+        let (kind, at) = *listed;
+        if let Some(runs) = self.0.get_mut(&(to.scope(), kind)) {
+            runs.remove(&(at, to.clone()));
         }
     }
 
     fn after(&self, group: &(ScopeId, Kind), previous: Option<(Time, Target)>) -> Option<(Time, Target)> {
         use std::ops::Bound::{Excluded, Unbounded};
-        self.0.get(group)?.range((previous.map_or(Unbounded, Excluded), Unbounded)).next().cloned()
+        let runs = self.0.get(group)?;
+        let start = previous.map_or(Unbounded, Excluded);
+        runs.range((start, Unbounded)).next().cloned()
     }
 }
 
@@ -124,30 +134,38 @@ impl<C, W> Calls<C, W> {
     pub fn check_mailbox(&mut self, now: Time, to: &Target, run: RunMark, mailbox: &mut Mailbox) -> bool {
         let is_uncalled = self.inbox_len(to) == Some(0) && !self.rules.lacks(Rule::UncalledRunsFetch);
         let Some(usage) = self.inboxes.usage_of(to, run) else { return false };
+
         let carried = usage.carried.take();
         let is_woken = usage.take_wake_call();
         if let Some(carried) = carried {
             mailbox.offer(*carried);
-        } else if is_woken || is_uncalled && usage.assume_wake_call() {
+        } else if is_woken {
             mailbox.wake_call();
+        } else if is_uncalled {
+            let is_assumed = usage.assume_wake_call();
+            if is_assumed {
+                mailbox.wake_call();
+            }
         }
+
         if mailbox.has_delivered() {
             // It was started for those, so it must not hold its room for a request that nobody has sent.
             usage.expects_until = Time::ZERO;
         }
-        if std::mem::replace(&mut usage.has_messages, mailbox.is_busy()) {
+        if usage.has_messages {
             usage.last = now;
         }
+        usage.has_messages = mailbox.is_busy();
         true
     }
 
     /// Notes whether a run has work of its own, which keeps it from being idle (K5).
     pub fn note_work(&mut self, now: Time, to: &Target, run: RunMark, has_work: bool) {
-        if let Some(usage) = self.inboxes.usage_of(to, run)
-            && std::mem::replace(&mut usage.has_work, has_work)
-        {
+        let Some(usage) = self.inboxes.usage_of(to, run) else { return };
+        if usage.has_work {
             usage.last = now;
         }
+        usage.has_work = has_work;
     }
 
     /// Returns when a run will have been idle for `timeout` if no request comes. Returns `None` while it is in use.
@@ -163,8 +181,10 @@ impl<C, W> Calls<C, W> {
     /// Closes the inbox of a run if it has been idle for `timeout`. The driver must then call
     /// [`Node::stop_idle`](crate::proto::Node::stop_idle).
     pub fn close_if_idle(&mut self, now: Time, to: &Target, epoch: Epoch, timeout: Duration) -> bool {
-        let idle = self.inboxes.idle_at(to, timeout).filter(|(at, run)| *at <= now && run.epoch == epoch);
-        let Some((_, run)) = idle else { return false };
+        let Some((idle_at, run)) = self.inboxes.idle_at(to, timeout) else { return false };
+        if idle_at > now || run.epoch != epoch {
+            return false;
+        }
         self.inboxes.close(to, run, false, &mut self.conns);
         self.settle(now, &unsure);
         true
@@ -186,7 +206,9 @@ impl<C, W> Calls<C, W> {
                 && self.close_if_idle(now, &to, run.epoch, Duration::ZERO)
             {
                 closed.push((to.clone(), run.epoch));
-            } else if let Some((usage, candidates)) = self.inboxes.usage(&to).filter(|_| listed < now) {
+            } else if listed < now
+                && let Some((usage, candidates)) = self.inboxes.usage(&to)
+            {
                 // It is in use, so the next search need not pass it.
                 usage.last = now;
                 candidates.insert(&to, usage, kind);

@@ -76,7 +76,7 @@ struct Inbox<W> {
     waker: Option<W>,
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
     unread: Vec<(ReplyAddress, Ended)>,
-    /// A11: whether the run has begun to read. Until then wake calls wait, so that their limit also bounds the runs that fail to load.
+    /// Whether the run has begun to read. Until then wake calls wait, so that their limit also bounds the runs that fail to load (A11).
     is_read: bool,
     usage: Usage,
     rate: Rate,
@@ -114,7 +114,10 @@ impl<W> Inbox<W> {
     fn load(&self, now: Time, to: &Target) -> Option<InboxLoad> {
         let per_minute = self.rate.per_minute(now);
         let len = self.waiting.len();
-        let kind = self.kind.as_ref().filter(|_| per_minute > 0 || len > 0)?.clone();
+        if per_minute == 0 && len == 0 {
+            return None;
+        }
+        let kind = self.kind.clone()?;
         let wait = self.waiting.front().map_or(Duration::ZERO, |first| now.since(first.since));
         Some(InboxLoad { id: to.id().clone(), kind, per_minute, len, wait })
     }
@@ -147,9 +150,11 @@ impl<W> Inbox<W> {
 
     /// Notes that the run reads the inbox. The first time, that answers the wake calls that have waited.
     fn note_read(&mut self, to: &Target, conns: &mut Connections<W>) {
-        if std::mem::replace(&mut self.is_read, true) {
+        if self.is_read {
             return;
         }
+        self.is_read = true;
+
         while let Some(at) = self.waiting.iter().position(|waiting| waiting.request.is_wake_call())
             && let Some(Waiting { conn, call, .. }) = self.remove(at, to, conns)
         {
@@ -182,6 +187,7 @@ impl<W> Inboxes<W> {
         if let Some(inbox) = self.open.get_mut(&to).filter(|inbox| inbox.run == run) {
             return inbox.waker.take();
         }
+
         let inbox = Inbox {
             run,
             kind: None,
@@ -320,6 +326,7 @@ impl<W> Inboxes<W> {
             self.note_if_unopened(to, &waiting);
             return None;
         };
+
         // A caller that has had a reply from a later run must not reach an older one, whose state may be outdated.
         if let Some(seen) = seen.filter(|seen| *seen != inbox.run)
             && !self.rules.lacks(Rule::OlderRunsAreSilent)
@@ -331,21 +338,26 @@ impl<W> Inboxes<W> {
                 return is_older.then_some(CallOutput::Outrun { to, epoch: seen.epoch });
             }
         }
-        if let Some(kind) = inbox.kind.as_ref().filter(|_| !self.rules.lacks(Rule::KindsDoNotMix))
+
+        if let Some(kind) = &inbox.kind
+            && !self.rules.lacks(Rule::KindsDoNotMix)
             && let Some(kinds) = self.other_kinds.get(&to.scope())
-            && let Some(asked) = waiting.request.options.kind().filter(|asked| *asked != kind_hash(kind))
+            && let Some(asked) = waiting.request.options.kind()
+            && asked != kind_hash(kind)
             && kinds.get(kind).is_some_and(|others| others.iter().any(|other| kind_hash(other) == asked))
         {
             conns.answer(conn, Answer::Failed { call, error: Undelivered::other_kind("a child", kind).into() });
             return None;
         }
+
         if waiting.request.is_wake_call() {
             inbox.usage.note_wake_call(Carried::decode(to.key(), &waiting.request.body));
+            if inbox.is_read {
+                conns.answer(conn, Answer::Replied { call, run: inbox.run, body: Bytes::new() });
+                return inbox.waker.take().map(CallOutput::Wake);
+            }
         }
-        if waiting.request.is_wake_call() && inbox.is_read {
-            conns.answer(conn, Answer::Replied { call, run: inbox.run, body: Bytes::new() });
-            return inbox.waker.take().map(CallOutput::Wake);
-        }
+
         if inbox.is_full() {
             self.return_request(conn, call, &to, Returned::Full, conns);
             return None;
@@ -360,7 +372,7 @@ impl<W> Inboxes<W> {
 
     fn note_if_unopened(&mut self, to: Target, returned: &Waiting) {
         if self.open.get(&to).is_none() && !returned.request.is_wake_call() {
-            self.unopened.note(returned.since, (to, returned.conn, returned.call));
+            self.unopened.note(returned.since, to, returned.conn, returned.call);
         }
     }
 
@@ -370,7 +382,7 @@ impl<W> Inboxes<W> {
             Some(inbox) => {
                 inbox.unread.push((back, how));
                 // Another task may have dropped it while the run already waits for the next one.
-                conns.woken.extend(inbox.waker.take());
+                conns.wake(inbox.waker.take());
             }
             // The run has ended, and the request was not executed.
             None => self.return_request(back.conn, back.call, to, Returned::Closed(back.run.epoch), conns),
@@ -391,6 +403,7 @@ impl<W> Inboxes<W> {
         for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
             conns.answer(conn, Answer::Ended { call, how });
         }
+
         // A request from a choked connection stays in the inbox, or replies would accumulate without bound.
         let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
         while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && conns.is_choked(waiting.conn)))
@@ -411,15 +424,19 @@ impl<W> Inboxes<W> {
             inbox.rate.count(now);
             return Some(Taken { back: ReplyAddress { conn, call, run }, request });
         }
+
         if inbox.waiting.is_empty() {
             // Most runs wait for far longer than they work, and the smallest buffer takes 600 bytes.
             inbox.waiting = VecDeque::new();
         }
         // Only a run without a mailbox has a wake call left.
         inbox.usage.take_wake_call();
-        if inbox.waker.replace(waker()).is_none() {
+        let was_waiting = inbox.waker.is_some();
+        inbox.waker = Some(waker());
+        if !was_waiting {
             inbox.usage.note_waiting(now);
         }
+
         if inbox.blocked.iter().any(|conn| !conns.is_choked(*conn)) {
             self.make_room(to, conns);
         } else if !inbox.waiting.is_empty() {
@@ -456,7 +473,9 @@ impl<W> Inboxes<W> {
         for to in std::mem::take(&mut self.held) {
             let Some(inbox) = self.open.get_mut(&to) else { continue };
             let deadline = inbox.waiting.front().map(|waiting| waiting.until);
-            runs.extend(inbox.waker.take().map(|waker| (deadline, waker)));
+            if let Some(waker) = inbox.waker.take() {
+                runs.push((deadline, waker));
+            }
         }
         sort_by(&mut runs, |(one, _), (other, _)| one.cmp(other));
         conns.woken.extend(runs.into_iter().map(|(_, waker)| waker));

@@ -37,8 +37,10 @@ pub(super) struct Keepalive {
     is_confirmed: bool,
     /// How many calls the node had made at the last tick.
     calls_made: u64,
-    /// Bytes received since progress was last reported, and when that was.
-    progress: (usize, Time),
+    /// The bytes received since progress was last reported.
+    unreported_bytes: usize,
+    /// When progress was last reported.
+    reported_at: Time,
 }
 
 /// After this many ticks without a request, about 25 s, a connection that only operators have used is closed.
@@ -80,6 +82,7 @@ impl<C, W> Calls<C, W> {
                 return Some(TICK);
             }
         }
+
         let host = connection.peer;
         let keepalive = &mut connection.keepalive;
         let made = self.lanes.made;
@@ -88,14 +91,19 @@ impl<C, W> Calls<C, W> {
             *keepalive = Keepalive { calls_made: made, ..Keepalive::default() };
             return Some(if is_idle { IDLE_TICK } else { TICK });
         }
+
         keepalive.silent_ticks += 1;
-        keepalive.confirmations += u32::from(std::mem::take(&mut keepalive.is_confirmed));
+        if keepalive.is_confirmed {
+            keepalive.is_confirmed = false;
+            keepalive.confirmations += 1;
+        }
         if keepalive.confirmations >= CONFIRMATIONS {
             self.closed(now, conn);
             // Dial even if no call is waiting, because the new connection tells the peer that the old one is abandoned.
             self.calling().conn_to(host);
             return None;
         }
+
         if !connection.capabilities.has(Capability::CallChecks) {
             keepalive.is_confirmed = keepalive.silent_ticks >= ASSUME_AFTER;
         } else if keepalive.silent_ticks >= CHECK_AFTER {
@@ -114,11 +122,11 @@ impl<C, W> Calls<C, W> {
     /// Counts bytes read from an accepted connection, whether or not they complete a message.
     pub fn note_progress(&mut self, now: Time, conn: ConnId, read: usize) {
         let Some(connection) = self.conns.open.get_mut(&conn) else { return };
-        let (bytes, reported) = &mut connection.keepalive.progress;
-        *bytes += read;
-        if *bytes >= PROGRESS_BYTES && now.since(*reported) >= PROGRESS_INTERVAL {
-            *bytes = 0;
-            *reported = now;
+        let keepalive = &mut connection.keepalive;
+        keepalive.unreported_bytes += read;
+        if keepalive.unreported_bytes >= PROGRESS_BYTES && now.since(keepalive.reported_at) >= PROGRESS_INTERVAL {
+            keepalive.unreported_bytes = 0;
+            keepalive.reported_at = now;
             self.answer(now, conn, Answer::Pong);
         }
     }

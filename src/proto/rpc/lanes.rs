@@ -79,7 +79,11 @@ impl Lane {
     /// Records that `run` has replied to `call`, where `made` is the number of calls so far. Returns `false` if a later run has already
     /// replied, in which case the reply must be rejected.
     fn accept_reply(&mut self, run: &RunMark, call: CallNo, made: CallNo) -> bool {
-        let Some(seen) = self.seen.replace(*run).filter(|seen| seen != run) else { return true };
+        let Some(seen) = self.seen.replace(*run) else { return true };
+        if seen == *run {
+            return true;
+        }
+
         if seen.is_same_version(run) {
             if seen.epoch.run > run.epoch.run {
                 self.seen = Some(seen);
@@ -227,8 +231,13 @@ impl<C> Lanes<C> {
 
     /// Forgets a run whose version was lost with all nodes that knew it, since no node will ever report that it has ended.
     pub(super) fn drop_unknown_mark(&mut self, to: &Target, check_mark: CheckMark<'_>) {
-        if let Some(lane) = self.lanes.get_mut(to).filter(|lane| lane.tries >= UNKNOWN_MARK_TRIES) {
-            lane.seen.take_if(|seen| seen.epoch.birth != 0 && check_mark(to, seen) == MarkState::Unknown);
+        if let Some(lane) = self.lanes.get_mut(to)
+            && lane.tries >= UNKNOWN_MARK_TRIES
+            && let Some(seen) = &lane.seen
+            && seen.epoch.birth != 0
+            && check_mark(to, seen) == MarkState::Unknown
+        {
+            lane.seen = None;
         }
     }
 
@@ -272,12 +281,7 @@ pub(super) struct Calling<'a, C, W> {
 }
 
 impl<C, W> Calling<'_, C, W> {
-    pub(super) fn call(
-        &mut self,
-        now: Time,
-        (to, request, until): (&Target, Request, Time),
-        caller: Option<C>,
-    ) -> CallNo {
+    pub(super) fn call(&mut self, now: Time, until: Time, to: &Target, request: Request, caller: Option<C>) -> CallNo {
         self.state.made += 1;
         let no = self.state.made;
         let lane = self.state.lanes.get_or_insert_with(to, Lane::default);
@@ -288,6 +292,7 @@ impl<C, W> Calling<'_, C, W> {
         let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
         let mut call =
             Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
+
         // Fast path: most calls are sent at once, without being queued.
         if is_first
             && let Route::To(host) = route
@@ -298,7 +303,10 @@ impl<C, W> Calling<'_, C, W> {
             self.state.calls.insert(no, call);
             return no;
         }
-        if let Some(by) = call.request.options.by.filter(|_| matches!(route, Route::LookingUp { .. })) {
+
+        if let Some(by) = call.request.options.by
+            && matches!(route, Route::LookingUp { .. })
+        {
             self.out.push_back(CallOutput::Awaited { to: to.clone(), by });
         }
         // The lookup of a wake call may wait behind a backlog, so a caller needs one of its own.
@@ -331,8 +339,10 @@ impl<C, W> Calling<'_, C, W> {
 
     /// Sends the waiting requests for a child, or starts the lookup or connection that they need.
     fn advance(&mut self, now: Time, to: &Target) {
-        let can_go = |lane: &&mut Lane| !lane.waiting.is_empty() && lane.behind.is_empty();
-        let Some(lane) = self.state.lanes.get_mut(to).filter(can_go) else { return };
+        let Some(lane) = self.state.lanes.get_mut(to) else { return };
+        if lane.waiting.is_empty() || !lane.behind.is_empty() {
+            return;
+        }
         match lane.route {
             Route::LookingUp { .. } | Route::Halted(..) => {}
             Route::Unknown => self.seek(to, None),
@@ -357,6 +367,7 @@ impl<C, W> Calling<'_, C, W> {
                 break;
             }
         }
+
         if !lane.waiting.is_empty() {
             self.state.hosts.entry(host).or_default().lanes.insert(to.clone());
         }
@@ -382,8 +393,10 @@ impl<C, W> Calling<'_, C, W> {
     /// Tells a node that all earlier connections are abandoned, unless one is draining. Requests on a lost connection may still be in
     /// transit, and would otherwise arrive after newer ones.
     fn abandon_earlier_connections(&mut self, host: InstanceId) {
-        let parts = self.state.draining.values().any(|draining| draining.host == host);
-        if let Some(conn) = self.state.hosts.get(&host).and_then(|host| host.conn).filter(|_| !parts) {
+        if self.state.draining.values().any(|draining| draining.host == host) {
+            return;
+        }
+        if let Some(conn) = self.state.hosts.get(&host).and_then(|host| host.conn) {
             self.conns.ask(conn, Question::Anew);
         }
     }
@@ -430,9 +443,11 @@ impl<C, W> Calling<'_, C, W> {
                 *lane.behind.entry(conn).or_default() += 1;
             }
         }
-        match untaken.len() {
-            0 => self.out.push_back(CallOutput::Close(conn)),
-            open => drop(self.state.draining.insert(conn, Draining { host, open, untaken })),
+
+        if untaken.is_empty() {
+            self.out.push_back(CallOutput::Close(conn));
+        } else {
+            self.state.draining.insert(conn, Draining { host, open: untaken.len(), untaken });
         }
         self.reroute(now, |route| route == Route::To(host));
     }
@@ -464,6 +479,7 @@ impl<C, W> Calling<'_, C, W> {
         if let Some(drained) = drained {
             self.abandon_earlier_connections(drained.host);
         }
+
         let sent = self.state.calls.iter().filter(|(_, call)| call.sent == Some(conn)).map(|(&no, _)| no);
         for no in sent.collect::<Vec<_>>() {
             // The request may have arrived, so sending it again could execute it twice.
@@ -473,6 +489,7 @@ impl<C, W> Calling<'_, C, W> {
                 self.end(no, Err(InDoubt::Lost.into()));
             }
         }
+
         let mut behind = Vec::new();
         for (to, lane) in self.state.lanes.iter_mut() {
             if lane.behind.remove(&conn).is_some() {
@@ -508,13 +525,19 @@ impl<C, W> Calling<'_, C, W> {
     /// Handles a message from a host.
     pub(super) fn handle(&mut self, now: Time, conn: ConnId, answer: Answer) {
         let left_inbox = if let Answer::Taken { call } = answer { Some(call) } else { answer.call() };
-        let caught_up = left_inbox.and_then(|call| self.state.catch_up(conn, call));
+        let caught_up = match left_inbox {
+            Some(call) => self.state.catch_up(conn, call),
+            None => None,
+        };
+
         match answer {
             Answer::Replied { call, run, body } => self.replied(conn, call, &run, body),
             Answer::Taken { call } => {
                 let is_tracked =
                     self.state.calls.get(&call).is_some_and(|call| call.is_tracked && call.sent == Some(conn));
-                self.state.taken.extend(is_tracked.then_some(call));
+                if is_tracked {
+                    self.state.taken.push_back(call);
+                }
             }
             Answer::Returned { call, why } => self.handle_returned(conn, call, why),
             Answer::Ended { call, how } => self.failed(conn, call, how.into()),
@@ -540,6 +563,7 @@ impl<C, W> Calling<'_, C, W> {
                 }
             }
         }
+
         if let Some(to) = caught_up {
             self.advance(now, &to);
         }
@@ -570,12 +594,16 @@ impl<C, W> Calling<'_, C, W> {
                 (Next::Seek(None), Undelivered::NotReached)
             }
         };
+
         if matches!(lane.route, Route::To(_)) {
             lane.route = Route::Halted(conn, next);
-            lane.tries += u32::from(matches!(why, Returned::NoInbox | Returned::Behind));
+            if matches!(why, Returned::NoInbox | Returned::Behind) {
+                lane.tries += 1;
+            }
             lane.why = Some(reason);
             self.conns.ask(conn, Question::Again { to: call.to.clone() });
         }
+
         if call.is_withdrawn {
             let reason = lane.why.clone().unwrap_or(Undelivered::NotReached);
             self.end(no, Err(reason.into()));
@@ -633,6 +661,7 @@ impl<C, W> Calling<'_, C, W> {
         if from.is_some() && from != call.get().sent {
             return;
         }
+
         let Call { caller, to, sent, .. } = call.remove();
         let Some(lane) = self.state.lanes.get_mut(&to) else { return };
         let result = result(lane);
@@ -640,6 +669,7 @@ impl<C, W> Calling<'_, C, W> {
             lane.waiting.remove(&no);
         }
         lane.calls -= 1;
+
         match caller {
             Some(caller) => self.out.push_back(CallOutput::Ended { caller, result }),
             // An accepted reply is always from the latest run.

@@ -12,6 +12,7 @@ use crate::spec::{ChildId, Kind};
 mod unopened;
 
 pub(super) use unopened::Unopened;
+pub use unopened::UnopenedInbox;
 
 /// An inbox with this many requests is *long*, and is found without passing over all.
 pub(super) const LONG_MIN: usize = 10;
@@ -76,9 +77,9 @@ impl InboxLoad {
 
     /// Returns the loads that are behind, and sets the gauges for inboxes.
     pub fn behind(mut loads: Vec<InboxLoad>, stats: &mut ScopeStats) -> Vec<InboxLoad> {
-        loads.retain(|it| it.len >= LONG_MIN);
-        stats.inbox_requests_max = loads.iter().map(|it| it.len as u64).max().unwrap_or_default();
-        loads.retain(|it| it.wait >= BEHIND_AFTER);
+        loads.retain(|load| load.len >= LONG_MIN);
+        stats.inbox_requests_max = loads.iter().map(|load| load.len as u64).max().unwrap_or_default();
+        loads.retain(|load| load.wait >= BEHIND_AFTER);
         stats.inboxes_behind = loads.len() as u64;
         loads
     }
@@ -98,7 +99,10 @@ impl<C, W> Calls<C, W> {
 
     /// Returns the loads other than zero among `max` inboxes from a position on, and the next position.
     pub fn loads(&self, now: Time, scope: ScopeId, first: usize, max: usize) -> (Vec<InboxLoad>, Option<usize>) {
-        (self.inboxes.loads(now, scope, first, max), Some(first + max).filter(|next| *next < self.inboxes.len()))
+        let loads = self.inboxes.loads(now, scope, first, max);
+        let end = first + max;
+        let next = (end < self.inboxes.len()).then_some(end);
+        (loads, next)
     }
 
     /// Returns the loads of the long inboxes. It passes only over those that have been long lately.
@@ -109,7 +113,7 @@ impl<C, W> Calls<C, W> {
     /// Returns the children that have not opened their inbox, with how many requests wait for that, and the longest wait.
     pub fn unopened_inboxes(&mut self, now: Time, scope: ScopeId) -> Vec<(ChildId, usize, Duration)> {
         let waiting = self.inboxes.unopened.waiting(now).into_iter();
-        let unopened = waiting.filter(|(to, ..)| to.scope() == scope && self.inbox_len(to).is_none());
-        unopened.map(|(to, len, wait)| (to.id().clone(), len, wait)).collect()
+        let unopened = waiting.filter(|child| child.to.scope() == scope && self.inbox_len(&child.to).is_none());
+        unopened.map(|child| (child.to.id().clone(), child.len, child.wait)).collect()
     }
 }

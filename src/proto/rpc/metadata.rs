@@ -20,17 +20,23 @@ impl Metadata {
         let bytes = self.len() + name.len() + value.len() + 2;
         if bytes > METADATA_BYTES_MAX {
             return Err(format!("its metadata has {bytes} bytes, and the limit is {METADATA_BYTES_MAX}"));
-        } else if name.contains('\0') || value.contains('\0') {
+        }
+        if name.contains('\0') || value.contains('\0') {
             return Err("its metadata contains a NUL character".into());
         }
-        Arc::make_mut(self.0.get_or_insert_default()).extend([name, "\0", value, "\0"]);
+        let text = Arc::make_mut(self.0.get_or_insert_default());
+        text.extend([name, "\0", value, "\0"]);
         Ok(())
     }
 
     /// Iterates over the names and values, in the order in which they were added.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut parts = self.0.as_ref().map_or("", |text| text.as_str()).split_terminator('\0');
-        std::iter::from_fn(move || parts.next().zip(parts.next()))
+        std::iter::from_fn(move || {
+            let name = parts.next()?;
+            let value = parts.next()?;
+            Some((name, value))
+        })
     }
 
     pub(super) fn len(&self) -> usize {

@@ -107,7 +107,10 @@ impl Client {
     ) -> Result<Option<RunMark>, Returned> {
         let state = seen.filter(|seen| !lanes.has_seen(to, seen)).map(|seen| check_mark(to, &seen));
         let is_new = now.since(self.connected) < UNKNOWN_MARK_WAIT;
-        self.has_foreign_marks |= state == Some(MarkState::Unknown);
+        if state == Some(MarkState::Unknown) {
+            self.has_foreign_marks = true;
+        }
+
         match state {
             None | Some(MarkState::Over) => Ok(None),
             Some(MarkState::Live(seen)) => {
@@ -146,7 +149,9 @@ impl Client {
         self.load -= relay.load;
         match self.loads.get_mut(&relay.to) {
             Some(load) if *load > relay.load => *load -= relay.load,
-            _ => drop(self.loads.remove(&relay.to)),
+            _ => {
+                self.loads.remove(&relay.to);
+            }
         }
         self.unblock(relay, conns);
         self.invite_crowded_out(relay.conn, conns);
@@ -154,10 +159,13 @@ impl Client {
 
     /// Notes that a request was taken or has ended, so that later ones need not wait for it.
     fn unblock<W>(&mut self, relay: &mut Relay, conns: &mut Connections<W>) {
-        if std::mem::take(&mut relay.is_recalled) {
+        if relay.is_recalled {
+            relay.is_recalled = false;
             match self.recalled.get_mut(&relay.to) {
                 Some(count) if *count > 1 => *count -= 1,
-                _ => drop(self.recalled.remove(&relay.to)),
+                _ => {
+                    self.recalled.remove(&relay.to);
+                }
             }
         }
         if let Some(to) = self.blocked.take(&relay.to) {
@@ -171,7 +179,8 @@ impl Client {
         }
         // Invite one child per ended request, or most requests would be returned again. Invite all once the load has halved.
         let invited = if self.load > CLIENT_LOAD_MAX / 2 { 1 } else { usize::MAX };
-        for to in std::iter::from_fn(|| self.crowded_out.pop_first()).take(invited) {
+        for _ in 0..invited {
+            let Some(to) = self.crowded_out.pop_first() else { break };
             conns.answer(conn, Answer::Go { to });
         }
     }
@@ -210,8 +219,10 @@ impl<C, W> Calls<C, W> {
         let Calls { lanes, relays, subscriptions, conns, outputs, .. } = self;
         let Some(client) = relays.clients.get_mut(&conn) else { return };
         if client.returning.len() + client.crowded_out.len() > RETURNING_MAX {
-            return conns.broken.push(conn);
+            conns.broken.push(conn);
+            return;
         }
+
         match question {
             Question::Ask { call, .. } if client.numbers.contains_key(&call) => conns.broken.push(conn),
             Question::Ask { call, .. } if subscriptions.of_client(conn, call).is_some() => conns.broken.push(conn),
@@ -223,16 +234,22 @@ impl<C, W> Calls<C, W> {
             }
             Question::Ask { call, to, left_ms, seen, request } => {
                 if let Some(why) = client.refusal(&to, conns.is_choked(conn), relays.rules) {
-                    return conns.answer(conn, Answer::Returned { call, why });
+                    conns.answer(conn, Answer::Returned { call, why });
+                    return;
                 }
                 let waived = match client.pass_mark(now, &to, seen, lanes, check_mark) {
                     Ok(waived) => waived,
-                    Err(why) => return conns.answer(conn, Answer::Returned { call, why }),
+                    Err(why) => {
+                        conns.answer(conn, Answer::Returned { call, why });
+                        return;
+                    }
                 };
+
                 let load = request.body.len().max(LOAD_MIN);
                 let relay = Relay { began: now, conn, call, to, load, waived, is_recalled: false };
                 let until = now + Duration::from_millis(left_ms.into());
-                let no = Calling { state: lanes, conns, out: outputs }.call(now, (&relay.to, request, until), None);
+                let mut calling = Calling { state: lanes, conns, out: outputs };
+                let no = calling.call(now, until, &relay.to, request, None);
                 client.add(no, &relay);
                 relays.under_way.insert(no, relay);
             }
@@ -255,7 +272,9 @@ impl<C, W> Calls<C, W> {
                 }
             }
             Question::Track { call, .. } => {
-                client.numbers.get(&call).copied().into_iter().for_each(|no| self.calling().track(no))
+                if let Some(no) = client.numbers.get(&call).copied() {
+                    self.calling().track(no);
+                }
             }
             Question::Again { to } => {
                 client.returning.remove(&to);
@@ -273,11 +292,16 @@ impl<C, W> Calls<C, W> {
         let Some(client) = self.relays.clients.get_mut(&relay.conn) else { return };
         let conn = relay.conn;
         let call = relay.call;
-        let counts = u64::from(relay.to.node().is_none());
-        self.relays.nanos = self.relays.nanos.saturating_add(counts * nanos(now.since(relay.began)));
+        let is_to_child = relay.to.node().is_none();
+        if is_to_child {
+            self.relays.nanos = self.relays.nanos.saturating_add(nanos(now.since(relay.began)));
+        }
+
         match result {
             Ok((run, body)) => {
-                self.relays.succeeded += counts;
+                if is_to_child {
+                    self.relays.succeeded += 1;
+                }
                 // A new cluster numbers runs from 1 again, and the client would refuse a lower number than it has seen.
                 let higher = relay.waived.filter(|seen| seen.is_same_version(&run) && seen.epoch.run > run.epoch.run);
                 let run = higher.unwrap_or(run);
@@ -296,10 +320,13 @@ impl<C, W> Calls<C, W> {
                 self.conns.answer(conn, Answer::Returned { call, why: Returned::Full });
             }
             Err(error) => {
-                self.relays.failed += counts;
+                if is_to_child {
+                    self.relays.failed += 1;
+                }
                 self.outputs.push_back(CallOutput::Failed { from: (conn, call), to: relay.to.clone(), error })
             }
         }
+
         client.remove(&mut relay, &mut self.conns);
         if !client.has_recalled && self.conns.is_flooded(conn) {
             self.recall(conn);

@@ -72,7 +72,7 @@ impl<C, W> Calls<C, W> {
     }
 
     fn release_reply(&mut self, now: Time, Open { to, back, state, waker }: Open<W>) {
-        self.conns.woken.extend(waker);
+        self.conns.wake(waker);
         if state != State::Abandoned {
             self.inboxes.note_answered(now, &to, back.run);
         }
@@ -84,23 +84,28 @@ impl<C, W> Calls<C, W> {
     /// Sends a run's reply, or ends a request without one. A subscriber gets a reply as a stream of one item.
     pub fn reply(&mut self, now: Time, to: ReplyAddress, reply: Result<Bytes, Ended>) {
         let ReplyAddress { conn, call, run } = to;
-        match (self.end_reply(now, conn, call), reply) {
-            (false, Ok(body)) => self.conns.answer(conn, Answer::Replied { call, run, body }),
-            (true, Ok(body)) => {
+        let is_subscription = self.end_reply(now, conn, call);
+        match reply {
+            Ok(body) if is_subscription => {
                 self.conns.answer(conn, Answer::Opened { call, run });
                 self.conns.answer(conn, Answer::Item { call, body });
                 self.conns.answer(conn, Answer::StreamEnded { call, error: None });
             }
-            (_, Err(how)) => self.conns.answer(conn, Answer::Ended { call, how }),
+            Ok(body) => self.conns.answer(conn, Answer::Replied { call, run, body }),
+            Err(how) => self.conns.answer(conn, Answer::Ended { call, how }),
         }
         self.settle(now, &unsure);
     }
 
     /// Whether the caller of a request or a stream still waits. If so, `waker` is woken when it may have gone.
     pub fn is_awaited(&mut self, back: ReplyAddress, waker: Option<W>) -> bool {
-        let open = self.replies.open.get_mut(&(back.conn, back.call));
-        let Some(open) = open.filter(|open| open.state != State::Abandoned) else { return false };
-        open.waker = waker.or(open.waker.take());
+        let Some(open) = self.replies.open.get_mut(&(back.conn, back.call)) else { return false };
+        if open.state == State::Abandoned {
+            return false;
+        }
+        if waker.is_some() {
+            open.waker = waker;
+        }
         true
     }
 
@@ -108,10 +113,12 @@ impl<C, W> Calls<C, W> {
     pub(super) fn abandon_reply(&mut self, now: Time, conn: ConnId, call: CallNo) {
         let Some(open) = self.replies.open.get_mut(&(conn, call)) else { return };
         match open.state {
-            State::Stream { .. } => drop(self.end_reply(now, conn, call)),
+            State::Stream { .. } => {
+                self.end_reply(now, conn, call);
+            }
             State::Call | State::Subscription => {
                 open.state = State::Abandoned;
-                self.conns.woken.extend(open.waker.take());
+                self.conns.wake(open.waker.take());
                 self.inboxes.note_answered(now, &open.to, open.back.run);
             }
             State::Abandoned => {}

@@ -86,8 +86,10 @@ impl<W> Subscriptions<W> {
 
     fn remove(&mut self, call: CallNo) -> Option<Subscription<W>> {
         let subscription = self.open.remove(&call)?;
-        if let Sink::Client(client, number) = subscription.sink {
-            self.relayed.entry(client).and_modify(|numbers| _ = numbers.remove(&number));
+        if let Sink::Client(client, number) = subscription.sink
+            && let Some(numbers) = self.relayed.get_mut(&client)
+        {
+            numbers.remove(&number);
         }
         Some(subscription)
     }
@@ -118,6 +120,7 @@ impl<C, W> Calls<C, W> {
             self.subscriptions.remove(call);
             return Poll::Ready(error.map(Err));
         };
+
         buffer.taken += cost_of(&item);
         if buffer.taken >= WINDOW_BYTES / 4 {
             let bytes = std::mem::take(&mut buffer.taken);
@@ -140,13 +143,15 @@ impl<C, W> Calls<C, W> {
         // A host that sends without credit violates the protocol, and could fill this node's memory.
         if subscription.credit <= 0 && !self.rules.lacks(Rule::StreamsNeedCredit) {
             self.end_subscription(conn, call, Some(StreamError::Lost));
-            return self.conns.broken.push(conn);
+            self.conns.broken.push(conn);
+            return;
         }
+
         subscription.credit -= i64::from(cost_of(&body));
         match &mut subscription.sink {
             Sink::Local(buffer) => {
                 buffer.items.push_back(body);
-                self.conns.woken.extend(buffer.waker.take());
+                self.conns.wake(buffer.waker.take());
             }
             Sink::Client(client, call) => self.conns.relay_item(*client, *call, body),
         }
@@ -159,7 +164,7 @@ impl<C, W> Calls<C, W> {
         match &mut subscription.sink {
             Sink::Local(buffer) => {
                 buffer.error = error;
-                self.conns.woken.extend(buffer.waker.take());
+                self.conns.wake(buffer.waker.take());
             }
             Sink::Client(client, number) => {
                 self.conns.answer(*client, Answer::StreamEnded { call: *number, error });
@@ -179,11 +184,13 @@ impl<C, W> Calls<C, W> {
     pub(super) fn end_subscriptions_on(&mut self, conn: ConnId) {
         let lost = self.subscriptions.open.iter().filter(|(_, subscription)| subscription.conn == Some(conn));
         // Without an error, a stream whose node has died would look complete.
-        let error = Some(StreamError::Lost).filter(|_| !self.rules.lacks(Rule::LostStreamsFail));
+        let error = if self.rules.lacks(Rule::LostStreamsFail) { None } else { Some(StreamError::Lost) };
         for call in lost.map(|(call, _)| *call).collect::<Vec<_>>() {
             self.end_subscription(conn, call, error.clone());
         }
-        for call in self.subscriptions.relayed.remove(&conn).unwrap_or_default().into_values() {
+
+        let relayed = self.subscriptions.relayed.remove(&conn).unwrap_or_default();
+        for call in relayed.into_values() {
             self.unsubscribe(call);
         }
     }

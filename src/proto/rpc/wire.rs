@@ -33,8 +33,11 @@ impl Target {
 
     /// Reverses [`of_node`](Self::of_node). Returns `None` for a child.
     pub fn node(&self) -> Option<InstanceId> {
-        let id = (self.scope == ScopeId::LOWEST).then(|| self.id().as_bytes())?;
-        Some(InstanceId::new(u64::from_be_bytes(id.try_into().ok()?)))
+        if self.scope != ScopeId::LOWEST {
+            return None;
+        }
+        let bytes = self.id().as_bytes().try_into().ok()?;
+        Some(InstanceId::new(u64::from_be_bytes(bytes)))
     }
 
     /// Returns the scope.

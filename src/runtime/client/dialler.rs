@@ -51,6 +51,7 @@ pub(super) async fn connect(
     let Config { cluster, seeds, security, .. } = usable(config)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
     let instance = InstanceId::new(u64::from_be_bytes(random()?));
+
     let (to_loop, requests) = mpsc::unbounded_channel();
     let outage = Arc::<Watched<Outage>>::default();
     let dispatcher = Dispatcher::of_client(user.clone(), to_loop.downgrade());
@@ -60,6 +61,7 @@ pub(super) async fn connect(
     let members = is_operator.then_some(members);
     let mut dialler =
         Dialler { caller, seeds, members, dispatcher: dispatcher.clone(), outage: outage.clone(), dialled: 0 };
+
     dispatcher.with(|calls, _| calls.dialling(Dispatcher::GATEWAY));
     dialler.dial().await.map_err(ConnectError::NoNode)?;
     user.spawn(erased(dialler.run(requests)));
@@ -131,21 +133,36 @@ impl Dialler {
         let mut addrs = Vec::new();
         let mut steps = JoinSet::new();
         let mut errors = OrdSet::new();
-        let mut members = self.shuffled(self.members.as_ref().map(|it| it.borrow().clone()).unwrap_or_default());
+        let mut members = self.shuffled(self.known_members());
         members.truncate(MEMBERS_TRIED_MAX);
+
         loop {
-            if let Some(addr) = addrs.pop().or_else(|| seeds.is_empty().then(|| members.pop()).flatten()) {
+            let next_addr = match addrs.pop() {
+                None if seeds.is_empty() => members.pop(),
+                addr => addr,
+            };
+            if let Some(addr) = next_addr {
                 steps.spawn(open(self.caller.clone(), addr, self.members.is_some()));
             } else if let Some(seed) = seeds.pop() {
                 steps.spawn(resolve(seed));
             }
+
             let Ok(step) = timeout(HEAD_START, steps.join_next()).await else { continue };
             let Some(Ok(step)) = step else { return Err(Vec::from_iter(errors).join("; ").into()) };
             match step {
                 Ok(Step::Resolved(found)) => addrs.extend(self.shuffled(found)),
                 Ok(Step::Opened(opened)) => return Ok(*opened),
-                Err(error) => drop(errors.insert(error)),
+                Err(error) => {
+                    errors.insert(error);
+                }
             }
+        }
+    }
+
+    fn known_members(&self) -> Vec<SocketAddr> {
+        match &self.members {
+            Some(members) => members.borrow().clone(),
+            None => Vec::new(),
         }
     }
 

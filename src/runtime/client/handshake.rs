@@ -47,6 +47,7 @@ impl Caller {
         {
             return Err(BEYOND_LOOPBACK.into());
         }
+
         // Each codec counts its nonces from the start, so each needs its own salt.
         let sender = Sender { instance: self.instance, salt: random()? };
         let mut codec = Codec::keyed(&self.cluster, self.security.keys().unwrap_or_default(), sender);
@@ -58,10 +59,14 @@ impl Caller {
         let hello =
             Hello { cluster, placement: placement::fingerprint(), name: "client".into(), purpose, nonce: dialler };
         connection.send(&frame(&mut codec, me, &Message::Hello(hello), Binding::Hello)).await?;
-        let (acceptor, capabilities) = self.read_welcome(&codec, &connection.next().await?.ok_or(HUNG_UP)?, dialler)?;
+
+        let welcome = connection.next().await?.ok_or(HUNG_UP)?;
+        let (acceptor, capabilities) = self.read_welcome(&codec, &welcome, dialler)?;
+
         let binding = Binding::Dialled(Turn { dialler, acceptor, number: 0 });
         connection.send(&frame(&mut codec, me, &Message::Capabilities(Capabilities::ALL), binding)).await?;
-        let ciphers = Ciphers::new(codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys), true);
+        let keys = codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys);
+        let ciphers = Ciphers::new(keys, true);
         let (stream, rest) = connection.into_parts()?;
         Ok(Opened { stream, rest, ciphers, capabilities })
     }
@@ -93,7 +98,8 @@ impl Caller {
 
 /// Whether the errors of some handshakes include a refusal for the keys or the cluster's name.
 pub(super) fn names_mismatch(errors: &str) -> bool {
-    ["the keys differ", "it has no keyring", "it has a keyring", "it belongs to"].iter().any(|it| errors.contains(it))
+    const PHRASES: [&str; 4] = ["the keys differ", "it has no keyring", "it has a keyring", "it belongs to"];
+    PHRASES.iter().any(|phrase| errors.contains(phrase))
 }
 
 fn frame(codec: &mut Codec, me: Identity, message: &Message, binding: Binding) -> Vec<u8> {

@@ -39,6 +39,7 @@ where
     if plain.as_ref().is_some_and(|(plain, _)| plain.is_empty()) {
         return ChildSpec::raw(id, C::KIND, Bytes::new());
     }
+
     let (plain, Named { bytes: named, order, .. }) = match (plain, named::write(child, digested)) {
         // A type that normalises does so in both forms. So postcard was misread, and a set had another order the second time.
         (Some((_, Fidelity::Tidied)), Ok(named)) if named.fidelity == Fidelity::Same => (Vec::new(), named),
@@ -46,11 +47,13 @@ where
         (Some((plain, _)), Err(_)) => return ChildSpec::raw(id, C::KIND, plain),
         (None, Err(error)) => return Err(error),
     };
-    let order = Some(&order[..]).filter(|order| !order.is_empty());
+
+    let order = if order.is_empty() { None } else { Some(&order[..]) };
     let mut forms = Forms { plain: Some(&plain), named: Some(&named), order };
     if plain.is_empty() {
         return ChildSpec::raw(id, C::KIND, forms.joined());
     }
+
     // The plain form preserves the order of maps too.
     if forms.joined_len() > ARGS_BYTES_MAX && !forms.is_extended() {
         forms.order = None;
@@ -83,8 +86,13 @@ fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>) -> Option<(V
     if Digested::is_same(digested, back_digested) {
         return Some((written, Fidelity::Same));
     }
-    let again = write(&back).filter(|again| *again != written)?;
-    Digested::is_same(back_digested, digest(&read_plain::<C>(&again).ok()?)).then_some((written, Fidelity::Tidied))
+
+    let again = write(&back)?;
+    if again == written {
+        return None;
+    }
+    let again_digested = digest(&read_plain::<C>(&again).ok()?);
+    Digested::is_same(back_digested, again_digested).then_some((written, Fidelity::Tidied))
 }
 
 fn read_plain<C: Arguments>(bytes: &[u8]) -> Result<C, String> {
@@ -121,9 +129,14 @@ pub(crate) fn read<C: Arguments>(forms: Forms<'_>) -> Result<C, String> {
 /// Returns the same child with its maps in the order of the plain form. Nodes up to 0.1.1 keep the order only there, and that form decodes
 /// as long as the type has not changed.
 fn in_plain_order<C: Arguments>(forms: Forms<'_>, sorted: &C) -> Option<C> {
-    let plain = forms.plain.filter(|_| forms.order.is_none())?;
+    if forms.order.is_some() {
+        return None;
+    }
+    let plain = forms.plain?;
     let read = || {
-        digest(sorted).filter(|sorted| sorted.order != 0)?;
+        if digest(sorted)?.order == 0 {
+            return None;
+        }
         read_plain(plain).ok().filter(|child| named::is_of(forms, child))
     };
     catch_unwind(AssertUnwindSafe(read)).ok().flatten()

@@ -122,7 +122,8 @@ mod tests {
         assert!(values::read::<IgnoredAny>(b"\xc1\x00j{}").is_err(), "a node of 0.1.3 must not read it");
     }
 
-    /// Goal: O6. Method: 0.1.4 passes JSON to the parser as it is. These types accept almost anything.
+    /// Goal: older nodes can't read a newer form, whatever the request's type (O6). Method: 0.1.4 passes JSON to the parser as it is.
+    /// These types accept almost anything.
     #[test]
     fn each_form_comes_back_and_0_1_4_reads_none_of_the_new_ones() {
         #[derive(Deserialize)]

@@ -20,6 +20,7 @@ pub(crate) fn check(value: &[u8]) -> Result<(), String> {
     if value.len() <= LEVELS_MAX {
         return Ok(());
     }
+
     let mut rest = value.strip_prefix(&EXTENDED).unwrap_or(value);
     // How many values the innermost level still has, and the same for each level around it.
     let mut left: usize = 1;
@@ -52,7 +53,10 @@ pub(crate) fn check_json(json: &[u8]) -> Result<(), String> {
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
-            b'\\' => _ = bytes.next(),
+            b'\\' => {
+                // Skips the escaped character.
+                bytes.next();
+            }
             b'[' | b'{' if !is_in_string => levels += 1,
             b']' | b'}' if !is_in_string => levels = levels.saturating_sub(1),
             _ => {}

@@ -71,13 +71,20 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Value, A::Error> {
-        std::iter::from_fn(|| list.next_element().transpose()).collect::<Result<_, _>>().map(Value::List)
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element()? {
+            items.push(item);
+        }
+        Ok(Value::List(items))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
         let as_key = |key| if let Value::Text(text) = key { Value::Key(text) } else { key };
-        let entries = std::iter::from_fn(|| map.next_entry().transpose());
-        entries.map(|entry| entry.map(|(key, value)| (as_key(key), value))).collect::<Result<_, _>>().map(Value::Map)
+        let mut entries = Vec::new();
+        while let Some((key, value)) = map.next_entry()? {
+            entries.push((as_key(key), value));
+        }
+        Ok(Value::Map(entries))
     }
 }
 
@@ -184,7 +191,8 @@ impl<'de> MapAccess<'de> for Entries {
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
         let Some((key, value)) = self.rest.next() else { return Ok(None) };
-        self.next = Some((if let Value::Key(name) = &key { name.clone() } else { "?".into() }, value));
+        let name = if let Value::Key(name) = &key { name.clone() } else { "?".into() };
+        self.next = Some((name, value));
         seed.deserialize(key).map(Some)
     }
 

@@ -36,7 +36,7 @@ mod parser {
 
 pub(crate) use parser::{read, write};
 
-/// W7: encodes a value, unless it would not come back equal or PostgreSQL would refuse it.
+/// Encodes a value, unless it would not come back equal or PostgreSQL would refuse it (W7).
 pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
     const EXAMPLES: &str = "JSON has no NaN, no infinity, and no Some(None)";
     let json = write(value)?;
@@ -44,8 +44,10 @@ pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<
     if has_nul(&json) {
         return Err("it contains a NUL character, which PostgreSQL's jsonb refuses".into());
     }
+
     let again: T = read(&json).map_err(|why| format!("it would not be read back ({why}); {EXAMPLES}"))?;
-    let [before, after] = [values::write(value)?, values::write(&again)?].map(Bytes::from);
+    let before = Bytes::from(values::write(value)?);
+    let after = Bytes::from(values::write(&again)?);
     if shapes::are_identical(&before, &after) {
         Ok(json)
     } else {

@@ -91,11 +91,13 @@ fn print_number(number: &str) -> Option<String> {
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
+
     let decimals = fraction.len() as isize - isize::from(exponent);
     if decimals < 0 {
         digits += &"0".repeat(decimals.unsigned_abs());
     }
     let decimals = decimals.max(0).unsigned_abs();
+
     let significant = digits.trim_start_matches('0');
     let sign = if number.starts_with('-') && !significant.is_empty() { "-" } else { "" };
     let padded = format!("{significant:0>width$}", width = decimals + 1);

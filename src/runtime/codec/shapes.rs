@@ -18,25 +18,31 @@ fn hash(seed: u64, bytes: &[u8]) -> u64 {
 }
 
 /// Takes a value from the front, and returns its hash.
-fn fingerprint(from: &mut &[u8], (path, depth): (u64, usize), is_ordered: &dyn Fn(u64) -> bool) -> Option<u64> {
+fn fingerprint(from: &mut &[u8], path: u64, depth: usize, is_ordered: &dyn Fn(u64) -> bool) -> Option<u64> {
     if depth >= DEPTH_MAX {
         return Some(hash(0, take_value(from)?));
     }
-    Some(match take_token(from)? {
-        (Token::Map(count), head) => (0..count).try_fold(hash(0, head), |sum, _| {
-            let key = take_value(from)?;
-            let value = fingerprint(from, (hash(path, key), depth + 1), is_ordered)?;
-            Some(sum.wrapping_add(hash(value, key)))
-        })?,
-        (Token::Array(count), head) => {
-            let step = u64::from(is_ordered(path));
-            (0..count as u64).try_fold(hash(0, head), |sum, at| {
-                let item = fingerprint(from, (path, depth + 1), is_ordered)?;
-                Some(sum.wrapping_add(hash(at * step, &item.to_le_bytes())))
-            })?
+
+    let (token, head) = take_token(from)?;
+    let mut sum = hash(0, head);
+    match token {
+        Token::Map(count) => {
+            for _ in 0..count {
+                let key = take_value(from)?;
+                let value = fingerprint(from, hash(path, key), depth + 1, is_ordered)?;
+                sum = sum.wrapping_add(hash(value, key));
+            }
         }
-        (_, bytes) => hash(0, bytes),
-    })
+        Token::Array(count) => {
+            let step = u64::from(is_ordered(path));
+            for at in 0..count as u64 {
+                let item = fingerprint(from, path, depth + 1, is_ordered)?;
+                sum = sum.wrapping_add(hash(at * step, &item.to_le_bytes()));
+            }
+        }
+        Token::Scalar | Token::Mark(_) => {}
+    }
+    Some(sum)
 }
 
 /// An entry of a map.
@@ -48,36 +54,42 @@ struct Field<'a> {
 }
 
 /// Takes a value from the front, and visits the entries of its maps, the inner ones first.
-fn visit_fields<'a>(
-    from: &mut &'a [u8],
-    (parent, depth): (u64, usize),
-    visit: &mut dyn FnMut(Field<'a>),
-) -> Option<()> {
+fn visit_fields<'a>(from: &mut &'a [u8], parent: u64, depth: usize, visit: &mut dyn FnMut(Field<'a>)) -> Option<()> {
     if depth >= DEPTH_MAX {
         return take_value(from).map(drop);
     }
-    match take_token(from)?.0 {
-        Token::Map(count) => (0..count).try_for_each(|_| {
-            let key = take_value(from)?;
-            let rest = *from;
-            let path = hash(parent, key);
-            visit_fields(from, (path, depth + 1), visit)?;
-            visit(Field { parent, path, key, value: &rest[..rest.len() - from.len()] });
-            Some(())
-        }),
-        Token::Array(count) => (0..count).try_for_each(|_| visit_fields(from, (parent, depth + 1), visit)),
-        Token::Scalar | Token::Mark(_) => Some(()),
+
+    let (token, _) = take_token(from)?;
+    match token {
+        Token::Map(count) => {
+            for _ in 0..count {
+                let key = take_value(from)?;
+                let rest = *from;
+                let path = hash(parent, key);
+                visit_fields(from, path, depth + 1, visit)?;
+                visit(Field { parent, path, key, value: &rest[..rest.len() - from.len()] });
+            }
+        }
+        Token::Array(count) => {
+            for _ in 0..count {
+                visit_fields(from, parent, depth + 1, visit)?;
+            }
+        }
+        Token::Scalar | Token::Mark(_) => {}
     }
+    Some(())
 }
 
 fn paths(mut value: &[u8]) -> OrdSet<u64> {
     let mut paths = OrdSet::from_iter([ROOT]);
-    visit_fields(&mut value, (ROOT, 0), &mut |field| _ = paths.insert(field.path));
+    visit_fields(&mut value, ROOT, 0, &mut |field| {
+        paths.insert(field.path);
+    });
     paths
 }
 
 fn are_equal(one: &Bytes, other: &Bytes, is_ordered: &dyn Fn(u64) -> bool) -> bool {
-    let of = |value: &Bytes| fingerprint(&mut &to_plain(value.clone())[..], (ROOT, 0), is_ordered);
+    let of = |value: &Bytes| fingerprint(&mut &to_plain(value.clone())[..], ROOT, 0, is_ordered);
     one == other || of(one) == of(other)
 }
 
@@ -93,17 +105,20 @@ pub(crate) fn are_identical(one: &Bytes, other: &Bytes) -> bool {
 
 /// Returns a hash that is the same for values that [are alike](are_alike). It is stored with the keys of requests, so it never changes.
 pub(crate) fn digest(name: &str, value: &Bytes) -> u64 {
-    let of_value = fingerprint(&mut &to_plain(value.clone())[..], (ROOT, 0), &|_| false);
+    let of_value = fingerprint(&mut &to_plain(value.clone())[..], ROOT, 0, &|_| false);
     hash(of_value.unwrap_or_else(|| hash(0, value)), name.as_bytes())
 }
 
 /// Whether two readings of a saved value are equal. The order counts in the arrays that it lacks, which a default may have shuffled.
 pub(crate) fn are_read_alike(one: &Bytes, other: &Bytes, saved: Option<&Bytes>) -> bool {
-    let known = || saved.map(|saved| paths(&to_plain(saved.clone()))).unwrap_or_default();
-    one == other || {
-        let known = known();
-        are_equal(one, other, &|path| !known.contains(&path))
+    if one == other {
+        return true;
     }
+    let known = match saved {
+        Some(saved) => paths(&to_plain(saved.clone())),
+        None => OrdSet::new(),
+    };
+    are_equal(one, other, &|path| !known.contains(&path))
 }
 
 /// Returns the names of the fields that a saved value has and its reading lacks. Empty and renamed ones are left out.
@@ -112,19 +127,25 @@ pub(crate) fn dropped_fields(saved: &Bytes, read: &Bytes) -> OrdSet<String> {
     let read = to_plain(read.clone());
     let before = paths(&saved);
     let after = paths(&read);
-    let content = |mut field: Field<'_>| (field.parent, fingerprint(&mut field.value, (ROOT, 0), &|_| false));
+    let content = |mut field: Field<'_>| (field.parent, fingerprint(&mut field.value, ROOT, 0, &|_| false));
+
     let mut added = OrdSet::new();
-    let mut names = OrdSet::new();
-    visit_fields(&mut &read[..], (ROOT, 0), &mut |field| {
+    visit_fields(&mut &read[..], ROOT, 0, &mut |field| {
         if !before.contains(&field.path) && before.contains(&field.parent) {
             added.insert(content(field));
         }
     });
-    visit_fields(&mut &saved[..], (ROOT, 0), &mut |field| {
+
+    let mut names = OrdSet::new();
+    visit_fields(&mut &saved[..], ROOT, 0, &mut |field| {
         let is_empty = matches!(field.value, [NIL | 0x80 | 0x90 | 0xa0]);
-        if !after.contains(&field.path) && after.contains(&field.parent) && !is_empty {
-            let name = rmp_serde::from_slice::<&str>(field.key).ok();
-            names.extend(name.filter(|_| !added.contains(&content(field))).map(str::to_owned));
+        let is_dropped = !after.contains(&field.path) && after.contains(&field.parent);
+        if is_dropped
+            && !is_empty
+            && let Ok(name) = rmp_serde::from_slice::<&str>(field.key)
+            && !added.contains(&content(field))
+        {
+            names.insert(name.to_owned());
         }
     });
     names
@@ -132,21 +153,30 @@ pub(crate) fn dropped_fields(saved: &Bytes, read: &Bytes) -> OrdSet<String> {
 
 /// Returns a saved value, with the fields that only its reading has.
 pub(crate) fn with_added_fields(saved: &[u8], read: &[u8]) -> Option<Bytes> {
-    let [old, new] = [saved, read].map(|value| value.strip_prefix(&EXTENDED));
+    let old = saved.strip_prefix(&EXTENDED);
+    let new = read.strip_prefix(&EXTENDED);
     let mut to = if old.or(new).is_some() { EXTENDED.to_vec() } else { Vec::new() };
-    merge(old.unwrap_or(saved), new.unwrap_or(read), 0, &mut to).map(|()| to.into())
+    merge(old.unwrap_or(saved), new.unwrap_or(read), 0, &mut to)?;
+    Some(to.into())
 }
 
 fn merge(old: &[u8], new: &[u8], depth: usize, to: &mut Vec<u8>) -> Option<()> {
     let mut old_rest = old;
     let mut new_rest = new;
-    match (take_token(&mut old_rest)?, take_token(&mut new_rest)?.0) {
+    let (old_token, head) = take_token(&mut old_rest)?;
+    let (new_token, _) = take_token(&mut new_rest)?;
+    match (old_token, new_token) {
         _ if depth >= DEPTH_MAX || old == new => to.extend_from_slice(old),
-        ((Token::Map(old_count), _), Token::Map(new_count)) => {
+        (Token::Map(old_count), Token::Map(new_count)) => {
             let entry = |from: &mut _| Some((take_value(from)?, take_value(from)?));
             let mut added: OrdMap<_, _> = (0..new_count).map(|_| entry(&mut new_rest)).collect::<Option<_>>()?;
-            let kept = (0..old_count).map(|_| entry(&mut old_rest).map(|(key, old)| (key, old, added.remove(&key))));
-            let kept: Vec<_> = kept.collect::<Option<_>>()?;
+            let mut kept = Vec::new();
+            for _ in 0..old_count {
+                let (key, old) = entry(&mut old_rest)?;
+                let new = added.remove(&key);
+                kept.push((key, old, new));
+            }
+
             to.push(0xdf);
             to.extend(u32::try_from(kept.len() + added.len()).ok()?.to_be_bytes());
             for (key, old, new) in kept.into_iter().chain(added.iter().map(|(key, new)| (*key, *new, None))) {
@@ -154,9 +184,9 @@ fn merge(old: &[u8], new: &[u8], depth: usize, to: &mut Vec<u8>) -> Option<()> {
                 merge(old, new.unwrap_or(old), depth + 1, to)?;
             }
         }
-        ((old @ (Token::Array(_) | Token::Mark(Mark::Some | Mark::SomeOption)), head), new) if old == new => {
+        (Token::Array(_) | Token::Mark(Mark::Some | Mark::SomeOption), _) if old_token == new_token => {
             to.extend_from_slice(head);
-            for _ in 0..old.values()? {
+            for _ in 0..old_token.values()? {
                 merge(take_value(&mut old_rest)?, take_value(&mut new_rest)?, depth + 1, to)?;
             }
         }

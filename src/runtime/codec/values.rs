@@ -47,7 +47,10 @@ pub(crate) fn write_uncached<T: Serialize + DeserializeOwned>(value: &T) -> Resu
 pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) -> Result<Vec<u8>, String> {
     let write: Write<'_> = &|decide| writer::write(value, decide);
     match check {
-        Some(check) => write_cached(write, check, cache::get(check.id(), Place::ROOT).is_none()),
+        Some(check) => {
+            let is_new = cache::get(check.id(), Place::ROOT).is_none();
+            write_cached(write, check, is_new)
+        }
         None => write_with(write, &Marks::new()),
     }
 }
@@ -62,17 +65,17 @@ pub(crate) fn write_compact<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>,
 /// Decodes a value, which another version of the service may have written. The error names the field.
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     match bytes.strip_prefix(&EXTENDED) {
-        Some(value) => reader::read(value).0,
+        Some(value) => reader::read(value),
         // rmp-serde is faster, and doesn't say where it failed.
         None => {
-            rmp_serde::from_slice(bytes).map_err(|error| reader::read::<T>(bytes).0.err().unwrap_or(error.to_string()))
+            rmp_serde::from_slice(bytes).map_err(|error| reader::read::<T>(bytes).err().unwrap_or(error.to_string()))
         }
     }
 }
 
 /// Like [`read`], but slower and with half the machine code. Every service links the readers of the requests that a node answers itself.
 pub(crate) fn read_own<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes)).0
+    reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes))
 }
 
 /// Whether each place gets its mark.
@@ -90,9 +93,10 @@ fn write_cached(write: Write<'_>, check: Check, mut is_new: bool) -> Result<Vec<
     if !is_new {
         return Ok(bytes);
     }
+
     let marks = choose_marks(write, check)?;
     cache::insert(check.id(), Place::ROOT, false);
-    for (place, is_marked) in marks.iter() {
+    for (place, is_marked) in &marks {
         cache::insert(check.id(), *place, *is_marked);
     }
     write_with(write, &marks)
@@ -121,8 +125,9 @@ impl Check {
     fn of<T: Serialize + DeserializeOwned>() -> Self {
         let read = |bytes: &[u8]| {
             read_back(bytes, &|bytes| {
-                let (value, report) = reader::read::<T>(bytes);
-                ReadBack { places: value.and_then(|value| places_of(&|decide| writer::write(&value, decide))), report }
+                let (value, report) = reader::read_with_report::<T>(bytes);
+                let places = value.and_then(|value| places_of(&|decide| writer::write(&value, decide)));
+                ReadBack { places, report }
             })
         };
         Check { read, finds_places: true }
@@ -132,7 +137,7 @@ impl Check {
     pub(crate) fn of_reader<T: DeserializeOwned>() -> Self {
         let read = |bytes: &[u8]| {
             read_back(bytes, &|bytes| {
-                let (value, report) = reader::read::<T>(bytes);
+                let (value, report) = reader::read_with_report::<T>(bytes);
                 ReadBack { places: value.map(|_| OrdSet::new()), report }
             })
         };
@@ -176,18 +181,27 @@ fn choose_marks(write: Write<'_>, check: Check) -> Result<Marks, String> {
     let somes: OrdSet<Place> =
         places.iter().copied().filter(|place| place.risk == Risk::Nil && is_lost(&back, place)).collect();
     if !somes.is_empty() {
-        back = (check.read)(&trial(write, &|place| somes.contains(&place))?.0);
+        let (marked, _) = trial(write, &|place| somes.contains(&place))?;
+        back = (check.read)(&marked);
     }
+
     let lost = |risk: Risk| places.iter().find(|place| place.risk == risk && is_lost(&back, place));
-    if let Some(field) = back.report.buffered_wide.as_ref().filter(|_| lost(Risk::Wide).is_some()) {
+    if let Some(field) = &back.report.buffered_wide
+        && lost(Risk::Wide).is_some()
+    {
         let reason = "serde can't read an i128 or u128 under `tag`, `untagged` or `flatten`: write it as a string";
         return Err(in_field(field, reason));
     }
-    back.places.as_ref().map_err(String::clone)?;
-    if let Some(lost) = lost(Risk::Nil).filter(|_| check.finds_places) {
+    if let Err(why) = &back.places {
+        return Err(why.clone());
+    }
+    if check.finds_places
+        && let Some(lost) = lost(Risk::Nil)
+    {
         // The writer names the field in which it fails.
         write(&mut |place| if place == *lost { Err("its type does not read this `Some` back") } else { Ok(true) })?;
     }
+
     let is_marked = |place: &Place| match place.risk {
         Risk::Nil => somes.contains(place),
         Risk::Form => back.report.took_readable,

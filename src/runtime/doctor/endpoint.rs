@@ -66,6 +66,7 @@ impl Endpoint {
         config.check()?;
         keyring::load(&mut config.security)?;
         Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
+
         let open = |bind| sockets::open(bind, config.limits.datagram_buffer_bytes);
         let (opened, has_port) = match open(config.bind) {
             Err(StartNodeError::AddressInUse { .. }) => (open(SocketAddr::new(config.bind.ip(), 0))?, false),
@@ -73,6 +74,7 @@ impl Endpoint {
         };
         let bound = if has_port { opened.addr } else { config.bind };
         let addr = launch::advertised(config.advertise, bound)?;
+
         let instance = InstanceId::new(u64::from_be_bytes(random()?));
         let sender = Sender { instance, salt: random()? };
         let codec = Codec::keyed(&config.cluster, config.security.keys().unwrap_or_default(), sender);
@@ -127,7 +129,8 @@ impl Endpoint {
 
     /// Returns the sender of a packet and its message. Handshake frames are also read if they come from another cluster.
     pub(super) fn read<T: DeserializeOwned>(&self, packet: &[u8], binding: Binding) -> Result<(Identity, T), Refused> {
-        let (codec, mut opened) = (lock(&self.codec), Vec::new());
+        let codec = lock(&self.codec);
+        let mut opened = Vec::new();
         let packet = match binding {
             Binding::Hello | Binding::Welcome(_) => codec.open_foreign(packet, binding, &mut opened)?,
             _ => codec.open(packet, binding, &mut opened)?,

@@ -84,6 +84,7 @@ async fn visit(endpoint: &Endpoint, addr: SocketAddr, notes: &mut Notes) -> Visi
         }
     };
     notes.add(Check::Tcp, Outcome::Passed, "its port accepts connections");
+
     match timeout(HANDSHAKE_MAX, shake_hands(endpoint, &mut connection)).await {
         Ok(Ok((welcome, turn))) => {
             let is_there = |state| matches!(state, TableState::Alive | TableState::Suspect);
@@ -140,6 +141,7 @@ async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> 
         nonce,
     });
     connection.send(&endpoint.packet(&hello, 0, Binding::Hello)).await.map_err(|error| ended(Some(error)))?;
+
     let frame = connection.next().await.map_err(|error| ended(Some(error)))?.ok_or_else(|| ended(None))?;
     if let Some(hint) = RefusalHint::from_frame(&frame) {
         return Err(hint.explain());
@@ -163,22 +165,25 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
     let answer = match small {
         Ok(Some(answer)) => answer,
         Ok(None) if matches!(visit, Visit::Refused) => {
-            return notes.add(
-                Check::Udp,
-                Outcome::Skipped,
-                "a node that refuses the handshake answers no datagrams: fix that first",
-            );
+            let why = "a node that refuses the handshake answers no datagrams: fix that first";
+            notes.add(Check::Udp, Outcome::Skipped, why);
+            return;
         }
         Ok(None) => {
             let why = format!(
                 "no answer to {ATTEMPTS} datagrams: open port {port} for UDP in both directions, in all firewalls"
             );
-            return notes.add(Check::Udp, Outcome::Failed, why);
+            notes.add(Check::Udp, Outcome::Failed, why);
+            return;
         }
-        Err(error) => return notes.add(Check::Udp, Outcome::Failed, format!("sending failed: {error}")),
+        Err(error) => {
+            notes.add(Check::Udp, Outcome::Failed, format!("sending failed: {error}"));
+            return;
+        }
     };
     let millis = answer.round_trip.as_secs_f64() * 1e3;
     notes.add(Check::Udp, Outcome::Passed, format!("{QUESTION_BYTES_MIN} bytes there and back in {millis:.1} ms"));
+
     match endpoint.ask(addr, DATAGRAM_BYTES_MAX, ATTEMPTS).await {
         Ok(Some(_)) => notes.add(Check::Size, Outcome::Passed, format!("{DATAGRAM_BYTES_MAX} bytes there and back")),
         Ok(None) => {
@@ -195,6 +200,7 @@ async fn examine_datagrams(endpoint: &Endpoint, addr: SocketAddr, visit: &Visit,
             notes.add(Check::Size, Outcome::Failed, why);
         }
     }
+
     let side = if answer.ahead_ms >= 0 { "ahead of" } else { "behind" };
     notes.add(Check::Clock, Outcome::Passed, format!("{} ms {side} this host", answer.ahead_ms.abs()));
 }

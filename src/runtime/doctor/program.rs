@@ -45,8 +45,11 @@ pub fn main(arguments: &[String]) -> ExitCode {
             return ExitCode::from(UNUSABLE);
         }
     };
+
     // A closed pipe is no reason to panic.
-    let print = |finding: &Finding| _ = writeln!(std::io::stdout(), "{finding}");
+    let print = |finding: &Finding| {
+        let _ = writeln!(std::io::stdout(), "{finding}");
+    };
     match load(file, |line| eprintln!("{line}")).and_then(|config| run(command, config, print)) {
         Ok(0) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::from(FAILED),
@@ -63,7 +66,11 @@ fn parse(text: &str) -> Result<Config, toml::de::Error> {
     struct Service {
         haulout: Option<Config>,
     }
-    toml::from_str::<Service>(text)?.haulout.map_or_else(|| toml::from_str(text), Ok)
+    let service: Service = toml::from_str(text)?;
+    match service.haulout {
+        Some(config) => Ok(config),
+        None => toml::from_str(text),
+    }
 }
 
 /// Reads a configuration file. Errors never quote its lines, which may contain a key.

@@ -58,7 +58,9 @@ pub(super) async fn respond(
             }
             Some((stream, _)) = accept(listener.as_ref()), if visits.len() < VISITS_MAX => {
                 let visit = host(endpoint.clone(), stream, found.clone());
-                visits.spawn(async move { drop(timeout(VISIT_MAX, visit).await) });
+                visits.spawn(async move {
+                    let _ = timeout(VISIT_MAX, visit).await;
+                });
             }
             Some(_) = visits.join_next() => {}
         }
@@ -85,15 +87,19 @@ async fn host(endpoint: Arc<Endpoint>, stream: TcpStream, found: mpsc::Unbounded
             return connection.send(&hint.to_frame()).await.ok();
         }
     };
+
     let nonce = endpoint.stream_nonce();
     let misfit = hello.misfit(&endpoint.cluster);
     let is_over = misfit.is_some();
-    let welcome = || Message::Welcome(Welcome { name: endpoint.name.clone(), table: Vec::new(), nonce });
-    let answer = misfit.map_or_else(welcome, Message::Refuse);
+    let answer = match misfit {
+        Some(refusal) => Message::Refuse(refusal),
+        None => Message::Welcome(Welcome { name: endpoint.name.clone(), table: Vec::new(), nonce }),
+    };
     connection.send(&endpoint.packet(&answer, 0, Binding::Welcome(hello.nonce))).await.ok()?;
     if is_over {
         return None;
     }
+
     let turn = Turn { dialler: hello.nonce, acceptor: nonce, number: 0 };
     let frame = connection.next().await.ok()??;
     // The frame is bound to this connection, so it is not a replay.

@@ -62,7 +62,13 @@ impl Dispatcher {
         &self,
         act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
     ) -> Result<T, Unavailable> {
-        self.query(|reply| with_driver(|driver| drop(reply.send(Box::new(act(LoopAccess(driver))))))).await
+        self.query(|reply| {
+            with_driver(|driver| {
+                let result = act(LoopAccess(driver));
+                let _ = reply.send(Box::new(result));
+            })
+        })
+        .await
     }
 
     /// Joins a scope.
@@ -72,7 +78,10 @@ impl Dispatcher {
 }
 
 fn with_driver(act: impl FnOnce(&mut Driver) + Send + 'static) -> LoopRequest {
-    LoopRequest::Access(Box::new(|driver| act(driver.downcast_mut().expect("only the driver runs these requests"))))
+    LoopRequest::Access(Box::new(|driver| {
+        let driver = driver.downcast_mut().expect("only the driver runs these requests");
+        act(driver);
+    }))
 }
 
 /// See the module.
@@ -88,7 +97,8 @@ impl<'a> LoopAccess<'a> {
     }
 
     pub(crate) fn scope_stats(self, scope: ScopeId) -> Option<ScopeStats> {
-        Some(self.0.measure_scope(scope)?.0)
+        let (stats, _) = self.0.measure_scope(scope)?;
+        Some(stats)
     }
 
     pub(crate) fn observations(self, scope: ScopeId) -> Option<(ScopeStats, Observations)> {

@@ -51,25 +51,31 @@ impl Driver {
             self.counted.refused_limit += 1;
             self.node.write().handle_stream(now, conn, StreamEvent::Closed);
         }
-        let mut taken = self.take_datagrams() + self.take_reports(now);
+
+        let mut taken = self.take_datagrams();
+        taken += self.take_reports(now);
         while let Ok(result) = self.stores.results.try_recv() {
             result.pass_to(&mut self.node.write(), self.clock.now());
             taken += 1;
         }
+
         // A request may list every child and a frame may hold a thousand messages. Both are bounded by time, so that probes do not wait for
         // them.
         taken += self.take_batch(now, BATCH_MAX, |inputs| inputs.requests.try_recv().ok(), Driver::on_request);
         taken +=
             self.take_batch(self.clock.now(), usize::MAX, |inputs| inputs.inbox.try_recv().ok(), Driver::on_inbound);
         // Children that have started meanwhile need not be announced as starting.
-        taken + self.take_reports(self.clock.now())
+        taken += self.take_reports(self.clock.now());
+        taken
     }
 
     fn take_batch<T>(&mut self, began: Time, max: usize, next: Next<T>, handle: fn(&mut Self, Time, T)) -> usize {
         for taken in 0..max {
             let now = self.clock.now();
-            let has_time = now.since(began) < BATCH_TIME_MAX;
-            let Some(input) = has_time.then(|| next(&mut self.inputs)).flatten() else { return taken };
+            if now.since(began) >= BATCH_TIME_MAX {
+                return taken;
+            }
+            let Some(input) = next(&mut self.inputs) else { return taken };
             handle(self, now, input);
         }
         max
@@ -97,14 +103,16 @@ impl Driver {
 
     fn take_datagrams(&mut self) -> usize {
         let handle = |now, from, bytes: &[u8]| self.node.write().handle_datagram(now, from, bytes);
-        self.datagrams.take((BATCH_MAX, BATCH_TIME_MAX), || self.clock.now(), handle)
+        self.datagrams.take(BATCH_MAX, BATCH_TIME_MAX, || self.clock.now(), handle)
     }
 
     pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {
         match request {
             LoopRequest::Command { request, mut command, timeout, by, reply } => {
-                if let Command::SeekOrStart { scope, spec, .. } = &mut command {
-                    self.scopes.get(scope).inspect(|parts| parts.add_actor_options(spec));
+                if let Command::SeekOrStart { scope, spec, .. } = &mut command
+                    && let Some(parts) = self.scopes.get(scope)
+                {
+                    parts.add_actor_options(spec);
                 }
                 let note = Note::of_command(&command, by, &self.name);
                 let note = note.map(|(scope, note)| Box::new(PendingNote { at: now, scope, note }));
@@ -150,21 +158,24 @@ impl Driver {
         let sweeps = parts.sweeps;
         let retention = parts.key_retention;
         let store_setup = store.as_ref().map(Store::setup);
+
         if new {
             let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
             if let Some(store) = store {
-                self.stores.add(name, store, (has_messages, accepted.is_some()), retention);
+                self.stores.add(name, store, has_messages, accepted.is_some(), retention);
             }
             self.histories.add_scope(parts.name.clone());
             self.node.write().keep_losses();
             self.scopes.insert(scope, parts);
         }
+
         self.pending.insert(request, Pending { reply, deadline: None, joining: new.then_some(scope), note: None });
         let command = match store_setup {
             Some(store) => Command::JoinScopeWithStore(setup, store),
             None => Command::JoinScope(setup),
         };
         self.node.write().command(self.clock.now(), request, command);
+
         if has_messages {
             self.node.write().use_messages(scope, message_starts);
             if sweeps {
@@ -195,8 +206,14 @@ impl Driver {
             Inbound::Connected(conn) if self.connections.is_open(conn) => {
                 self.node.write().handle_stream(now, conn, StreamEvent::Connected);
             }
-            Inbound::Frame(conn, bytes) if self.upgrades.contains_key(&conn) => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes));
+            // This node has closed the connection meanwhile.
+            Inbound::Connected(_) => {}
+            Inbound::Frame(conn, bytes) => {
+                if let Some(upgrade) = self.upgrades.get_mut(&conn) {
+                    upgrade.early.push(bytes);
+                } else if self.connections.is_open(conn) {
+                    self.on_frame(now, conn, &bytes);
+                }
             }
             Inbound::Upgraded(conn, stream, rest) => {
                 self.connections.ended(conn);
@@ -204,9 +221,6 @@ impl Driver {
                     upgrade.complete(conn, stream, rest, &self.dispatcher);
                 }
             }
-            Inbound::Frame(conn, bytes) if self.connections.is_open(conn) => self.on_frame(now, conn, &bytes),
-            // This node has closed the connection meanwhile.
-            Inbound::Connected(_) | Inbound::Frame(..) => {}
             Inbound::Closed(conn, ending) => {
                 let mut event = StreamEvent::Closed;
                 match ending {

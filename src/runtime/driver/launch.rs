@@ -96,6 +96,7 @@ fn begin(
     options.check()?;
     keyring::load(&mut config.security)?;
     let user = Handle::try_current().map_err(|_| StartNodeError::NoRuntime)?;
+
     let port = BoundPort::open(config.bind, config.limits.datagram_buffer_bytes)?;
     let clock = Clock::start();
     let birth = NodeParams {
@@ -107,6 +108,7 @@ fn begin(
         fault_sites: FaultSites::default(),
         fanout: Fanout::default(),
     };
+
     let (ready, started) = oneshot::channel();
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
     let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
@@ -161,7 +163,9 @@ fn run(launch: Launch, ready: Ready) {
             );
             None
         });
-    drop((log_writer, user));
+
+    drop(log_writer);
+    drop(user);
     workers.finish(WORKERS_FINISH_TIMEOUT);
     reply_to_leave(leave_replies);
 }
@@ -170,7 +174,10 @@ fn run(launch: Launch, ready: Ready) {
 async fn run_as_task(launch: Launch, ready: Ready) {
     let span = launch.span();
     let log_writer = LogWriter::new(&launch.workers, span.clone());
-    let task = tokio::spawn(erased(async { reply_to_leave(drive(launch, ready, span, log_writer).await) }));
+    let task = tokio::spawn(erased(async {
+        let leave_replies = drive(launch, ready, span, log_writer).await;
+        reply_to_leave(leave_replies);
+    }));
     if let Err(Ok(panic)) = task.await.map_err(|error| error.try_into_panic()) {
         trace(Trace::LoopPanic(panic_text(&*panic)));
     }
@@ -207,10 +214,12 @@ async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<Log
             return None;
         }
     };
+
     let _server = NodeServer::spawn(&parts.dispatcher, parts.instance, handler);
     let name = parts.name.to_string();
     // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
     let _ = ready.send(Ok(parts));
+
     let leave_replies = driver.run().await;
     sentinel.abort();
     line!(NODE, [name], info!(node = name, "node has left"));
@@ -238,10 +247,11 @@ fn assemble(
     let (standing_sender, standing) = watch::channel(node.standing());
     let mut connections = Connections::new(&config.limits, inbox_sender.clone());
     connections.listen(listener);
+
     let name = Arc::<str>::from(node.name());
     let leave_timeout = config.leave_timeout;
     let activity = ActivityLog::new(node.wall_time(Time::ZERO));
-    let histories = Histories::new((name.clone(), instance), node.wall_time(Time::ZERO));
+    let histories = Histories::new(name.clone(), instance, node.wall_time(Time::ZERO));
     let node = SharedState::new(node);
     let lag = LoopLag::start(&clock);
     let calls = Calls::new(instance, rules);
@@ -255,6 +265,7 @@ fn assemble(
         dispatcher: dispatcher.clone(),
         state_bytes_max: options.state_bytes_max,
     };
+
     let driver = Driver {
         node,
         name: name.clone(),

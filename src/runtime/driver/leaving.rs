@@ -29,7 +29,8 @@ impl Driver {
     pub(super) fn on_own_leave(&mut self, now: Time, reply: Reply) {
         match reply {
             Reply::Left(result) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
-                return self.exit.left = true;
+                self.exit.left = true;
+                return;
             }
             Reply::Left(Err(LeaveError::StillRunning { children })) => {
                 line!(

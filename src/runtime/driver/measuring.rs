@@ -27,10 +27,15 @@ impl Driver {
 
     pub(super) fn snapshot(&mut self) -> Snapshot {
         let names = Vec::from_iter(self.scopes.iter().map(|(scope, parts)| (*scope, parts.name.clone())));
-        let scopes =
-            Vec::from_iter(names.into_iter().filter_map(|(scope, name)| Some((name, self.measure_scope(scope)?.0))));
+        let mut scopes = Vec::new();
+        for (scope, name) in names {
+            if let Some((stats, _)) = self.measure_scope(scope) {
+                scopes.push((name, stats));
+            }
+        }
+
         let mut stats = Stats { scopes: ScopeStats::default(), ..self.node.read().measured() };
-        for (_, scope) in scopes.iter() {
+        for (_, scope) in &scopes {
             stats.scopes.add(scope);
         }
         stats.add(&self.counted);
@@ -40,6 +45,7 @@ impl Driver {
         stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
         stats.inputs_waiting =
             (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
+
         let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
         Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers: self.dispatcher.handlers.totals() }
     }
@@ -48,10 +54,12 @@ impl Driver {
     pub(super) fn measure_scope(&mut self, scope: ScopeId) -> Option<(ScopeStats, Vec<InboxLoad>)> {
         let mut stats = self.node.read().measured_scope(scope)?;
         self.health.entry(scope).or_default().measure(self.clock.now(), &self.node.read(), scope, &mut stats);
+
         let (mut loads, unopened) =
             self.dispatcher.with(|calls, now| (calls.long_inboxes(now, scope), calls.unopened_inboxes(now, scope)));
         loads.extend(InboxLoad::of_unopened(&unopened, |id| Some(self.node.read().spec(scope, id)?.kind.clone())));
         let behind = InboxLoad::behind(loads, &mut stats);
+
         let (hung, oldest) = self.dispatcher.handlers.running.count_hung(scope, self.clock.now());
         stats.handlers_hung = hung;
         stats.hung_nanos_max = nanos(oldest);
@@ -69,7 +77,14 @@ impl Driver {
     pub(super) fn state_check(&self, scope: ScopeId, id: &ChildId) -> Option<CheckState> {
         let node = self.node.read();
         let is_own = |kind: &Kind| is_actor_of(kind, id) && node.own_kind(scope, id).is_none_or(|own| own == *kind);
-        self.scopes.get(&scope)?.runners.iter().find_map(|(kind, runner)| runner.check_state.filter(|_| is_own(kind)))
+        for (kind, runner) in self.scopes.get(&scope)?.runners.iter() {
+            if let Some(check) = runner.check_state
+                && is_own(kind)
+            {
+                return Some(check);
+            }
+        }
+        None
     }
 
     /// Remembers an actor that has failed, because its state may be the cause.
@@ -88,18 +103,25 @@ impl Driver {
     pub(super) fn clocks(&self, scope: ScopeId) -> Clocks {
         let node = self.clock.now();
         let store = self.stores.shared(scope).and_then(|shared| shared.now());
-        Clocks { node, store: store.map_or_else(|| self.node.read().wall_time(node), to_system_time) }
+        let store = match store {
+            Some(time) => to_system_time(time),
+            None => self.node.read().wall_time(node),
+        };
+        Clocks { node, store }
     }
 
     pub(super) fn observations(&mut self, scope: ScopeId) -> Option<(ScopeStats, Observations)> {
         let clocks = self.clocks(scope);
         let (stats, mut behind) = self.measure_scope(scope)?;
         sort_by(&mut behind, |a, b| b.len.cmp(&a.len));
+
         let node = self.node.read();
         let health = self.health.get_mut(&scope)?;
         let now = node.wall_time(self.clock.now());
-        let lost =
-            health.losses.current(now).iter().map(|it| (it.clone(), now.duration_since(it.at).unwrap_or_default()));
+        let lost = health.losses.current(now).iter().map(|member| {
+            let age = now.duration_since(member.at).unwrap_or_default();
+            (member.clone(), age)
+        });
         let refused = node.refused_hosts().map(|(ip, why, since)| RefusedHost {
             ip,
             reason: why.into(),
@@ -110,6 +132,7 @@ impl Driver {
             let began = now.checked_sub(handler.age).unwrap_or(now);
             (handler, began)
         };
+
         let observations = Observations {
             lost: lost.collect(),
             refused: refused.collect(),

@@ -34,9 +34,12 @@ impl NodeOptions {
             ("call_bytes_max", self.call_bytes_max, BODY_BYTES_MAX),
             ("state_bytes_max", self.state_bytes_max, STATE_BYTES_MAX),
         ];
-        let wrong = sizes.into_iter().filter(|(_, bytes, max)| !(1..=*max).contains(bytes));
-        let mut reasons: Vec<_> =
-            wrong.map(|(name, bytes, max)| format!("{name} is {bytes}, it must be between 1 and {max}")).collect();
+        let mut reasons = Vec::new();
+        for (name, bytes, max) in sizes {
+            if !(1..=max).contains(&bytes) {
+                reasons.push(format!("{name} is {bytes}, it must be between 1 and {max}"));
+            }
+        }
         if self.state_timeout > STATE_TIMEOUT_MAX {
             reasons
                 .push(format!("state_timeout is {:?}, it must be at most {STATE_TIMEOUT_MAX:?}", self.state_timeout));

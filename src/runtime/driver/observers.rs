@@ -33,7 +33,10 @@ impl Observers {
             log_writer,
             standing: workers.queue(move |now| {
                 // Receivers may have the first value already.
-                standing.send_if_modified(|known| std::mem::replace(known, now) != *known);
+                standing.send_if_modified(|known| {
+                    let before = std::mem::replace(known, now);
+                    before != *known
+                });
             }),
             #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
             metrics: Metrics::new(workers),

@@ -39,14 +39,18 @@ impl Driver {
                     self.counted.datagrams_unsent += 1;
                 }
             }
-            idle &= !self.perform_outputs(now);
+            if self.perform_outputs(now) {
+                idle = false;
+            }
+
             if self.exit.drains_calls && self.are_calls_drained() {
                 self.exit.drains_calls = false;
                 self.node.write().calls_drained(now);
             } else if idle {
                 let until = self.node.read().requests_allowed_until();
                 self.dispatcher.allow_requests_until(until);
-                return self.tasks.wake_batches.end_turn(now);
+                self.tasks.wake_batches.end_turn(now);
+                return;
             }
         }
     }
@@ -72,7 +76,7 @@ impl Driver {
     fn record_losses(&mut self, now: Time) {
         let losses = self.node.write().take_losses();
         for (scope, id, loss) in losses {
-            self.histories.record((now, now), scope, Note::of_loss(&id, loss));
+            self.histories.record(now, now, scope, Note::of_loss(&id, loss));
         }
     }
 
@@ -88,7 +92,9 @@ impl Driver {
             Output::Frame { conn, bytes } => self.connections.send(conn, bytes),
             // The caller may have sent requests already, so the connection is drained once it is served.
             Output::Close { conn } if conn.is_accepted() && self.upgrades.contains_key(&conn) => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.is_closing = true);
+                if let Some(upgrade) = self.upgrades.get_mut(&conn) {
+                    upgrade.is_closing = true;
+                }
             }
             Output::Close { conn } => {
                 self.upgrade_failed(conn);
@@ -100,7 +106,9 @@ impl Driver {
                 self.connections.upgrade(conn);
             }
             Output::CallFrame { conn, bytes } => {
-                self.upgrades.entry(conn).and_modify(|upgrade| upgrade.early.push(bytes.into()));
+                if let Some(upgrade) = self.upgrades.get_mut(&conn) {
+                    upgrade.early.push(bytes.into());
+                }
             }
             Output::NoCalls { host } => self.dispatcher.unreachable(host),
             Output::MemberDown { member, has_left } => self.dispatcher.member_down(member, has_left),
@@ -108,7 +116,9 @@ impl Driver {
                 self.pass_history_on(now);
                 self.exit.drains_calls = true;
                 for (conn, upgrade) in self.upgrades.iter_mut() {
-                    upgrade.is_closing |= *conn >= ConnId::accepted(0);
+                    if *conn >= ConnId::accepted(0) {
+                        upgrade.is_closing = true;
+                    }
                 }
                 self.dispatcher.drain_all();
             }
@@ -118,7 +128,7 @@ impl Driver {
             Output::StartChild(start) => self.begin_run(now, start, |driver, start| driver.start_child(now, start)),
             Output::PrepareChild(start) => self.prepare_child(now, start),
             Output::PermitChild(start) => self.begin_run(now, start, |driver, start| driver.tasks.permit(start)),
-            Output::CloseIfIdle { scope, id, epoch, timeout } => self.close_if_idle(now, (scope, id), epoch, timeout),
+            Output::CloseIfIdle { scope, id, epoch, timeout } => self.close_if_idle(now, scope, id, epoch, timeout),
             Output::CloseIfUnused { scope, id, epoch, timeout } => {
                 self.close_if_unused(now, &Target::new(scope, id), epoch, timeout)
             }
@@ -127,15 +137,21 @@ impl Driver {
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
             Output::SetShutdownTimeout { run, timeout } => {
-                self.tasks.set_stop_deadline(run, timeout.map(|it| now + it))
+                self.tasks.set_stop_deadline(run, timeout.map(|timeout| now + timeout))
             }
             Output::HoldWork { run } => self.tasks.hold_work(run),
             Output::BeginGrace { run } => self.tasks.set_grace(run, true),
             Output::CancelGrace { run } => self.tasks.set_grace(run, false),
             Output::RevokeChild { run } => self.tasks.revoke(now, run),
-            Output::Lease { scope, until } => self.stores.shared(scope).into_iter().for_each(|it| it.set_lease(until)),
+            Output::Lease { scope, until } => {
+                if let Some(store) = self.stores.shared(scope) {
+                    store.set_lease(until);
+                }
+            }
             Output::StoreClock { scope, origin } => {
-                self.stores.shared(scope).into_iter().for_each(|it| it.set_clock(origin))
+                if let Some(store) = self.stores.shared(scope) {
+                    store.set_clock(origin);
+                }
             }
             Output::Store(request) => self.stores.submit(*request),
             Output::Loaded { run, result } => self.tasks.complete(run, Completed::Load(result)),
@@ -145,7 +161,8 @@ impl Driver {
             Output::Committed { run, result } => self.tasks.complete(run, Completed::Save(result)),
             Output::Found { run, number, result } => self.tasks.complete_read(run, number, result),
             Output::WakeCall { scope, id, start, body, timeout } => {
-                self.wake_call(Target::new(scope, id), Request { body, ..Request::wake_call(start) }, timeout)
+                let request = Request { body, ..Request::wake_call(start) };
+                self.wake_call(Target::new(scope, id), request, timeout);
             }
             Output::Reply { request: OWN_LEAVE, reply } => self.on_own_leave(now, reply),
             Output::Reply { request, reply } => self.on_reply(request, reply),
@@ -167,10 +184,14 @@ impl Driver {
 
     /// Records a command in the history, unless its reply says that it has changed nothing.
     pub(super) fn record_command(&mut self, PendingNote { at, scope, note }: PendingNote, reply: Option<&Reply>) {
-        let Some(note) = (if let Some(reply) = reply { note.with_reply(reply) } else { Some(note) }) else { return };
+        let note = match reply {
+            Some(reply) => note.with_reply(reply),
+            None => Some(note),
+        };
+        let Some(note) = note else { return };
         match scope {
-            Some(scope) => self.histories.record((self.clock.now(), at), scope, note),
-            None => self.histories.record_everywhere((self.clock.now(), at), &note),
+            Some(scope) => self.histories.record(self.clock.now(), at, scope, note),
+            None => self.histories.record_everywhere(self.clock.now(), at, &note),
         }
     }
 
@@ -183,6 +204,7 @@ impl Driver {
                 self.histories.observe(now, scope, &Event::MemberUp(me));
             }
         }
+
         self.histories.observe(now, scope, &event);
         self.health.entry(scope).or_default().observe(now, &self.node.read(), scope, &event);
         self.note_suspect(now, scope, &event);
@@ -193,7 +215,7 @@ impl Driver {
         if let Some((scope, id)) = self.tasks.child_of(run)
             && let Some(note) = Note::of_stop(id, &reason)
         {
-            self.histories.record((now, now), scope, note);
+            self.histories.record(now, now, scope, note);
         }
         self.tasks.stop(now, run, shutdown, reason);
     }
@@ -201,13 +223,15 @@ impl Driver {
     /// Begins a run, records that, and opens its inbox if it is on demand.
     fn begin_run(&mut self, now: Time, start: StartChild, begin: impl FnOnce(&mut Self, StartChild)) {
         if let Some(note) = Note::of_start(&start) {
-            self.histories.record((now, now), start.scope, note);
+            self.histories.record(now, now, start.scope, note);
         }
         self.health.entry(start.scope).or_default().failures.note_start(self.node.read().wall_time(now), &start);
-        let mark = start.spec.is_on_demand().then(|| self.node.read().own_run(start.scope, &start.id)).flatten();
-        let inbox = mark.map(|mark| (start.run, mark, start.spec.kind.clone()));
+
+        let run = start.run;
+        let mark = if start.spec.is_on_demand() { self.node.read().own_run(start.scope, &start.id) } else { None };
+        let inbox = mark.map(|mark| (mark, start.spec.kind.clone()));
         begin(self, start);
-        if let Some((run, mark, kind)) = inbox {
+        if let Some((mark, kind)) = inbox {
             self.tasks.open_on_demand(run, mark, &kind);
         }
     }
@@ -226,7 +250,7 @@ impl Driver {
         self.tasks.wake_batches.add(move |_| dispatcher.wake_call(to, request, timeout));
     }
 
-    fn close_if_idle(&mut self, now: Time, (scope, id): (ScopeId, ChildId), epoch: Epoch, timeout: Duration) {
+    fn close_if_idle(&mut self, now: Time, scope: ScopeId, id: ChildId, epoch: Epoch, timeout: Duration) {
         let to = Target::new(scope, id);
         if self.dispatcher.with(|calls, now| calls.close_if_idle(now, &to, epoch, timeout)) {
             self.node.write().stop_idle(now, scope, to.id(), epoch);
@@ -282,10 +306,12 @@ impl Driver {
         if let Some(note) = pending.note {
             self.record_command(*note, Some(&reply));
         }
+
         match (&reply, pending.joining) {
             (Reply::Left(result), _) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
                 self.exit.left = true;
-                return self.exit.leave_replies.push((pending.reply, reply));
+                self.exit.leave_replies.push((pending.reply, reply));
+                return;
             }
             (Reply::Joined(Ok(_)), _) | (_, None) => {}
             (_, Some(scope)) => {
@@ -294,8 +320,11 @@ impl Driver {
                 self.histories.remove_scope(scope);
             }
         }
+
         // Fails only if the caller is gone, in which case its cancellation is on the way.
-        self.tasks.wake_batches.add(|_| drop(pending.reply.send(reply)));
+        self.tasks.wake_batches.add(|_| {
+            let _ = pending.reply.send(reply);
+        });
     }
 }
 

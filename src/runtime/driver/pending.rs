@@ -34,7 +34,9 @@ pub(super) struct PendingRequests {
 
 impl PendingRequests {
     pub(super) fn insert(&mut self, request: RequestId, pending: Pending) {
-        self.deadlines.extend(pending.deadline.map(|deadline| (deadline, request)));
+        if let Some(deadline) = pending.deadline {
+            self.deadlines.insert((deadline, request));
+        }
         self.requests.insert(request, pending);
     }
 
@@ -53,7 +55,11 @@ impl PendingRequests {
 
     /// Removes and returns a request whose deadline has passed.
     pub(super) fn pop_expired(&mut self, now: Time) -> Option<(RequestId, Pending)> {
-        let (_, request) = *self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
-        Some((request, self.remove(request)?))
+        let (deadline, request) = *self.deadlines.first()?;
+        if deadline > now {
+            return None;
+        }
+        let pending = self.remove(request)?;
+        Some((request, pending))
     }
 }

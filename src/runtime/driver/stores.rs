@@ -15,14 +15,19 @@ use crate::runtime::store::send_queue::SendQueue;
 use crate::runtime::store::{Job, PendingMessages, SavedStates, ScopeName, Store};
 use crate::runtime::system::clock::Clock;
 
-/// The result of the request with this ticket, or `None` to say that it is making progress.
-pub(super) struct StoreResult(ScopeId, u64, Option<Result<Answer, StoreError>>);
+/// What a store reports about the request with a ticket.
+pub(super) struct StoreResult {
+    scope: ScopeId,
+    ticket: u64,
+    /// `None` says that the request is making progress.
+    result: Option<Result<Answer, StoreError>>,
+}
 
 impl StoreResult {
     pub(super) fn pass_to(self, node: &mut Node, now: Time) {
-        match self {
-            StoreResult(scope, ticket, Some(result)) => node.handle_store(now, scope, ticket, result),
-            StoreResult(scope, ticket, None) => node.handle_store_progress(now, scope, ticket),
+        match self.result {
+            Some(result) => node.handle_store(now, self.scope, self.ticket, result),
+            None => node.handle_store_progress(now, self.scope, self.ticket),
         }
     }
 }
@@ -54,7 +59,8 @@ impl Stores {
         &mut self,
         name: ScopeName,
         store: Store,
-        (has_messages, has_outside): (bool, bool),
+        has_messages: bool,
+        has_outside: bool,
         retention: Duration,
     ) {
         let shared = Arc::new(SharedStore::new(self.clock.clone(), has_messages, retention));
@@ -72,15 +78,17 @@ impl Stores {
     }
 
     pub(super) fn messages(&self, scope: ScopeId) -> Option<PendingMessages> {
-        self.scopes.get(&scope).map(|it| it.store.messages(&it.name.cluster, &it.name.scope))
+        let ScopeStore { store, name, .. } = self.scopes.get(&scope)?;
+        Some(store.messages(&name.cluster, &name.scope))
     }
 
     pub(super) fn saved_states(&self, scope: ScopeId) -> Option<SavedStates> {
-        self.scopes.get(&scope).map(|it| it.store.saved_states(&it.name.cluster, &it.name.scope))
+        let ScopeStore { store, name, .. } = self.scopes.get(&scope)?;
+        Some(store.saved_states(&name.cluster, &name.scope))
     }
 
     pub(super) fn send_queue(&self, scope: ScopeId) -> Option<Arc<SendQueue>> {
-        self.scopes.get(&scope).map(|it| it.sends.clone())
+        self.scopes.get(&scope).map(|scope| scope.sends.clone())
     }
 
     pub(super) fn durations(&self) -> Durations {
@@ -96,10 +104,13 @@ impl Stores {
         let done = Box::new(move |result| {
             durations.record(clock.now().since(began));
             // Fails only if the node is gone.
-            drop(sender.send(StoreResult(scope, ticket, Some(result))));
+            let _ = sender.send(StoreResult { scope, ticket, result: Some(result) });
         });
+
         let sender = self.sender.clone();
-        let progress = Box::new(move || drop(sender.send(StoreResult(scope, ticket, None))));
+        let progress = Box::new(move || {
+            let _ = sender.send(StoreResult { scope, ticket, result: None });
+        });
         store.submit(Job { scope: name.clone(), operation, timeout, progress, done });
     }
 }

@@ -144,7 +144,9 @@ impl Connections {
 
     /// Allows large frames on a connection whose peer has completed the handshake.
     pub(crate) fn trust(&mut self, conn: ConnId) {
-        if let Some(trusted) = self.conns.get_mut(&conn).and_then(|open| open.trusted.take()) {
+        if let Some(open) = self.conns.get_mut(&conn)
+            && let Some(trusted) = open.trusted.take()
+        {
             // Fails only if the task has ended, which it reports through the inbox.
             let _ = trusted.send(());
         }
@@ -194,7 +196,8 @@ impl Connections {
         {
             // In this order: the writer ends when the queue is dropped, which must not be mistaken for a close.
             let _ = upgrade_signal.send(());
-            open.queue = mpsc::unbounded_channel().0;
+            let (closed_queue, _) = mpsc::unbounded_channel();
+            open.queue = closed_queue;
         }
     }
 
@@ -235,7 +238,8 @@ impl Connections {
     pub(crate) fn close(&mut self, conn: ConnId) {
         let Some(Conn { task, has_sent, .. }) = self.conns.remove(&conn) else { return };
         if !has_sent {
-            return task.abort();
+            task.abort();
+            return;
         }
         tokio::spawn(erased(async move {
             sleep(FLUSH_MAX).await;
@@ -314,7 +318,8 @@ struct Shortage {
 impl Shortage {
     /// Records a failure, and returns whether to log it: the first of a series, then one a minute.
     fn should_warn(&mut self, now: Instant) -> bool {
-        let is_new = self.last.replace(now).is_none_or(|last| now.duration_since(last) > SHORTAGE_OVER);
+        let is_new = self.last.is_none_or(|last| now.duration_since(last) > SHORTAGE_OVER);
+        self.last = Some(now);
         let is_due = is_new || self.warned.is_none_or(|warned| now.duration_since(warned) >= WARN_INTERVAL);
         if is_due {
             self.warned = Some(now);
@@ -371,22 +376,33 @@ async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receive
         let mut writing = pin!(write_frames(writer, queued, &backlog_bytes));
         let ending = tokio::select! {
             biased;
-            ending = read_frames(reader, conn, (trust, upgrade_requested), &inbox) => Some(ending),
+            ending = read_frames(reader, conn, trust, upgrade_requested, &inbox) => Some(ending),
             flushed = &mut writing => flushed.err().map(Ending::Lost),
         };
         match ending {
-            Some(Ending::Upgraded(_)) => writing.await.err().map(Ending::Lost).or(ending),
+            Some(Ending::Upgraded(_)) => match writing.await {
+                Ok(()) => ending,
+                Err(error) => Some(Ending::Lost(error)),
+            },
             ending => ending,
         }
     };
+
     // These sends fail only if the loop is gone.
     match ending {
         Some(Ending::Upgraded(rest)) => {
-            let upgrade_signal = stream.detach().map(|stream| Inbound::Upgraded(conn, stream, rest));
-            drop(inbox.send(upgrade_signal.unwrap_or_else(|error| Inbound::Closed(conn, Ending::Lost(error)))).await);
+            let inbound = match stream.detach() {
+                Ok(stream) => Inbound::Upgraded(conn, stream, rest),
+                Err(error) => Inbound::Closed(conn, Ending::Lost(error)),
+            };
+            let _ = inbox.send(inbound).await;
         }
-        Some(ending) => drop(inbox.send(Inbound::Closed(conn, ending)).await),
-        None => drop(timeout(LINGER, discard(stream)).await),
+        Some(ending) => {
+            let _ = inbox.send(Inbound::Closed(conn, ending)).await;
+        }
+        None => {
+            let _ = timeout(LINGER, discard(stream)).await;
+        }
     }
 }
 
@@ -395,7 +411,8 @@ async fn serve(mut stream: TcpStream, link: Link, trust: Option<oneshot::Receive
 async fn read_frames(
     mut reader: impl AsyncRead + Unpin,
     conn: ConnId,
-    (mut trust, upgrade_requested): (Option<oneshot::Receiver<()>>, oneshot::Receiver<()>),
+    mut trust: Option<oneshot::Receiver<()>>,
+    upgrade_requested: oneshot::Receiver<()>,
     inbox: &mpsc::Sender<Inbound>,
 ) -> Ending {
     let mut upgrade_signal = pin!(async move {
@@ -406,6 +423,7 @@ async fn read_frames(
     });
     let mut decoder = if trust.is_some() { Decoder::untrusted() } else { Decoder::trusted() };
     let mut has_spoken = false;
+
     loop {
         let read = tokio::select! {
             biased;
@@ -417,8 +435,11 @@ async fn read_frames(
             Ok(_) => {}
             Err(error) => return Ending::Lost(error),
         }
+
         loop {
-            if trust.as_mut().is_some_and(|trust| trust.try_recv().is_ok()) {
+            if let Some(signal) = &mut trust
+                && let Ok(()) = signal.try_recv()
+            {
                 trust = None;
                 decoder.trust();
             }
@@ -432,8 +453,10 @@ async fn read_frames(
                 }
                 Ok(None) => break,
                 Err(Oversized { announced }) => {
-                    let awaited = trust.take().filter(|_| has_spoken && announced <= MAX_FRAME_BYTES);
-                    let Some(trust) = awaited else { return Ending::Oversized(announced) };
+                    let Some(trust) = trust.take() else { return Ending::Oversized(announced) };
+                    if !has_spoken || announced > MAX_FRAME_BYTES {
+                        return Ending::Oversized(announced);
+                    }
                     if trust.await.is_err() {
                         return Ending::Oversized(announced);
                     }

@@ -48,7 +48,8 @@ impl Datagrams {
     /// small ones that are waiting. Returns how many it has handled.
     pub(crate) fn take(
         &mut self,
-        (count_max, time_max): (usize, Duration),
+        count_max: usize,
+        time_max: Duration,
         clock: impl Fn() -> Time,
         mut handle: impl FnMut(Time, SocketAddr, &[u8]),
     ) -> usize {
@@ -66,9 +67,10 @@ impl Datagrams {
                 self.backlog.shrink_to_fit();
                 return taken;
             }
-            taken = taken + 1;
+            taken += 1;
             now = clock();
         }
+
         let until = now + time_max;
         while now < until
             && self.backlog.len() < BACKLOG_MAX
@@ -127,7 +129,7 @@ mod tests {
                 order.push(bytes[0]);
                 now.set(now.get() + cost);
             };
-            datagrams.take((100, Duration::from_millis(5)), || now.get(), handle);
+            datagrams.take(100, Duration::from_millis(5), || now.get(), handle);
         }
         order
     }

@@ -108,7 +108,7 @@ mod tests {
     fn frames_come_out_as_they_went_in_however_they_are_cut() {
         let frames = [vec![], vec![7], vec![1; 300], vec![9; 70_000], vec![]];
         let mut bytes = Vec::new();
-        for frame in frames.iter() {
+        for frame in &frames {
             encode(frame, &mut bytes);
         }
         for piece in [1, 3, 4, 5, 1_000, bytes.len()] {

@@ -41,11 +41,15 @@ fn from_file(path: &Path) -> Result<Vec<Key>, StartNodeError> {
     let bytes = read().map_err(|source| StartNodeError::KeyFile { path: path.to_owned(), source })?;
     let text = decode(&bytes)
         .map_err(|reason| StartNodeError::KeyText { place: path.display().to_string(), reason: reason.into() })?;
-    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default()).enumerate();
-    let keys = lines.flat_map(|(number, line)| {
-        words(line).map(move |word| read_key(word, || format!("{}, line {}", path.display(), number + 1)))
-    });
-    keys.collect()
+
+    let mut keys = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        let before_comment = line.split('#').next().unwrap_or_default();
+        for word in words(before_comment) {
+            keys.push(read_key(word, || format!("{}, line {}", path.display(), index + 1))?);
+        }
+    }
+    Ok(keys)
 }
 
 /// Returns the text of a file without its byte order mark, or says what the file contains instead.
@@ -186,7 +190,7 @@ mod tests {
             let error = load(&mut security.clone()).expect_err("it can't be loaded").to_string();
             assert!(error.contains(expected) && !error.contains(almost), "{error}");
         }
-        for path in [bad, many].iter() {
+        for path in [bad, many] {
             fs::remove_file(path).expect("it is there");
         }
         let mut empty = Security::Keyring { keys: Vec::new(), file: None, env: None };

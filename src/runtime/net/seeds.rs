@@ -61,6 +61,7 @@ impl Seeds {
                 )
             );
         }
+
         let is_chosen = config.advertise.is_none() && bound.ip().is_unspecified();
         let chosen = is_chosen.then_some(advertised.ip());
         Seeds { seeds, bound, resolving: OrdSet::new(), found: OrdSet::new(), warned: OrdMap::new(), chosen }
@@ -152,7 +153,15 @@ pub(crate) async fn local_among(bound: SocketAddr, addrs: &[SocketAddr]) -> Vec<
     for &addr in addrs.iter().filter(|addr| addr.is_ipv4() != bound.is_ipv4() && addr.port() == bound.port()) {
         // `localhost` has both versions even where the host has IPv6 switched off.
         let is_here = addr.ip().is_loopback() || source_towards(addr).is_ok_and(|source| source == addr.ip());
-        if is_here && (takes_both || !matches!(timeout(REFUSED_WITHIN, TcpStream::connect(addr)).await, Ok(Ok(_)))) {
+        if !is_here {
+            continue;
+        }
+        if takes_both {
+            local.push(addr);
+            continue;
+        }
+        let has_listener = matches!(timeout(REFUSED_WITHIN, TcpStream::connect(addr)).await, Ok(Ok(_)));
+        if !has_listener {
             local.push(addr);
         }
     }
@@ -163,10 +172,10 @@ pub(crate) async fn local_among(bound: SocketAddr, addrs: &[SocketAddr]) -> Vec<
 pub(crate) fn reachable(bound: SocketAddr, mut addrs: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
     let is_known = !addrs.is_empty();
     addrs.retain(|addr| addr.is_ipv4() == bound.is_ipv4());
-    match addrs.is_empty() && is_known {
-        true => Err(format!("it has no address of the same IP version as `bind`, which is {}", bound.ip())),
-        false => Ok(addrs),
+    if is_known && addrs.is_empty() {
+        return Err(format!("it has no address of the same IP version as `bind`, which is {}", bound.ip()));
     }
+    Ok(addrs)
 }
 
 #[cfg(test)]

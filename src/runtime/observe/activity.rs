@@ -51,16 +51,22 @@ impl ActivityLog {
             stats.starts,
             stats.states_saved,
         ];
+
         let [calls, errors, nanos, starts, saves] = std::array::from_fn(|at| totals[at].wrapping_sub(self.totals[at]));
-        let at = self.minute_of(self.read).0;
+        let (at, _) = self.minute_of(self.read);
         let call_time = Duration::from_nanos(nanos);
         merge(&mut self.minutes, &[Minute { at, calls, errors, call_time, starts, saves }]);
-        (self.totals, self.read, self.due) = (totals, now, now + (MINUTE - self.minute_of(now).1));
+
+        let (_, passed) = self.minute_of(now);
+        self.totals = totals;
+        self.read = now;
+        self.due = now + (MINUTE - passed);
     }
 
     /// Adds the minutes of a leaving node, except those that a wrong clock has put into the future.
     pub(crate) fn inherit(&mut self, mut minutes: Vec<Minute>) {
-        minutes.retain(|it| it.at <= self.minute_of(self.due).0);
+        let (latest, _) = self.minute_of(self.due);
+        minutes.retain(|minute| minute.at <= latest);
         merge(&mut self.minutes, &minutes);
     }
 
@@ -79,12 +85,15 @@ pub(crate) fn merge(minutes: &mut Vec<Minute>, others: &[Minute]) {
     minutes.extend(others.iter().take(MINUTES_MAX));
     sort_by(minutes, |a, b| a.at.cmp(&b.at));
     minutes.dedup_by(|next, sum| {
-        if next.at == sum.at {
-            (sum.calls, sum.errors) = (sum.calls.saturating_add(next.calls), sum.errors.saturating_add(next.errors));
-            (sum.starts, sum.saves) = (sum.starts.saturating_add(next.starts), sum.saves.saturating_add(next.saves));
-            sum.call_time = sum.call_time.saturating_add(next.call_time);
+        if next.at != sum.at {
+            return false;
         }
-        next.at == sum.at
+        sum.calls = sum.calls.saturating_add(next.calls);
+        sum.errors = sum.errors.saturating_add(next.errors);
+        sum.starts = sum.starts.saturating_add(next.starts);
+        sum.saves = sum.saves.saturating_add(next.saves);
+        sum.call_time = sum.call_time.saturating_add(next.call_time);
+        true
     });
     minutes.drain(..minutes.len().saturating_sub(MINUTES_MAX));
 }
@@ -103,6 +112,9 @@ mod tests {
             }
         }
         let expected = (59..120).map(|minute| (SystemTime::UNIX_EPOCH + MINUTE * minute, 60));
-        assert_eq!(Vec::from_iter(log.minutes().iter().map(|it| (it.at, it.starts))), Vec::from_iter(expected));
+        assert_eq!(
+            Vec::from_iter(log.minutes().iter().map(|minute| (minute.at, minute.starts))),
+            Vec::from_iter(expected)
+        );
     }
 }

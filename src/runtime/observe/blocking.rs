@@ -56,7 +56,8 @@ impl Polls {
         let find = |local: &RefCell<Vec<(Weak<Polls>, Arc<Thread>)>>| {
             let local = local.try_borrow().ok()?;
             let (_, thread) = local.iter().find(|(polls, _)| polls.as_ptr() == Arc::as_ptr(self))?;
-            (thread.turn.load(Ordering::Relaxed) % 2 == 1).then(|| RunId(thread.run.load(Ordering::Relaxed)))
+            let is_polling = thread.turn.load(Ordering::Relaxed) % 2 == 1;
+            is_polling.then(|| RunId(thread.run.load(Ordering::Relaxed)))
         };
         LOCAL.try_with(find).ok()?
     }
@@ -67,7 +68,8 @@ impl Polls {
         let turn = thread.turn.load(Ordering::Relaxed);
         let outer = (turn % 2 == 1).then(|| thread.run.load(Ordering::Relaxed));
         thread.run.store(run.0, Ordering::Relaxed);
-        thread.turn.store(turn + if outer.is_some() { 2 } else { 1 }, Ordering::Release);
+        let step = if outer.is_some() { 2 } else { 1 };
+        thread.turn.store(turn + step, Ordering::Release);
         Some(Poll { thread, outer })
     }
 
@@ -89,7 +91,8 @@ impl Drop for Poll {
         if let Some(outer) = self.outer {
             self.thread.run.store(outer, Ordering::Relaxed);
         }
-        self.thread.turn.store(turn + if self.outer.is_some() { 2 } else { 1 }, Ordering::Release);
+        let step = if self.outer.is_some() { 2 } else { 1 };
+        self.thread.turn.store(turn + step, Ordering::Release);
     }
 }
 
@@ -118,7 +121,7 @@ impl Threads {
 
     /// Restarts all measurements after the process was paused, which is not the fault of any child.
     pub(crate) fn discount_pause(&mut self, now: Time) {
-        for seen in self.seen.iter_mut() {
+        for seen in &mut self.seen {
             seen.since = now;
         }
     }
@@ -132,6 +135,7 @@ impl Threads {
         let new = std::mem::take(&mut *lock(&self.polls.new));
         let seen = |thread| Seen { thread, turn: 0, since: now, reported: Duration::ZERO };
         self.seen.extend(new.into_iter().map(seen));
+
         let mut blocking = Vec::new();
         self.seen.retain_mut(|seen| {
             let Some(thread) = seen.thread.upgrade() else { return false };

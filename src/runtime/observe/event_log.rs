@@ -28,7 +28,14 @@ impl EventLog {
     pub(crate) fn event(&mut self, now: Time, scope: &str, event: &Event) {
         self.advance(now);
         let (level, warning) = level_of(event);
-        if logging::is_on(level) && (warning.is_some() || self.try_acquire(level)) {
+        if !logging::is_on(level) {
+            return;
+        }
+        let is_admitted = match warning {
+            Some(_) => true,
+            None => self.try_acquire(level),
+        };
+        if is_admitted {
             let scope = scope.to_owned();
             let event = event.clone();
             logging::write(warning, move || write(&scope, &event));
@@ -38,7 +45,10 @@ impl EventLog {
     /// Logs why a wait for a child timed out, because the error can't carry the reason.
     pub(crate) fn wait_timed_out(&mut self, now: Time, scope: &str, id: &ChildId, reason: &NotRunning) {
         self.advance(now);
-        if logging::is_on(Level::INFO) && self.try_acquire(Level::INFO) {
+        if !logging::is_on(Level::INFO) {
+            return;
+        }
+        if self.try_acquire(Level::INFO) {
             line!(
                 SCOPE,
                 [scope, id, reason],

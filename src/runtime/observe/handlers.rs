@@ -19,8 +19,13 @@ use crate::spec::ChildId;
 /// A node remembers the last error of at least this many children, and of at most twice as many.
 const FAILED_CHILDREN_MAX: usize = 1_000;
 
-/// The scope, the kind and the request: the labels of a handler's metrics.
-pub(crate) type Labels = (Arc<str>, &'static str, &'static str);
+/// The labels of a handler's metrics.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Labels {
+    pub(super) scope: Arc<str>,
+    pub(super) kind: &'static str,
+    pub(super) request: &'static str,
+}
 
 #[derive(Default)]
 pub(crate) struct HandlerLog {
@@ -48,11 +53,12 @@ impl HandlerLog {
     /// Returns the counters that all runs of a kind share.
     pub(crate) fn kind(&self, scope: &str, kind: &'static str) -> Arc<KindCounters> {
         let mut kinds = lock(&self.kinds);
-        let at = kinds.iter().position(|it| it.kind == kind && *it.scope_name == *scope).unwrap_or_else(|| {
-            kinds.push(Arc::new(KindCounters::new(scope, kind)));
-            kinds.len() - 1
-        });
-        kinds[at].clone()
+        if let Some(known) = kinds.iter().find(|known| known.kind == kind && *known.scope_name == *scope) {
+            return known.clone();
+        }
+        let counters = Arc::new(KindCounters::new(scope, kind));
+        kinds.push(counters.clone());
+        counters
     }
 
     pub(crate) fn note_failure(&self, scope: ScopeId, failure: Failure) {
@@ -65,21 +71,27 @@ impl HandlerLog {
 
     pub(crate) fn last_error(&self, reading: &Reading, scope: ScopeId, child: ChildId) -> Option<HandlerError> {
         let key = (scope, child);
-        lock(&self.failures).iter().find_map(|generation| generation.get(&key)).map(|it| reading.error(it.clone()))
+        let generations = lock(&self.failures);
+        let failure = generations.iter().find_map(|generation| generation.get(&key))?;
+        Some(reading.error(failure.clone()))
     }
 
     /// Returns the totals of all scopes, for metrics.
     pub(crate) fn totals(&self) -> Vec<(Labels, Totals)> {
         let mut all = Vec::new();
         for kind in lock(&self.kinds).clone() {
-            all.extend(kind.requests().map(|it| ((kind.scope_name.clone(), kind.kind, it.request), it.totals())));
+            for counters in kind.requests() {
+                let labels = Labels { scope: kind.scope_name.clone(), kind: kind.kind, request: counters.request };
+                all.push((labels, counters.totals()));
+            }
         }
         all
     }
 
     /// Returns the totals of one scope, for operators.
     pub(crate) fn stats(&self, reading: &Reading, scope: ScopeId) -> Vec<HandlerStats> {
-        let (kinds, mut all) = (lock(&self.kinds).clone(), Vec::new());
+        let kinds = lock(&self.kinds).clone();
+        let mut all = Vec::new();
         for kind in kinds.iter().filter(|kind| kind.scope == scope) {
             for counters in kind.requests() {
                 let Totals { durations, errors, panics, aborts } = counters.totals();
@@ -92,7 +104,7 @@ impl HandlerLog {
                     aborts,
                     time: std::time::Duration::from_nanos(durations.sum_nanos()),
                     time_max: counters.time_max(),
-                    last_error: counters.last_failure().map(|it| reading.error(it)),
+                    last_error: counters.last_failure().map(|failure| reading.error(failure)),
                 });
             }
         }
@@ -123,7 +135,8 @@ mod tests {
         for number in (0..100).chain(0..100) {
             log.kind("s", "k").of(number.to_string().leak()).note_end(std::time::Duration::ZERO);
         }
-        let totals = Vec::from_iter(log.totals().into_iter().map(|((.., name), it)| (name, it.durations.count())));
+        let totals =
+            Vec::from_iter(log.totals().into_iter().map(|(labels, totals)| (labels.request, totals.durations.count())));
         assert_eq!((totals.len(), totals[0], totals[64]), (65, ("0", 2), ("(other)", 72)));
     }
 }

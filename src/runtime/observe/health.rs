@@ -41,7 +41,9 @@ impl Health {
             Event::MemberCrashed(member) => self.losses.note_down(wall(), member, true, members),
             Event::MemberDown(member) => self.losses.note_down(wall(), member, false, members),
             Event::MemberUp(member) => self.losses.note_up(wall(), member, members),
-            Event::Store(StoreStatus::Failing(_)) => _ = self.store_failing_since.get_or_insert_with(wall),
+            Event::Store(StoreStatus::Failing(_)) => {
+                self.store_failing_since.get_or_insert_with(wall);
+            }
             Event::Store(_) => self.store_failing_since = None,
             Event::CommitsLost { affected, .. } => self.lost_commits.note(wall(), affected),
             _ => {}

@@ -25,8 +25,8 @@ pub(crate) struct Durations {
 impl Histogram {
     pub(crate) fn record(&self, duration: Duration) {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        self.counts[BOUNDS_MICROS.iter().take_while(|bound| nanos > *bound * 1_000).count()]
-            .fetch_add(1, Ordering::Relaxed);
+        let bucket = BOUNDS_MICROS.iter().take_while(|bound| nanos > *bound * 1_000).count();
+        self.counts[bucket].fetch_add(1, Ordering::Relaxed);
         self.sum_nanos.fetch_add(nanos, Ordering::Relaxed);
     }
 
@@ -74,8 +74,8 @@ mod tests {
     #[test]
     fn a_bucket_includes_its_bound_and_all_below() {
         let histogram = Histogram::default();
-        for it in [0, 100_000, 100_001, 11_000_000_000].map(Duration::from_nanos) {
-            histogram.record(it);
+        for duration in [0, 100_000, 100_001, 11_000_000_000].map(Duration::from_nanos) {
+            histogram.record(duration);
         }
         let buckets: Vec<_> = histogram.read().buckets().collect();
         assert_eq!(buckets[..2], [("0.0001".into(), 2), ("0.00025".into(), 3)]);

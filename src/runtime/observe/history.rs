@@ -51,7 +51,8 @@ impl View {
         if entries.len() == max {
             entries.pop_front();
         }
-        entries.push_back((entry.origin.1, entry));
+        let (_, position) = entry.origin;
+        entries.push_back((position, entry));
     }
 
     fn select(&self, is_wanted: impl Fn(u64, &HistoryEntry) -> bool) -> Vec<HistoryEntry> {
@@ -61,8 +62,9 @@ impl View {
 
     /// Adds the entries of another node, and keeps the latest.
     fn merge(&mut self, position: u64, others: Vec<HistoryEntry>) {
-        let is_short = |it: &HistoryEntry| {
-            [&it.node].into_iter().chain(&it.member).chain(&it.detail).all(|it| it.len() <= TEXT_BYTES_MAX)
+        let is_short = |entry: &HistoryEntry| {
+            let mut texts = [&entry.node].into_iter().chain(&entry.member).chain(&entry.detail);
+            texts.all(|text| text.len() <= TEXT_BYTES_MAX)
         };
         let entries = &mut self.entries[0];
         entries.extend(others.into_iter().take(PASSED_ON_MAX).filter(is_short).map(|entry| (position, entry)));
@@ -88,7 +90,7 @@ impl ScopeHistory {
     fn legacy(&self, after: u64) -> Legacy {
         [&self.timeline, &self.stories].map(|view| {
             let latest = view.entries[0].iter().rev().filter(|(position, _)| *position > after);
-            latest.take(PASSED_ON_MAX).map(|(_, it)| it.clone()).collect()
+            latest.take(PASSED_ON_MAX).map(|(_, entry)| entry.clone()).collect()
         })
     }
 
@@ -119,21 +121,25 @@ impl ScopeHistory {
                 [
                     scope = self.name.clone(),
                     id,
-                    times = Some(entry.count).filter(|it| *it > 1),
+                    times = (entry.count > 1).then_some(entry.count),
                     text = entry.predicate()
                 ],
                 info!(scope = &*scope, child = %Escaped(&id), times, "child {}", Escaped(&text))
             ),
             None => line!(SCOPE, [scope = self.name.clone(), entry], info!(scope = &*scope, "{}", Escaped(&entry))),
         }
-        self.has_new_loss |= entry.event == StateLost;
+
+        if entry.event == StateLost {
+            self.has_new_loss = true;
+        }
         self.timeline.push(entry, is_routine);
     }
 }
 
 /// The histories of a node's scopes.
 pub(crate) struct Histories {
-    node: (Arc<str>, InstanceId),
+    node: Arc<str>,
+    instance: InstanceId,
     wall_at_zero: SystemTime,
     /// The position of the last entry.
     position: u64,
@@ -141,19 +147,16 @@ pub(crate) struct Histories {
 }
 
 impl Histories {
-    pub(crate) fn new(node: (Arc<str>, InstanceId), wall_at_zero: SystemTime) -> Self {
-        Histories { node, wall_at_zero, position: 0, scopes: OrdMap::new() }
+    pub(crate) fn new(node: Arc<str>, instance: InstanceId, wall_at_zero: SystemTime) -> Self {
+        Histories { node, instance, wall_at_zero, position: 0, scopes: OrdMap::new() }
     }
 
     pub(crate) fn add_scope(&mut self, name: Arc<str>) {
-        let timeline = View::new(TIMELINE_MAX);
-        let stories = View::new(STORIES_MAX);
-        let bursts = Bursts::default();
         let history = ScopeHistory {
             name,
-            timeline,
-            stories,
-            bursts,
+            timeline: View::new(TIMELINE_MAX),
+            stories: View::new(STORIES_MAX),
+            bursts: Bursts::default(),
             is_settled: false,
             is_store_failing: false,
             heir: None,
@@ -167,18 +170,20 @@ impl Histories {
     }
 
     /// Records what has happened at `at`, which may be a little before `now`.
-    pub(crate) fn record(&mut self, (now, at): (Time, Time), scope: ScopeId, note: Note) {
+    pub(crate) fn record(&mut self, now: Time, at: Time, scope: ScopeId, note: Note) {
         let Some(history) = self.scopes.get_mut(&scope) else { return };
         self.position += 1;
         let Note { event, child, kind, member, detail, subject, is_routine } = note;
         let at = self.wall_at_zero + at.since(Time::ZERO);
-        let node = self.node.0.clone();
-        let origin = (self.node.1, self.position);
+        let node = self.node.clone();
+        let origin = (self.instance, self.position);
         let entry =
             HistoryEntry { at, last_at: None, node, event, child, kind, count: 1, member, detail, origin, subject };
         trace(Trace::History(&entry));
+
         if entry.child.is_none() {
-            return history.publish(entry, is_routine);
+            history.publish(entry, is_routine);
+            return;
         }
         if history.bursts.admit(now, &entry, is_routine) {
             history.publish(entry.clone(), is_routine);
@@ -187,27 +192,30 @@ impl Histories {
     }
 
     /// Records the same in every scope.
-    pub(crate) fn record_everywhere(&mut self, times: (Time, Time), note: &Note) {
+    pub(crate) fn record_everywhere(&mut self, now: Time, at: Time, note: &Note) {
         for scope in Vec::from_iter(self.scopes.keys().copied()) {
-            self.record(times, scope, note.clone());
+            self.record(now, at, scope, note.clone());
         }
     }
 
     /// Records an event, if it is news.
     pub(crate) fn observe(&mut self, now: Time, scope: ScopeId, event: &Event) {
         let Some(history) = self.scopes.get_mut(&scope) else { return };
-        history.is_settled |= *event == Event::Settled;
+        if *event == Event::Settled {
+            history.is_settled = true;
+        }
         let is_news = match event {
             // These members were there before this node.
-            Event::MemberUp(member) => history.is_settled || member.instance == self.node.1,
+            Event::MemberUp(member) => history.is_settled || member.instance == self.instance,
             Event::Store(status) => {
                 let is_failing = matches!(status, StoreStatus::Failing(_));
-                std::mem::replace(&mut history.is_store_failing, is_failing) != is_failing
+                let was_failing = std::mem::replace(&mut history.is_store_failing, is_failing);
+                was_failing != is_failing
             }
             _ => true,
         };
         if is_news && let Some(note) = Note::of_event(event) {
-            self.record((now, now), scope, note);
+            self.record(now, now, scope, note);
         }
     }
 
@@ -221,7 +229,7 @@ impl Histories {
         for history in self.scopes.values_mut() {
             for (mut summary, is_routine) in history.bursts.take_ended(by) {
                 self.position += 1;
-                summary.origin.1 = self.position;
+                summary.origin = (self.instance, self.position);
                 history.publish(summary, is_routine);
             }
         }
@@ -240,7 +248,11 @@ impl Histories {
         let story = history.stories.select(|_, entry| is_about(entry));
         // A summary is numbered after the entries that it stands for, and would count them again.
         let is_in_story = |entry: &HistoryEntry| {
-            story.iter().any(|it| (it.event, it.origin.0) == (entry.event, entry.origin.0) && it.origin <= entry.origin)
+            let (instance, position) = entry.origin;
+            story.iter().any(|known| {
+                let (known_instance, known_position) = known.origin;
+                known.event == entry.event && known_instance == instance && known_position <= position
+            })
         };
         let mut entries = history.timeline.select(|_, entry| is_about(entry) && !is_in_story(entry));
         entries.extend(story);
@@ -265,7 +277,7 @@ impl Histories {
 
     /// Does so at once where the timeline has a new lost state, because a leave that has timed out waits for no call at its end.
     pub(crate) fn pass_losses_on(&mut self) {
-        for history in self.scopes.values_mut().filter(|it| it.has_new_loss) {
+        for history in self.scopes.values_mut().filter(|history| history.has_new_loss) {
             history.send_rest(self.position);
         }
     }

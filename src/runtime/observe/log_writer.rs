@@ -84,8 +84,15 @@ impl LogWriter {
             let _counted = Counted(&counts);
             span.get().in_scope(line);
         });
-        let (submitted, left_out, unreported, last_report, repeats) = Default::default();
-        Arc::new(LogWriter { queue, submitted, written, left_out, unreported, last_report, repeats })
+        Arc::new(LogWriter {
+            queue,
+            submitted: AtomicU64::new(0),
+            written,
+            left_out: AtomicU64::new(0),
+            unreported: AtomicU64::new(0),
+            last_report: Mutex::default(),
+            repeats: Mutex::default(),
+        })
     }
 
     /// Redirects the lines of this thread to a worker thread.
@@ -93,9 +100,12 @@ impl LogWriter {
         let writer = LogWriter::new(workers, span);
         let takes = Arc::downgrade(&writer);
         logging::redirect_to(move |warning, line| {
-            if let Some(writer) = takes.upgrade()
-                && warning.is_none_or(|it| lock(&writer.repeats).admit(it))
-            {
+            let Some(writer) = takes.upgrade() else { return };
+            let is_admitted = match warning {
+                Some(warning) => lock(&writer.repeats).admit(warning),
+                None => true,
+            };
+            if is_admitted {
                 writer.take(line);
             }
         });

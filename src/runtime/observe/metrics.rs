@@ -72,7 +72,7 @@ impl Counted {
         for (total, durations) in total.histograms.iter_mut().zip(histograms) {
             total.add(durations);
         }
-        for (labels, totals) in handlers.iter() {
+        for (labels, totals) in handlers {
             total.handlers.entry(labels.clone()).or_default().add(totals);
         }
         total
@@ -95,12 +95,17 @@ macro_rules! facade {
             /// Counters and gauges are looked up each time, so that a recorder can be installed after the node has started.
             pub(super) fn record(snapshot: &Snapshot, total: &Counted, is_first: bool) {
                 if is_first {
-                    Stats::default().figures().chain(ScopeStats::default().figures()).for_each(describe);
+                    for figure in Stats::default().figures().chain(ScopeStats::default().figures()) {
+                        describe(figure);
+                    }
                     for (name, help) in HISTOGRAMS.into_iter().chain([HANDLER_HISTOGRAM]) {
                         describe_counter!(format!("{name}_bucket"), help);
                     }
-                    HANDLER_COUNTERS.into_iter().for_each(|(name, help)| describe_counter!(name, Unit::Count, help));
+                    for (name, help) in HANDLER_COUNTERS {
+                        describe_counter!(name, Unit::Count, help);
+                    }
                 }
+
                 let node = Label::new("node", SharedString::from(snapshot.node.clone()));
                 set_all(snapshot.stats.figures().zip(total.stats.figures()), std::slice::from_ref(&node));
                 for (scope, stats) in &snapshot.scopes {
@@ -110,13 +115,15 @@ macro_rules! facade {
                 for ((name, _), durations) in HISTOGRAMS.into_iter().zip(&total.histograms) {
                     set_histogram(name, durations, std::slice::from_ref(&node));
                 }
-                for ((scope, kind, request), totals) in &total.handlers {
+
+                for (Labels { scope, kind, request }, totals) in &total.handlers {
                     let scope = Label::new("scope", SharedString::from(scope.clone()));
                     let labels = [node.clone(), scope, Label::new("kind", *kind), Label::new("request", *request)];
                     for ((name, _), value) in HANDLER_COUNTERS.into_iter().zip(totals.counters()) {
                         counter!(name, labels.to_vec()).absolute(value);
                     }
-                    set_histogram(HANDLER_HISTOGRAM.0, &totals.durations, &labels);
+                    let (name, _) = HANDLER_HISTOGRAM;
+                    set_histogram(name, &totals.durations, &labels);
                 }
             }
 

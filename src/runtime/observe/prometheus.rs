@@ -12,10 +12,14 @@ use crate::proto::{Figure, FigureKind, ScopeStats};
 /// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
 fn conventional(figure: &Figure) -> (String, bool) {
     let name = figure.better_metric.unwrap_or(figure.metric);
-    let in_seconds = name.strip_suffix("_nanos").map(|stem| format!("{stem}_seconds"));
-    let in_seconds = in_seconds.or_else(|| name.strip_suffix("_nanos_max").map(|stem| format!("{stem}_max_seconds")));
     let suffix = if figure.kind == FigureKind::Counter { "_total" } else { "" };
-    (format!("{}{suffix}", in_seconds.as_deref().unwrap_or(name)), in_seconds.is_some())
+    if let Some(stem) = name.strip_suffix("_nanos") {
+        (format!("{stem}_seconds{suffix}"), true)
+    } else if let Some(stem) = name.strip_suffix("_nanos_max") {
+        (format!("{stem}_max_seconds{suffix}"), true)
+    } else {
+        (format!("{name}{suffix}"), false)
+    }
 }
 
 fn label(name: &str, value: &str) -> String {
@@ -33,9 +37,10 @@ fn write_family<'a>(
     let kind = if figure.kind == FigureKind::Counter { "counter" } else { "gauge" };
     writeln!(f, "# HELP {name} {help}\n# TYPE {name} {kind}")?;
     for (labels, value) in values {
-        match is_nanos {
-            true => writeln!(f, "{name}{{{labels}}} {}", value as f64 / 1e9)?,
-            false => writeln!(f, "{name}{{{labels}}} {value}")?,
+        if is_nanos {
+            writeln!(f, "{name}{{{labels}}} {}", value as f64 / 1e9)?;
+        } else {
+            writeln!(f, "{name}{{{labels}}} {value}")?;
         }
     }
     Ok(())
@@ -44,7 +49,8 @@ fn write_family<'a>(
 /// Writes one histogram, with the series of each set of labels.
 fn write_histogram<'a>(
     f: &mut Formatter<'_>,
-    (name, help): (&str, &str),
+    name: &str,
+    help: &str,
     values: impl IntoIterator<Item = (&'a String, &'a Durations)>,
 ) -> fmt::Result {
     writeln!(f, "# HELP {name} {help}\n# TYPE {name} histogram")?;
@@ -59,15 +65,19 @@ fn write_histogram<'a>(
 }
 
 fn write_handlers(f: &mut Formatter<'_>, node: &str, handlers: &[(Labels, Totals)]) -> fmt::Result {
-    let labels = Vec::from_iter(handlers.iter().map(|((scope, kind, request), _)| {
+    let labels = Vec::from_iter(handlers.iter().map(|(Labels { scope, kind, request }, _)| {
         format!("{node},{},{},{}", label("scope", scope), label("kind", kind), label("request", request))
     }));
     let all = || labels.iter().zip(handlers.iter().map(|(_, totals)| totals));
     for (at, (name, help)) in HANDLER_COUNTERS.into_iter().enumerate() {
         writeln!(f, "# HELP {name}_total {help}\n# TYPE {name}_total counter")?;
-        all().try_for_each(|(labels, totals)| writeln!(f, "{name}_total{{{labels}}} {}", totals.counters()[at]))?;
+        for (labels, totals) in all() {
+            writeln!(f, "{name}_total{{{labels}}} {}", totals.counters()[at])?;
+        }
     }
-    write_histogram(f, HANDLER_HISTOGRAM, all().map(|(labels, totals)| (labels, &totals.durations)))
+
+    let (name, help) = HANDLER_HISTOGRAM;
+    write_histogram(f, name, help, all().map(|(labels, totals)| (labels, &totals.durations)))
 }
 
 impl Display for Snapshot {
@@ -76,15 +86,19 @@ impl Display for Snapshot {
         for figure in self.stats.figures() {
             write_family(f, &figure, [(node.as_str(), figure.value)].into_iter())?;
         }
+
         let of_scope = |(name, stats): &(Arc<str>, ScopeStats)| {
-            (format!("{node},{}", label("scope", name)), stats.figures().map(|figure| figure.value).collect())
+            let labels = format!("{node},{}", label("scope", name));
+            let values = stats.figures().map(|figure| figure.value).collect();
+            (labels, values)
         };
         let scopes: Vec<(String, Vec<u64>)> = self.scopes.iter().map(of_scope).collect();
         for (at, figure) in ScopeStats::default().figures().enumerate() {
             write_family(f, &figure, scopes.iter().map(|(labels, values)| (labels.as_str(), values[at])))?;
         }
-        for (histogram, durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
-            write_histogram(f, histogram, [(&node, durations)])?;
+
+        for ((name, help), durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
+            write_histogram(f, name, help, [(&node, durations)])?;
         }
         write_handlers(f, &node, &self.handlers)
     }
@@ -99,7 +113,7 @@ mod tests {
     fn names_follow_the_conventions_and_labels_are_escaped() {
         let stats = Stats { orphan_nanos: 1_500_000_000, calls_in_flight: 2, ..Stats::default() };
         let scopes = vec![("a\"b\\\n".into(), ScopeStats { orphan_nanos_max: 250_000_000, ..ScopeStats::default() })];
-        let handlers = vec![(("s".into(), "k", "say \"hi\""), Totals::default())];
+        let handlers = vec![(Labels { scope: "s".into(), kind: "k", request: "say \"hi\"" }, Totals::default())];
         let text = Snapshot { node: "n".into(), stats, scopes, histograms: Default::default(), handlers }.to_string();
         for line in [
             r#"haulout_orphan_seconds_total{node="n"} 1.5"#,

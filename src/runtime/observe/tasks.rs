@@ -20,8 +20,14 @@ const LOGGED_MAX: usize = 64;
 pub(crate) const STORED_MAX: usize = 128;
 const STORED_PER_TYPE_MAX: usize = 16;
 
-/// The scope, the actor, and a number that the node uses once.
-pub(crate) type TaskKey = (ScopeId, ChildId, u64);
+/// Identifies a task in the log. The tasks of one actor are adjacent.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TaskKey {
+    scope: ScopeId,
+    actor: ChildId,
+    /// The node uses each number once.
+    number: u64,
+}
 
 /// What has happened to an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,8 +117,10 @@ impl Entry {
         let mut task = TaskInfo { age: self.age(now.node), ..self.task.clone() };
         let has_own_wait = task.wait.is_some() && task.until.is_none_or(|until| until > now.store);
         if !has_own_wait {
-            let queue = self.queue.as_ref().filter(|_| task.state == TaskState::Waiting);
-            let wait = queue.and_then(|queue| *lock(&queue.0));
+            let wait = match &self.queue {
+                Some(queue) if task.state == TaskState::Waiting => *lock(&queue.0),
+                _ => None,
+            };
             task.wait = wait.map(|(reason, _)| reason);
             task.until = wait.and_then(|(_, until)| until);
         }
@@ -122,7 +130,7 @@ impl Entry {
 
 impl Inner {
     fn held(&self, scope: ScopeId) -> impl Iterator<Item = &Entry> {
-        self.tasks.iter().filter(move |(key, _)| key.0 == scope).map(|(_, entry)| entry)
+        self.tasks.iter().filter(move |(key, _)| key.scope == scope).map(|(_, entry)| entry)
     }
 
     fn stored(&self, scope: ScopeId) -> impl Iterator<Item = &Entry> {
@@ -158,13 +166,15 @@ impl TaskLog {
     pub(crate) fn insert(&self, now: Time, scope: ScopeId, task: TaskInfo, queue: Arc<QueueWait>) -> TaskKey {
         let inner = &mut *lock(&self.0);
         inner.added += 1;
-        let key = (scope, task.child.clone(), inner.added);
+        let key = TaskKey { scope, actor: task.child.clone(), number: inner.added };
         inner.tasks.insert(key.clone(), Entry { task, since: now, queue: Some(queue) });
         key
     }
 
     pub(crate) fn update<T>(&self, key: &TaskKey, change: impl FnOnce(&mut TaskInfo) -> T) -> Option<T> {
-        lock(&self.0).tasks.get_mut(key).map(|entry| change(&mut entry.task))
+        let mut inner = lock(&self.0);
+        let entry = inner.tasks.get_mut(key)?;
+        Some(change(&mut entry.task))
     }
 
     pub(crate) fn remove(&self, key: &TaskKey) {
@@ -192,10 +202,14 @@ impl TaskLog {
         let reported = inner.stored(scope).filter(|entry| entry.is_failing());
         for entry in inner.held(scope).chain(reported) {
             let task = &entry.task;
-            let is_running = matches!(task.state, TaskState::Running | TaskState::Finishing);
-            stats.tasks_running += u64::from(is_running);
-            stats.tasks_waiting += u64::from(!is_running);
-            stats.tasks_failing += u64::from(entry.is_failing());
+            if matches!(task.state, TaskState::Running | TaskState::Finishing) {
+                stats.tasks_running += 1;
+            } else {
+                stats.tasks_waiting += 1;
+            }
+            if entry.is_failing() {
+                stats.tasks_failing += 1;
+            }
             stats.task_attempt_max = stats.task_attempt_max.max(task.attempt.into());
             // A task that waits for its start time is not late, however old it is.
             if task.wait != Some(TaskWait::StartTime) {
@@ -218,7 +232,8 @@ impl TaskLog {
     }
 
     pub(crate) fn of_child(&self, now: Clocks, scope: ScopeId, child: &ChildId) -> Vec<TaskInfo> {
-        let range = (scope, child.clone(), 0)..=(scope, child.clone(), u64::MAX);
+        let key = |number| TaskKey { scope, actor: child.clone(), number };
+        let range = key(0)..=key(u64::MAX);
         lock(&self.0).tasks.range(range).map(|(_, entry)| entry.describe(now)).collect()
     }
 }
@@ -229,10 +244,13 @@ impl TaskLog {
     pub(crate) fn report_stored(&self, now: Time, scope: ScopeId, task: TaskInfo) {
         let stored = &mut lock(&self.0).stored;
         stored.retain(|(_, entry)| entry.task.id != task.id);
-        let is_of_type = |at: &usize| stored[*at].0 == scope && stored[*at].1.task.task_type == task.task_type;
-        let of_type = Vec::from_iter((0..stored.len()).filter(is_of_type));
-        if of_type.len() >= STORED_PER_TYPE_MAX || stored.len() >= STORED_MAX {
-            let Some(at) = of_type.into_iter().find(|at| stored[*at].1.task.crashes < task.crashes) else { return };
+
+        let is_of_type = |own: &ScopeId, entry: &Entry| *own == scope && entry.task.task_type == task.task_type;
+        let of_type = stored.iter().filter(|(own, entry)| is_of_type(own, entry)).count();
+        if of_type >= STORED_PER_TYPE_MAX || stored.len() >= STORED_MAX {
+            let replaced =
+                stored.iter().position(|(own, entry)| is_of_type(own, entry) && entry.task.crashes < task.crashes);
+            let Some(at) = replaced else { return };
             stored.swap_remove(at);
         }
         stored.push((scope, Entry { task: TaskInfo { state: TaskState::Stored, ..task }, since: now, queue: None }));
@@ -245,7 +263,7 @@ impl TaskLog {
         let task = entry.task.clone();
         let since = entry.since;
         drop(inner);
-        self.report_stored(since, key.0, task);
+        self.report_stored(since, key.scope, task);
     }
 
     /// Returns the reported tasks that this node does not hold.

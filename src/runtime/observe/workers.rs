@@ -171,7 +171,8 @@ impl<T: Send + 'static> DeliveryQueue<T> {
     fn change(&self, change: impl FnOnce(&mut Waiting<T>)) {
         let mut waiting = lock(&self.shared.waiting);
         change(&mut waiting);
-        if !std::mem::replace(&mut waiting.is_scheduled, true) {
+        if !waiting.is_scheduled {
+            waiting.is_scheduled = true;
             drop(waiting);
             self.pool.schedule(self.shared.clone());
         }
@@ -193,6 +194,7 @@ impl<T: Send> Deliver for QueueShared<T> {
             // The panic hook has reported a panic in user code, and the worker continues.
             let _ = catch_unwind(AssertUnwindSafe(|| handler(item)));
         }
+
         let mut waiting = lock(&self.waiting);
         waiting.is_scheduled = !waiting.items.is_empty();
         if !waiting.is_scheduled && waiting.is_ending {

@@ -127,6 +127,7 @@ impl<R: Request> Stream for Replies<R> {
             let Replies { calls, access, .. } = &mut *self;
             calls.spawn_on(async move { (id, call.await) }, &access.dispatcher.user);
         }
+
         if self.calls.is_empty() {
             ready!(pin!(consume_budget()).poll(cx));
         }

@@ -59,13 +59,23 @@ impl Access {
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let to = id.try_into().map(|id| Target::new(self.scope, id));
-        ChildRef { handle: to.map(|to| self.hold(to, None)).map_err(SpecError::from) }
+        let handle = match id.try_into() {
+            Ok(id) => {
+                let to = Target::new(self.scope, id);
+                Ok(self.hold(to, None))
+            }
+            Err(error) => Err(SpecError::from(error)),
+        };
+        ChildRef { handle }
     }
 
     pub(in crate::runtime) fn on_demand(self, spec: ChildSpec) -> ChildRef {
         let to = Target::new(self.scope, spec.id().clone());
-        ChildRef { handle: spec.into_on_demand().map(|spec| self.hold(to, Some(Arc::new(spec)))) }
+        let handle = match spec.into_on_demand() {
+            Ok(spec) => Ok(self.hold(to, Some(Arc::new(spec)))),
+            Err(error) => Err(error),
+        };
+        ChildRef { handle }
     }
 
     /// Returns a handle to any target, such as a node.
@@ -208,13 +218,16 @@ impl ChildRef {
         if let Ok(handle) = &self.handle {
             handle.access.dispatcher.note_dependency(handle.to.scope(), handle.to.id());
         }
-        let request = body.map_err(|why| Undelivered::Unwritable(why.into())).and_then(|body| {
-            let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
-            let options = self.handle.as_ref().map(|handle| handle.options()).unwrap_or_default();
-            let request = rpc::Request { name, body, wants_reply, options };
-            if self.is_only_if_exists() { wrappers::add_if_exists(request) } else { Ok(request) }
-        });
+        let request = self.request(name, body, wants_reply);
         PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
+    }
+
+    fn request(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<rpc::Request, Undelivered> {
+        let body = body.map_err(|why| Undelivered::Unwritable(why.into()))?;
+        let name = RequestName::new(name).ok_or(Undelivered::Name { bytes: name.len() })?;
+        let options = self.handle.as_ref().map(|handle| handle.options()).unwrap_or_default();
+        let request = rpc::Request { name, body, wants_reply, options };
+        if self.is_only_if_exists() { wrappers::add_if_exists(request) } else { Ok(request) }
     }
 }
 
@@ -316,10 +329,12 @@ impl<R> CallChild<R> {
 
     /// Queues the request now, and ignores its result.
     pub(in crate::runtime) fn in_background(self) {
-        let runtime = self.call.handle.as_ref().map(|handle| handle.access.dispatcher.user.clone()).ok();
-        if let Some((runtime, mut call)) = runtime.zip(self.call.start().ok()) {
-            runtime.spawn(erased(async move { drop(call.finish().await) }));
-        }
+        let Ok(handle) = &self.call.handle else { return };
+        let runtime = handle.access.dispatcher.user.clone();
+        let Ok(mut call) = self.call.start() else { return };
+        runtime.spawn(erased(async move {
+            let _ = call.finish().await;
+        }));
     }
 }
 

@@ -61,7 +61,8 @@ impl ClientServer {
     pub(super) fn new(
         dispatcher: Arc<Dispatcher>,
         conn: ConnId,
-        (scope, addr): (ScopeId, SocketAddr),
+        scope: ScopeId,
+        addr: SocketAddr,
         drains: Arc<Watched<bool>>,
     ) -> Self {
         let name = format!("a client at {}", addr.ip()).into();
@@ -72,27 +73,29 @@ impl ClientServer {
     pub(super) fn take_requests(&mut self, questions: &mut Vec<Question>) {
         while let Some(ended) = self.tasks.try_join_next() {
             if let Ok(call) = ended {
-                drop(self.in_progress.remove(&call));
+                self.in_progress.remove(&call);
             }
         }
+
         let scope = client_requests::scope();
         let dispatcher = self.dispatcher.clone();
         let conn = self.conn;
         let is_taken = |question: &mut Question| match question {
-            Question::Ask { to, .. } => {
-                to.scope() == scope && dispatcher.with(|calls, _| calls.admit_client_request(conn))
+            Question::Ask { to, .. } if to.scope() == scope => {
+                dispatcher.with(|calls, _| calls.admit_client_request(conn))
             }
             // Answered as for any child, so that a request which was returned is sent again.
             Question::Again { .. } => false,
             other => other.target().is_some_and(|to| to.scope() == scope),
         };
+
         for question in questions.extract_if(.., is_taken) {
             match question {
                 Question::Ask { call, request, .. } => self.begin(call, request),
                 Question::GiveUp { call, .. } => {
-                    if let Some((task, is_answered)) = self.in_progress.remove(&call)
-                        && !is_answered.swap(true, Ordering::AcqRel)
-                    {
+                    let Some((task, is_answered)) = self.in_progress.remove(&call) else { continue };
+                    let was_answered = is_answered.swap(true, Ordering::AcqRel);
+                    if !was_answered {
                         task.abort();
                         respond(&dispatcher, conn, call, Err(Failure::Ended(Ended::Dropped)));
                     }
@@ -113,22 +116,24 @@ impl ClientServer {
             let why = format!(
                 "a client may have {REQUESTS_MAX} watches, changes and listings in progress: make fewer at once"
             );
-            return respond(&dispatcher, conn, call, Err(refused(why)));
+            respond(&dispatcher, conn, call, Err(refused(why)));
+            return;
         }
+
         let is_answered = Arc::new(AtomicBool::new(false));
         let answered = is_answered.clone();
         let task = self.tasks.spawn(async move {
             while dispatcher.with(|calls, _| calls.is_choked(conn)) {
                 tokio::time::sleep(BACKPRESSURE_POLL).await;
             }
-            let result = run(&dispatcher, (scope, client), request, drains).await;
+            let result = run(&dispatcher, scope, client, request, drains).await;
             if !answered.swap(true, Ordering::AcqRel) {
                 respond(&dispatcher, conn, call, result);
             }
             call
         });
-        for (task, _) in self.in_progress.insert(call, (task, is_answered)).iter() {
-            task.abort();
+        if let Some((replaced, _)) = self.in_progress.insert(call, (task, is_answered)) {
+            replaced.abort();
         }
     }
 }
@@ -139,30 +144,43 @@ fn respond(dispatcher: &Arc<Dispatcher>, conn: ConnId, call: CallNo, result: Res
         match result {
             Ok(body) => say(Answer::Replied { call, run: RunMark::NONE, body }),
             Err(Failure::Ended(how)) => say(Answer::Ended { call, how }),
-            Err(Failure::Unavailable) => Answer::ask_elsewhere(call).into_iter().for_each(say),
+            Err(Failure::Unavailable) => {
+                for answer in Answer::ask_elsewhere(call) {
+                    say(answer);
+                }
+            }
         }
     });
 }
 
 async fn run(
     dispatcher: &Arc<Dispatcher>,
-    (scope, client): (ScopeId, Arc<str>),
+    scope: ScopeId,
+    client: Arc<str>,
     request: rpc::Request,
     drains: Arc<Watched<bool>>,
 ) -> Result<Bytes, Failure> {
     let name = request.name.clone();
     let written = match std::str::from_utf8(name.as_bytes()) {
-        Ok(Change::NAME) => write_compact(&change(dispatcher, scope, read(request)?, client).await?),
+        Ok(Change::NAME) => {
+            let changed = change(dispatcher, scope, read(request)?, client).await?;
+            write_compact(&changed)
+        }
         Ok(ChangeBy::NAME) => {
             let ChangeBy { change: asked, by } = read(request)?;
-            write_compact(&change(dispatcher, scope, asked, by).await?)
+            let changed = change(dispatcher, scope, asked, by).await?;
+            write_compact(&changed)
         }
         Ok(name @ (Delete::NAME | DeleteWithKeys::NAME)) => {
             let with_keys = name == DeleteWithKeys::NAME;
             let Delete { id, by } = read(request)?;
-            write_compact(&carry_out(dispatcher, Command::Delete { scope, id, with_keys }, by.unwrap_or(client)).await?)
+            let changed = carry_out(dispatcher, Command::Delete { scope, id, with_keys }, by.unwrap_or(client)).await?;
+            write_compact(&changed)
         }
-        Ok(List::NAME) => write_compact(&list(dispatcher, scope, read(request)?).await?),
+        Ok(List::NAME) => {
+            let listed = list(dispatcher, scope, read(request)?).await?;
+            write_compact(&listed)
+        }
         Ok(Watch::NAME) => {
             let Watch { id, known } = read(request)?;
             let to = Target::new(scope, id);

@@ -67,6 +67,7 @@ impl Upgrade {
             (true, None) => calls.accepted(conn, self.peer, self.capabilities),
             (false, _) => calls.opened(now, self.peer, conn, self.capabilities),
         });
+
         let guard = CloseGuard { dispatcher: dispatcher.clone(), conn };
         let is_closing = self.is_closing;
         dispatcher.spawn_connection(conn, self.peer, |signals| async move {
@@ -110,6 +111,7 @@ async fn serve(
     let mut stream = stream.attach()?;
     let Upgrade { ciphers: Ciphers { sending, hearing }, client_of, early, .. } = upgrade;
     let peer = stream.peer_addr()?;
+
     let (reader, writer) = stream.split();
     let is_batching = &AtomicBool::new(false);
     let has_received = &AtomicBool::new(true);
@@ -117,16 +119,17 @@ async fn serve(
     let incoming = Incoming::default();
     let reader = Reader { reader, decoder, hearing, incoming, early, is_batching, has_received };
     let writing = pin!(write(writer, sending, dispatcher, *conn, is_batching));
+
     if conn.is_accepted() {
         let mut server =
-            client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, (scope, peer), signals.drains));
+            client_of.map(|scope| ClientServer::new(dispatcher.clone(), *conn, scope, peer, signals.drains));
         let check_mark = dispatcher.check_mark();
-        let handle = |question: &mut Vec<Question>, read| {
-            for server in server.iter_mut() {
-                server.take_requests(question);
+        let handle = |questions: &mut Vec<Question>, read| {
+            if let Some(server) = &mut server {
+                server.take_requests(questions);
             }
             dispatcher.with(|calls, now| {
-                for question in question.drain(..) {
+                for question in questions.drain(..) {
                     calls.handle_question(now, *conn, question, &check_mark);
                 }
                 calls.note_progress(now, *conn, read);
@@ -136,8 +139,11 @@ async fn serve(
     } else {
         let handle = |answers: &mut Vec<Answer>, _| {
             if !answers.is_empty() {
-                dispatcher
-                    .with(|calls, now| answers.drain(..).for_each(|answer| calls.handle_answer(now, *conn, answer)));
+                dispatcher.with(|calls, now| {
+                    for answer in answers.drain(..) {
+                        calls.handle_answer(now, *conn, answer);
+                    }
+                });
             }
         };
         let timeout = async {
@@ -159,11 +165,15 @@ async fn pause(dispatcher: &Dispatcher, duration: Duration) {
 
 /// Resolves when a connection to a member is dead.
 async fn member_timeout(dispatcher: &Arc<Dispatcher>, conn: ConnId, has_received: &AtomicBool) {
-    while let Some(next) =
-        dispatcher.with(|calls, now| calls.tick(now, conn, has_received.swap(false, Ordering::Relaxed)))
-    {
+    loop {
+        let next = dispatcher.with(|calls, now| {
+            let has_heard = has_received.swap(false, Ordering::Relaxed);
+            calls.tick(now, conn, has_heard)
+        });
+        let Some(next) = next else { break };
         pause(dispatcher, next).await;
     }
+
     dispatcher.dead_connections.fetch_add(1, Ordering::Relaxed);
     line!(
         CALLS,
@@ -211,6 +221,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         for frame in self.early {
             take(&frame, &mut messages).map_err(malformed)?;
         }
+
         loop {
             while let Some(frame) = self.decoder.next().map_err(malformed)? {
                 take(&frame, &mut messages).map_err(malformed)?;
@@ -219,6 +230,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
                 self.is_batching.store(messages.len() > 1, Ordering::Relaxed);
             }
             handle(&mut messages, read);
+
             read = self.reader.read_buf(self.decoder.buffer()).await?;
             if read == 0 {
                 return Ok(());
@@ -260,9 +272,10 @@ async fn next_frame(dispatcher: &Arc<Dispatcher>, conn: ConnId, is_batching: &At
                 if !has_waited && is_batching.load(Ordering::Relaxed) && calls.has_frame(conn) {
                     return Poll::Ready(None);
                 }
-                calls
-                    .next_frame(now, conn, || cx.waker().clone())
-                    .map_or(Poll::Pending, |frame| Poll::Ready(Some(frame)))
+                match calls.next_frame(now, conn, || cx.waker().clone()) {
+                    Some(frame) => Poll::Ready(Some(frame)),
+                    None => Poll::Pending,
+                }
             })
         });
         match next.await {

@@ -56,7 +56,9 @@ impl Dispatcher {
         lock(&self.connections.open).insert(conn, Connection { task: None, peer, checks, drains: drains.clone() });
         let task = self.user.spawn(erased(serve(Signals { checks: checked, drains }))).abort_handle();
         // If the task has already ended, its entry is gone.
-        lock(&self.connections.open).entry(conn).and_modify(|kept| kept.task = Some(task));
+        if let Some(connection) = lock(&self.connections.open).get_mut(&conn) {
+            connection.task = Some(task);
+        }
         if !self.with(|calls, _| calls.is_open(conn)) {
             self.abort(conn);
         }
@@ -64,11 +66,12 @@ impl Dispatcher {
 
     /// Cleans up after the task of a connection has ended.
     pub(super) fn ended(self: &Arc<Self>, conn: ConnId) {
-        let (ended, is_last) = {
-            let mut open = lock(&self.connections.open);
-            (open.remove(&conn), open.is_empty())
-        };
+        let mut open = lock(&self.connections.open);
+        let ended = open.remove(&conn);
+        let is_last = open.is_empty();
+        drop(open);
         drop(ended);
+
         self.with(|calls, now| calls.closed(now, conn));
         self.send_to_loop(LoopRequest::ConnectionEnded(conn));
         if is_last {
@@ -93,9 +96,11 @@ impl Dispatcher {
     pub(in crate::runtime) fn drain(self: &Arc<Self>, conn: ConnId) {
         let Some(drains) = lock(&self.connections.open).get(&conn).map(|open| open.drains.clone()) else { return };
         self.with(|calls, now| calls.part(now, conn));
-        if drains.update(|drains| std::mem::replace(drains, true)) || !conn.is_accepted() {
+        let was_draining = drains.update(|drains| std::mem::replace(drains, true));
+        if was_draining || !conn.is_accepted() {
             return;
         }
+
         let dispatcher = self.clone();
         tokio::spawn(erased(async move {
             let is_idle = || dispatcher.with(|calls, _| calls.is_idle(conn));
@@ -104,7 +109,8 @@ impl Dispatcher {
                 let was_idle = is_idle();
                 sleep(if was_idle { LINGER } else { LINGER / 10 }).await;
                 if was_idle && is_idle() {
-                    return dispatcher.close(conn);
+                    dispatcher.close(conn);
+                    return;
                 }
             }
         }));
@@ -152,6 +158,7 @@ impl Dispatcher {
             let of_caller = open.iter().filter(|(conn, open)| conn.is_accepted() && open.peer == caller);
             of_caller.map(|(_, open)| open.checks.clone()).collect()
         };
+
         // A task that has not even taken the previous check is not running.
         if let Ok(places) = tasks.iter().map(mpsc::Sender::try_reserve).collect::<Result<Vec<_>, _>>() {
             for place in places {

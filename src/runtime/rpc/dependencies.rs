@@ -38,8 +38,12 @@ impl Dispatcher {
     /// Reports that the current task is about to wait for a child, if the task is in an `init`.
     pub(in crate::runtime) fn note_dependency(&self, scope: ScopeId, id: &ChildId) {
         let is_new = |init: &Init| {
+            if init.node != self.address() {
+                return None;
+            }
             let called = placement::hash_key(id.as_bytes());
-            (init.node == self.address() && init.called.replace(called) != called).then_some(init.run)
+            let called_before = init.called.replace(called);
+            (called != called_before).then_some(init.run)
         };
         if let Ok(Some(run)) = INIT.try_with(is_new) {
             self.send_to_loop(LoopRequest::Dependency(run, Target::new(scope, id.clone())));

@@ -40,8 +40,8 @@ impl Reservation {
         if *count >= REQUESTS_MAX || *total >= WAITING_BYTES_MAX {
             return Err(Undelivered::InboxFull);
         }
-        *count = *count + 1;
-        *total = *total + bytes;
+        *count += 1;
+        *total += bytes;
         drop(pending);
         Ok(Reservation { handle, bytes })
     }
@@ -63,8 +63,13 @@ impl Drop for Reservation {
     fn drop(&mut self) {
         let mut pending = lock(&self.handle.access.dispatcher.detached.pending);
         match pending.get_mut(&self.handle.to) {
-            Some((count, total)) if *count > 1 => (*count, *total) = (*count - 1, *total - self.bytes),
-            _ => drop(pending.remove(&self.handle.to)),
+            Some((count, total)) if *count > 1 => {
+                *count -= 1;
+                *total -= self.bytes;
+            }
+            _ => {
+                pending.remove(&self.handle.to);
+            }
         }
     }
 }
@@ -77,6 +82,7 @@ pub(super) fn send(asked: PreparedCall) -> Result<(), CallError> {
     if let Some(ended) = call.try_finish() {
         return ended.map(drop);
     }
+
     reservation.handle.access.dispatcher.user.clone().spawn(erased(async move {
         if let Err(error) = call.finish().await {
             reservation.report(&error);

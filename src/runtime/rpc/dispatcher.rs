@@ -127,7 +127,8 @@ impl Dispatcher {
     /// Creates a dispatcher that reaches no node.
     #[cfg(test)]
     pub(in crate::runtime) fn disconnected(user: Handle) -> Arc<Self> {
-        Dispatcher::of_client(user, mpsc::unbounded_channel().0.downgrade())
+        let (to_loop, _) = mpsc::unbounded_channel();
+        Dispatcher::of_client(user, to_loop.downgrade())
     }
 
     /// Runs `act` on the state machine under the lock, and then performs its outputs.
@@ -179,44 +180,58 @@ impl Dispatcher {
     fn perform(self: &Arc<Self>, output: Output) {
         match output {
             CallOutput::Wake(waker) => waker.wake(),
-            // Fails only if the caller is gone.
-            CallOutput::Ended { caller, result } => drop(caller.send(Progress::Ended(result))),
-            CallOutput::Seek { to, not, pause, start, by } => self.seek(to, (not, pause), start, by),
-            CallOutput::Awaited { to, by } => drop(self.send_to_loop(LoopRequest::Dependency(by, to))),
+            CallOutput::Ended { caller, result } => {
+                // Fails only if the caller is gone.
+                let _ = caller.send(Progress::Ended(result));
+            }
+            CallOutput::Seek { to, not, pause, start, by } => self.seek(to, not, pause, start, by),
+            CallOutput::Awaited { to, by } => {
+                self.send_to_loop(LoopRequest::Dependency(by, to));
+            }
             CallOutput::Dial(host) => {
                 if !self.send_to_loop(LoopRequest::Dial(host)) {
                     self.unreachable(host);
                 }
             }
-            CallOutput::Outrun { to, epoch } => drop(self.send_to_loop(LoopRequest::Outrun(to, epoch))),
+            CallOutput::Outrun { to, epoch } => {
+                self.send_to_loop(LoopRequest::Outrun(to, epoch));
+            }
             CallOutput::Failed { from: (conn, call), to, error } => {
                 let error = self.explain(&to, error);
                 self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));
             }
             CallOutput::Close(conn) => self.abort(conn),
-            CallOutput::Check { host, conn } => drop(self.send_to_loop(LoopRequest::CheckCalls(host, conn))),
+            CallOutput::Check { host, conn } => {
+                self.send_to_loop(LoopRequest::CheckCalls(host, conn));
+            }
         }
     }
 
     /// Sends a request to the protocol loop. Returns `false` if the loop is gone.
     pub(super) fn send_to_loop(&self, call: LoopRequest) -> bool {
-        self.to_loop.upgrade().is_some_and(|to_loop| to_loop.send(call).is_ok())
+        let Some(to_loop) = self.to_loop.upgrade() else { return false };
+        to_loop.send(call).is_ok()
     }
 
     /// Looks up the node of a child: immediately if it is known, otherwise in a task.
     fn seek(
         self: &Arc<Self>,
         to: Target,
-        (not, pause): (Option<Epoch>, Duration),
+        not: Option<Epoch>,
+        pause: Duration,
         start: Option<Start>,
         by: Option<RunId>,
     ) {
         if pause.is_zero()
             && let Some(found) = self.lookup(&to, not, start.is_some())
         {
-            return self.found(&to, found);
+            self.found(&to, found);
+            return;
         }
-        by.into_iter().for_each(|by| _ = self.send_to_loop(LoopRequest::Dependency(by, to.clone())));
+
+        if let Some(by) = by {
+            self.send_to_loop(LoopRequest::Dependency(by, to.clone()));
+        }
         let dispatcher = self.clone();
         self.user.spawn(erased(async move {
             if !pause.is_zero() {
@@ -226,7 +241,10 @@ impl Dispatcher {
                 Some(found) => found,
                 None => match dispatcher.ask_where(&to, not, start).await {
                     Some(found) => found,
-                    None => return dispatcher.with(|calls, now| calls.lookup_timed_out(now, &to)),
+                    None => {
+                        dispatcher.with(|calls, now| calls.lookup_timed_out(now, &to));
+                        return;
+                    }
                 },
             };
             dispatcher.found(&to, found);
@@ -235,11 +253,16 @@ impl Dispatcher {
 
     /// With `may_start`, a child that can't run is left to the protocol loop, which may replace it.
     fn lookup(&self, to: &Target, not: Option<Epoch>, may_start: bool) -> Option<Result<InstanceId, Undelivered>> {
-        if let Some(node) = to.node().filter(|_| self.gateway.is_none()) {
+        if let Some(gateway) = self.gateway {
+            return Some(Ok(gateway));
+        }
+        if let Some(node) = to.node() {
             return self.view.peek(|state| find_node(state, node));
         }
-        let found = self.gateway.map(Ok).or_else(|| self.view.peek(|node| node.host_of(to.scope(), to.id(), not))?);
-        found.filter(|found| found.is_ok() || !may_start)
+        match self.view.peek(|node| node.host_of(to.scope(), to.id(), not))? {
+            Some(Err(_)) if may_start => None,
+            found => found,
+        }
     }
 
     fn found(self: &Arc<Self>, to: &Target, found: Result<InstanceId, Undelivered>) {
@@ -254,7 +277,8 @@ impl Dispatcher {
         start: Option<Start>,
     ) -> Option<Result<InstanceId, Undelivered>> {
         if let Some(node) = to.node() {
-            return Some(self.read(move |state| find_node(state, node)).await.unwrap_or_else(|why| Err(why.into())));
+            let found = self.read(move |state| find_node(state, node)).await;
+            return Some(found.unwrap_or_else(|why| Err(why.into())));
         }
         let command = Command::seek(to.scope(), to.id().clone(), not, start);
         match self.command(command, Some(SEEK_MAX)).await {
@@ -273,7 +297,10 @@ impl Dispatcher {
     pub(in crate::runtime) fn command_by(&self, command: Command, by: Option<Arc<str>>) -> PendingReply<'_> {
         /// The name is chosen by a client, and is kept in the history.
         const BY_CHARS_MAX: usize = 128;
-        let by = by.map(|by| by.char_indices().nth(BY_CHARS_MAX).map_or(by.clone(), |(end, _)| by[..end].into()));
+        let by = by.map(|by| match by.char_indices().nth(BY_CHARS_MAX) {
+            Some((end, _)) => by[..end].into(),
+            None => by,
+        });
         self.ask(|request, reply| LoopRequest::Command { request, command, timeout: None, by, reply })
     }
 
@@ -312,15 +339,20 @@ impl Dispatcher {
         else {
             return error;
         };
+
         let explain = |node: &Node| {
-            let fits =
-                |why: &NotRunning| *timeout == Undelivered::NotReached || matches!(why, NotRunning::StoreBlocks(_));
-            node.why_not_running(to.scope(), to.id()).ok()?.filter(fits).or_else(|| {
-                let node = node.store_fails_for(to.scope(), to.id())?;
-                Some(NotRunning::StoreBlocks(format!("it is on {node}, whose loads and saves fail").into()))
-            })
+            if let Some(why) = node.why_not_running(to.scope(), to.id()).ok()?
+                && (*timeout == Undelivered::NotReached || matches!(why, NotRunning::StoreBlocks(_)))
+            {
+                return Some(why);
+            }
+            let node = node.store_fails_for(to.scope(), to.id())?;
+            Some(NotRunning::StoreBlocks(format!("it is on {node}, whose loads and saves fail").into()))
         };
-        self.view.peek(explain).flatten().map_or(error, |why| Undelivered::NotRunning(why).into())
+        match self.view.peek(explain).flatten() {
+            Some(why) => Undelivered::NotRunning(why).into(),
+            None => error,
+        }
     }
 
     /// Reads the node's state machine, through the protocol loop if that holds the lock.
@@ -328,13 +360,15 @@ impl Dispatcher {
         &self,
         read: impl Fn(&Node) -> T + Send + 'static,
     ) -> Result<T, Unavailable> {
-        match self.view.peek(&read) {
-            Some(seen) => Ok(seen),
-            None => {
-                self.query(|reply| LoopRequest::Read(Box::new(move |node| drop(reply.send(Box::new(read(node)))))))
-                    .await
-            }
+        if let Some(seen) = self.view.peek(&read) {
+            return Ok(seen);
         }
+        self.query(|reply| {
+            LoopRequest::Read(Box::new(move |node| {
+                let _ = reply.send(Box::new(read(node)));
+            }))
+        })
+        .await
     }
 
     /// Sends the protocol loop a request that answers with a `T`.
@@ -344,7 +378,9 @@ impl Dispatcher {
     ) -> Result<T, Unavailable> {
         let (reply, answer) = oneshot::channel();
         self.send_to_loop(make(reply));
-        answer.await.ok().and_then(|it| it.downcast().ok()).map(|it| *it).ok_or(Unavailable::NodeGone)
+        let untyped = answer.await.map_err(|_| Unavailable::NodeGone)?;
+        let typed = untyped.downcast::<T>().map_err(|_| Unavailable::NodeGone)?;
+        Ok(*typed)
     }
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {

@@ -95,7 +95,7 @@ impl Gateway {
             self.outage.wait_for(|outage| outage.is_final || outage.why.is_some()).await;
             let ended = self.outage.wait_for(|outage| outage.is_final || outage.why.is_none());
             let lasts = self.dispatcher.timers.timeout(CALL_TIMEOUT, ended).await.is_err();
-            if let Some(why) = self.outage().filter(|_| lasts) {
+            if lasts && let Some(why) = self.outage() {
                 return why;
             }
         }

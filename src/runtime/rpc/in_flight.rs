@@ -64,7 +64,7 @@ impl PreparedCall {
     }
 
     pub(super) fn set_metadata(&mut self, metadata: &rpc::Metadata) {
-        for request in self.request.iter_mut() {
+        if let Ok(request) = &mut self.request {
             request.options.metadata.clone_from(metadata);
         }
     }
@@ -72,10 +72,14 @@ impl PreparedCall {
     /// Sets or replaces the idempotency key. If it is invalid, the call fails.
     pub(super) fn set_key(&mut self, key: &str) {
         self.is_idempotent = true;
-        self.request = std::mem::replace(&mut self.request, Err(Undelivered::NotFound)).and_then(|mut request| {
-            wrappers::take_key(&mut request);
-            wrappers::add_key(request, key)
-        });
+        let request = std::mem::replace(&mut self.request, Err(Undelivered::NotFound));
+        self.request = match request {
+            Ok(mut request) => {
+                wrappers::take_key(&mut request);
+                wrappers::add_key(request, key)
+            }
+            Err(why) => Err(why),
+        };
     }
 
     /// Queues the request.
@@ -83,21 +87,39 @@ impl PreparedCall {
         let handle = self.handle?;
         let within = self.within;
         let dispatcher = &handle.access.dispatcher;
-        let max = handle.access.dispatcher.body_bytes_max;
+        let max = dispatcher.body_bytes_max;
         let request = self.request.and_then(|request| match request.body.len() {
             bytes if bytes > max && handle.to.node().is_none() => Err(Undelivered::TooLarge { bytes, max }),
             _ => Ok(request),
         });
-        let request = request
-            .map_err(CallError::from)
-            .inspect_err(|why| dispatcher.outcomes.record(Duration::ZERO, Some(why)))?;
-        let retry = self.is_idempotent.then(|| Box::new((request.clone(), dispatcher.clock.now() + within)));
+        let request = match request {
+            Ok(request) => request,
+            Err(why) => {
+                let error = CallError::from(why);
+                dispatcher.outcomes.record(Duration::ZERO, Some(&error));
+                return Err(error);
+            }
+        };
+
+        let retry = if self.is_idempotent {
+            Some(Box::new(Retry { request: request.clone(), until: dispatcher.clock.now() + within }))
+        } else {
+            None
+        };
         let (caller, reply) = oneshot::channel();
         let (call, began) = dispatcher.with(|calls, now| {
-            (calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark()), now)
+            let call = calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark());
+            (call, now)
         });
         Ok(InFlight { handle, call, began, reply, within, retry, has_ended: false })
     }
+}
+
+/// What is needed to send an idempotent request again.
+struct Retry {
+    request: rpc::Request,
+    /// The deadline of the whole call.
+    until: Time,
 }
 
 /// A call whose request is queued. Dropping it cancels the call.
@@ -107,8 +129,8 @@ pub(super) struct InFlight {
     began: Time,
     reply: oneshot::Receiver<Progress>,
     within: Duration,
-    /// The request and the deadline, if it is idempotent.
-    retry: Option<Box<(rpc::Request, Time)>>,
+    /// Set if the request is idempotent.
+    retry: Option<Box<Retry>>,
     has_ended: bool,
 }
 
@@ -118,7 +140,7 @@ impl InFlight {
         let _calling = self.child().and_then(Calling::begin);
         let result = match (self.wait().await, self.retry.take()) {
             (Err(CallError::InDoubt(doubt)), Some(retry)) => Box::pin(self.retry(doubt, *retry)).await,
-            (Err(error), Some(retry)) if wrappers::is_keyed(&retry.0) => Err(wrappers::explain_keyed(error)),
+            (Err(error), Some(retry)) if wrappers::is_keyed(&retry.request) => Err(wrappers::explain_keyed(error)),
             (result, _) => result,
         };
         self.count(began, &result);
@@ -130,13 +152,16 @@ impl InFlight {
         if self.handle.to.node().is_none() {
             dispatcher.outcomes.record(dispatcher.clock.now().since(began), result.as_ref().err());
         }
-        result.as_ref().err().inspect(|error| self.trace("failed", error));
+        if let Err(error) = result {
+            self.trace("failed", error);
+        }
     }
 
     /// Returns the child that is called, or `None` if it is a request to a node.
     fn child(&self) -> Option<&ChildId> {
         let to = &self.handle.to;
-        (to.scope() != ScopeId::none() && to.node().is_none()).then(|| to.id())
+        let is_child = to.scope() != ScopeId::none() && to.node().is_none();
+        is_child.then(|| to.id())
     }
 
     fn trace(&self, what: &str, error: &CallError) {
@@ -146,8 +171,8 @@ impl InFlight {
     }
 
     pub(super) async fn wait(&mut self) -> Result<Bytes, CallError> {
-        let is_swept = self.handle.access.dispatcher.schedule_sweep() && self.within >= SWEPT_WITHIN_MIN;
-        let ended = if is_swept { self.next_progress().await } else { None };
+        let has_sweep = self.handle.access.dispatcher.schedule_sweep();
+        let ended = if has_sweep && self.within >= SWEPT_WITHIN_MIN { self.next_progress().await } else { None };
         let ended = match ended {
             Some(ended) => ended,
             // Boxed, because it is large and seldom needed.
@@ -165,10 +190,12 @@ impl InFlight {
 
     fn note(&mut self, progress: Progress) -> Option<Result<Bytes, CallError>> {
         match progress {
-            Progress::Ended(result) => return Some(result),
-            Progress::Slow(reply) => self.reply = reply,
+            Progress::Ended(result) => Some(result),
+            Progress::Slow(reply) => {
+                self.reply = reply;
+                None
+            }
         }
-        None
     }
 
     async fn result(&mut self) -> Result<Bytes, CallError> {
@@ -186,10 +213,12 @@ impl InFlight {
         if let Ok(result) = dispatcher.timers.timeout(left, self.result()).await {
             return result;
         }
+
         self.withdraw();
         if let Ok(result) = dispatcher.timers.timeout(last, self.result()).await {
             return result;
         }
+
         self.give_up();
         self.result().await
     }
@@ -204,7 +233,7 @@ impl InFlight {
     }
 
     /// Sends a request again until it is answered or that can't help. The call stays in doubt even if the later attempts are undelivered.
-    async fn retry(&mut self, mut doubt: InDoubt, (request, until): (rpc::Request, Time)) -> Result<Bytes, CallError> {
+    async fn retry(&mut self, mut doubt: InDoubt, Retry { request, until }: Retry) -> Result<Bytes, CallError> {
         let dispatcher = self.handle.access.dispatcher.clone();
         let mut error = CallError::from(doubt.clone());
         let mut pause = RETRY_PAUSE_MIN;
@@ -212,15 +241,19 @@ impl InFlight {
         loop {
             // A request can't end the run of an actor, so with a key the cause is its store.
             let may_be_cause = matches!(error, CallError::InDoubt(InDoubt::Crashed | InDoubt::Dropped));
-            failures += u32::from(may_be_cause && !wrappers::is_keyed(&request));
+            if may_be_cause && !wrappers::is_keyed(&request) {
+                failures += 1;
+            }
             let within = until.since(dispatcher.clock.now()).saturating_sub(pause);
             if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE_MIN {
                 return Err(doubt.into());
             }
+
             self.trace("is sent again", &error);
             dispatcher.timers.sleep(pause).await;
             dispatcher.outcomes.retried.fetch_add(1, Ordering::Relaxed);
             pause = (pause * 2).min(RETRY_PAUSE_MAX);
+
             let handle = Ok(self.handle.clone());
             let request = Ok(request.clone());
             *self = PreparedCall { handle, request, within, is_idempotent: false }.start()?;

@@ -28,7 +28,8 @@ impl NodeServer {
         dispatcher.handler.get_or_init(|| handler);
         let to = Target::of_node(me);
         dispatcher.with(|calls, now| calls.open_inbox(now, to.clone(), RunMark::NONE));
-        NodeServer(dispatcher.user.spawn(erased(serve(dispatcher.clone(), to))).abort_handle())
+        let task = dispatcher.user.spawn(erased(serve(dispatcher.clone(), to)));
+        NodeServer(task.abort_handle())
     }
 }
 
@@ -45,6 +46,7 @@ async fn serve(dispatcher: Arc<Dispatcher>, to: Target) {
         if tasks.len() >= CONCURRENT_MAX {
             tasks.join_next().await;
         }
+
         let next = poll_fn(|cx| {
             let taken = dispatcher.with(|calls, now| calls.take(now, &to, RunMark::NONE, || cx.waker().clone()));
             taken.map_or(Poll::Pending, Poll::Ready)
@@ -63,7 +65,8 @@ pub(super) async fn answer(dispatcher: &Arc<Dispatcher>, request: rpc::Request) 
     if request.body.len() > REQUEST_BYTES_MAX {
         return Err(Ended::Refused(format!("a request to a node is limited to {REQUEST_BYTES_MAX} bytes")));
     }
-    let reply = dispatcher.handler.get().ok_or(Ended::Unknown)?(dispatcher.clone(), request).await?;
+    let handler = dispatcher.handler.get().ok_or(Ended::Unknown)?;
+    let reply = handler(dispatcher.clone(), request).await?;
     if reply.len() > rpc::BODY_BYTES_MAX {
         return Err(Ended::Refused("the answer is too large to send".into()));
     }

@@ -54,7 +54,11 @@ impl StateView {
     pub(crate) fn peek<T>(&self, read: impl FnOnce(&Node) -> T) -> Option<T> {
         let mut read = Some(read);
         let mut seen = None;
-        self.peek_dyn(&mut |node| seen = read.take().map(|read| read(node)));
+        self.peek_dyn(&mut |node| {
+            if let Some(read) = read.take() {
+                seen = Some(read(node));
+            }
+        });
         seen
     }
 

@@ -41,7 +41,7 @@ impl ChildRef {
     #[doc(alias = "stream")]
     pub fn subscribe<R: Request>(&self, request: R) -> Subscribe<R> {
         let mut call = self.prepare::<R>(request::write(&request), true);
-        for request in call.request.iter_mut() {
+        if let Ok(request) = &mut call.request {
             request.options.is_subscription = true;
         }
         Subscribe { call, item: PhantomData }

@@ -40,11 +40,18 @@ impl Dispatcher {
             return false;
         }
         let is_scheduled = &self.sweeps.is_scheduled;
-        if !is_scheduled.load(Ordering::Relaxed) && !is_scheduled.swap(true, Ordering::Relaxed) {
+        if is_scheduled.load(Ordering::Relaxed) {
+            return true;
+        }
+
+        let was_scheduled = is_scheduled.swap(true, Ordering::Relaxed);
+        if !was_scheduled {
             let dispatcher = Arc::downgrade(self);
             self.timers.runtime().spawn(erased(async move {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
-                dispatcher.upgrade().inspect(|dispatcher| dispatcher.sweep());
+                if let Some(dispatcher) = dispatcher.upgrade() {
+                    dispatcher.sweep();
+                }
             }));
         }
         true
@@ -54,14 +61,17 @@ impl Dispatcher {
         // Before the lock: a call that is queued too late for this sweep then schedules the next.
         self.sweeps.is_scheduled.store(false, Ordering::Relaxed);
         let slow = self.with(|calls, _| {
-            let renew = |caller: &mut _| {
+            let mut slow = Vec::new();
+            for caller in calls.sweep(&mut lock(&self.sweeps.swept)) {
                 let (sender, receiver) = oneshot::channel();
-                (std::mem::replace(caller, sender), receiver)
-            };
-            Vec::from_iter(calls.sweep(&mut lock(&self.sweeps.swept)).map(renew))
+                let waiting = std::mem::replace(caller, sender);
+                slow.push((waiting, receiver));
+            }
+            slow
         });
+
         for (caller, receiver) in slow {
-            drop(caller.send(Progress::Slow(receiver)));
+            let _ = caller.send(Progress::Slow(receiver));
         }
     }
 }

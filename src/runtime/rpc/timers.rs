@@ -37,11 +37,14 @@ impl Timers {
     }
 
     fn enter(&self) -> Option<EnterGuard<'_>> {
-        threads::are_available().then(|| self.runtime().enter())
+        if threads::are_available() { Some(self.runtime().enter()) } else { None }
     }
 
     pub(super) fn runtime(&self) -> &Handle {
-        self.thread.get_or_init(start).as_ref().map_or(&self.fallback, |(runtime, _)| runtime)
+        match self.thread.get_or_init(start) {
+            Some((runtime, _)) => runtime,
+            None => &self.fallback,
+        }
     }
 }
 
@@ -50,9 +53,8 @@ fn start() -> Option<(Handle, oneshot::Sender<()>)> {
     let (stop, stopped) = oneshot::channel();
     // Built on the new thread, because a runtime must not be dropped in asynchronous code.
     let run = move || {
-        if let Ok(runtime) = Builder::new_current_thread().enable_time().build()
-            && started.send(runtime.handle().clone()).is_ok()
-        {
+        let Ok(runtime) = Builder::new_current_thread().enable_time().build() else { return };
+        if started.send(runtime.handle().clone()).is_ok() {
             let _ = runtime.block_on(stopped);
         }
     };

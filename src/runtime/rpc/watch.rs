@@ -85,7 +85,9 @@ impl ChildWatch {
         let ask = || -> BoxCall<_> { Box::pin(self.child.clone().status_after(self.known.clone())) };
         let status = self.asked.get_or_insert_with(ask).await;
         self.asked = None;
-        Ok(self.known.insert(status?).clone())
+        let status = status?;
+        self.known = Some(status.clone());
+        Ok(status)
     }
 }
 

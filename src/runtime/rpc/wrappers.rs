@@ -54,14 +54,20 @@ pub(super) fn add_if_exists(request: Request) -> Result<Request, Undelivered> {
 
 /// Returns the key of a request, and leaves that as it is.
 pub(in crate::runtime) fn key_of(request: &Request) -> Option<Bytes> {
-    let mut rest = is_keyed(request).then_some(&request.body[..])?;
+    if !is_keyed(request) {
+        return None;
+    }
+    let mut rest = &request.body[..];
     take_part(&mut rest)?;
     take_part(&mut rest).map(|key| request.body.slice_ref(key))
 }
 
 /// Restores a request that has a key, and returns the key. Any other stays as it is, and so does one that is damaged.
 pub(in crate::runtime) fn take_key(request: &mut Request) -> Option<Bytes> {
-    let mut rest = is_keyed(request).then_some(&request.body[..])?;
+    if !is_keyed(request) {
+        return None;
+    }
+    let mut rest = &request.body[..];
     let name = take_name(&mut rest)?;
     let key = Bytes::copy_from_slice(take_part(&mut rest)?);
     request.body = request.body.slice_ref(rest);

@@ -32,9 +32,13 @@ pub(crate) async fn resolve_in_time(seed: &str) -> Result<Vec<SocketAddr>, Strin
     if let Some(system) = simulation::current() {
         return system.resolve(place.host(), place.port());
     }
+
     // Not tokio's blocking pool: a runtime waits for that when it shuts down, so a script could not exit.
     let (sender, found) = oneshot::channel();
-    let look_up = move || drop(sender.send((place.host(), place.port()).to_socket_addrs()));
+    let look_up = move || {
+        let addrs = (place.host(), place.port()).to_socket_addrs();
+        let _ = sender.send(addrs);
+    };
     let spawned = threads::spawn("haulout-lookup".into(), Box::new(look_up));
     spawned.map_err(|error| format!("can't spawn a thread for the lookup: {error}"))?;
     match timeout(LOOKUP_MAX, found).await {

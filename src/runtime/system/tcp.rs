@@ -113,8 +113,12 @@ impl DetachedStream {
     pub(crate) fn expect_keepalives(&self, is_client: bool) {
         let stream = match self {
             Self::Real(stream) => stream,
-            Self::Simulated(stream) => return stream.keep_alive(PROBE_AFTER),
+            Self::Simulated(stream) => {
+                stream.keep_alive(PROBE_AFTER);
+                return;
+            }
         };
+
         let socket = SockRef::from(stream);
         let keepalive = TcpKeepalive::new().with_time(PROBE_AFTER);
         #[cfg(any(target_os = "linux", target_os = "android", target_os = "macos", target_os = "freebsd"))]

@@ -43,8 +43,13 @@ impl<C, W> Calling<'_, C, W> {
         let is_wake_call = |call: &CallNo| self.state.calls.get(call).is_some_and(|call| call.request.is_wake_call());
         let is_wake_call = start.is_some() && lane.waiting.iter().all(is_wake_call);
         lane.route = Route::LookingUp { starts: start.as_ref().map(|spec| kind_hash(&spec.kind)), is_wake_call };
+
         // It is normal that an on-demand child has ended since its last call.
-        let pause = lane.tries.checked_sub(1 + u32::from(start.is_some())).map_or(Duration::ZERO, |n| PAUSE.nth(n));
+        let tries_before_pause = if start.is_some() { 2 } else { 1 };
+        let pause = match lane.tries.checked_sub(tries_before_pause) {
+            Some(pauses) => PAUSE.nth(pauses),
+            None => Duration::ZERO,
+        };
         if start.is_some() {
             lane.why = None;
         }
@@ -60,11 +65,13 @@ impl<C, W> Calling<'_, C, W> {
         let starts_again = found.as_ref().is_err_and(|why| *why == Undelivered::NotFound || !may_start)
             && self.state.first_start(to).is_some()
             && !self.state.rules.lacks(Rule::EndedChildIsStartedAgain);
+
         let Some(lane) = self.state.lanes.get_mut(to) else { return };
         match found {
             // A slow reply from before the move would be rejected as superseded once the next run has replied.
             Ok(host) if lane.awaits_other_than(host) && !self.state.rules.lacks(Rule::MovesAwaitReplies) => {
-                (lane.route, lane.tries) = (Route::Unknown, lane.tries + 1);
+                lane.route = Route::Unknown;
+                lane.tries += 1;
                 self.advance(now, to);
             }
             Ok(host) => {
@@ -73,7 +80,9 @@ impl<C, W> Calling<'_, C, W> {
                 self.advance(now, to);
             }
             Err(_) if starts_again => {
-                lane.tries += u32::from(may_start);
+                if may_start {
+                    lane.tries += 1;
+                }
                 self.seek(to, None);
             }
             Err(why) => {
@@ -83,9 +92,13 @@ impl<C, W> Calling<'_, C, W> {
                 // A call for another kind may well be able to start its child.
                 let is_affected = |no: &CallNo| {
                     let kind = self.state.calls.get(no).and_then(|call| call.request.options.kind());
-                    kind.zip(starts).is_none_or(|(its, tried)| its == tried)
+                    match (kind, starts) {
+                        (Some(kind), Some(tried)) => kind == tried,
+                        _ => true,
+                    }
                 };
-                for no in Vec::from_iter(lane.waiting.iter().copied().filter(is_affected)) {
+                let affected = Vec::from_iter(lane.waiting.iter().copied().filter(is_affected));
+                for no in affected {
                     let is_missing = is_of_start && self.state.start_of(no).is_none();
                     let why = if is_missing { Undelivered::NotFound } else { why.clone() };
                     self.end(no, Err(why.into()));

@@ -21,11 +21,23 @@ pub(in crate::proto::rpc) struct Unopened {
     expired: Time,
 }
 
+/// The requests that wait for a child to open its inbox.
+#[derive(Clone, Debug)]
+pub struct UnopenedInbox {
+    /// The child.
+    pub to: Target,
+    /// The number of requests.
+    pub len: usize,
+    /// The longest wait among them.
+    pub wait: Duration,
+}
+
 impl Unopened {
-    pub(in crate::proto::rpc) fn note(&mut self, now: Time, request: (Target, ConnId, CallNo)) {
+    pub(in crate::proto::rpc) fn note(&mut self, now: Time, to: Target, conn: ConnId, call: CallNo) {
         if now.since(self.expired) >= REPEATED_WITHIN {
             self.expire(now);
         }
+        let request = (to, conn, call);
         if let Some((_, last)) = self.arrivals.get_mut(&request) {
             *last = now;
         } else if self.arrivals.len() < COUNTED_MAX {
@@ -39,13 +51,17 @@ impl Unopened {
     }
 
     /// Returns for each child how many requests wait, and the longest wait. One that came only once has followed its child elsewhere.
-    pub(super) fn waiting(&mut self, now: Time) -> Vec<(Target, usize, Duration)> {
+    pub(super) fn waiting(&mut self, now: Time) -> Vec<UnopenedInbox> {
         self.expire(now);
-        let mut children: Vec<(Target, usize, Duration)> = Vec::new();
+        let mut children: Vec<UnopenedInbox> = Vec::new();
         for ((to, ..), (first, last)) in self.arrivals.iter().filter(|(_, (first, last))| first < last) {
-            match children.last_mut().filter(|(child, ..)| child == to) {
-                Some((_, len, wait)) => (*len, *wait) = (REQUESTS_MAX.min(*len + 1), last.since(*first).max(*wait)),
-                None => children.push((to.clone(), 1, last.since(*first))),
+            let wait = last.since(*first);
+            match children.last_mut() {
+                Some(child) if child.to == *to => {
+                    child.len = REQUESTS_MAX.min(child.len + 1);
+                    child.wait = child.wait.max(wait);
+                }
+                _ => children.push(UnopenedInbox { to: to.clone(), len: 1, wait }),
             }
         }
         children
@@ -63,7 +79,7 @@ mod tests {
         let at = |millis| Time::ZERO + Duration::from_millis(millis);
         let mut send = |millis, calls: std::ops::Range<u64>| {
             for no in calls {
-                unopened.note(at(millis), (Target::of_node(InstanceId::new(no)), ConnId::LOCAL, no));
+                unopened.note(at(millis), Target::of_node(InstanceId::new(no)), ConnId::LOCAL, no);
             }
             unopened.waiting(at(millis)).len()
         };

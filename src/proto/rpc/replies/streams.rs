@@ -60,6 +60,7 @@ impl<C, W> Calls<C, W> {
                 return ItemResult::Sent;
             }
         };
+
         // Without credit, the items for a slow subscriber would accumulate without bound.
         let has_credit = *credit > 0 || self.rules.lacks(Rule::StreamsNeedCredit);
         let must_wait = if waker.is_some() { self.conns.is_congested(conn) } else { self.conns.is_choked(conn) };
@@ -69,9 +70,11 @@ impl<C, W> Calls<C, W> {
             self.settle(now, &unsure);
             return ItemResult::Sent;
         }
+
         if let Some(waker) = waker {
             open.waker = Some(waker.clone());
-            if has_credit && !std::mem::replace(is_congested, true) {
+            if has_credit && !*is_congested {
+                *is_congested = true;
                 self.replies.congested.entry(conn).or_default().push(call);
             }
         }
@@ -83,7 +86,7 @@ impl<C, W> Calls<C, W> {
         let Some(open) = self.replies.open.get_mut(&(conn, call)) else { return };
         if let State::Stream { credit, .. } = &mut open.state {
             *credit = (*credit + i64::from(bytes)).min(WINDOW_BYTES.into());
-            self.conns.woken.extend(open.waker.take());
+            self.conns.wake(open.waker.take());
         }
     }
 
@@ -97,7 +100,7 @@ impl<C, W> Calls<C, W> {
                 self.replies.open.get_mut(&(conn, call))
             {
                 *is_congested = false;
-                self.conns.woken.extend(waker.take());
+                self.conns.wake(waker.take());
             }
         }
         self.settle(now, &unsure);

@@ -17,7 +17,9 @@ fn choked(requests: u32) -> Pair {
     let mut pair = Pair::with_inbox();
     pair.nodes[1].conns.choked_bytes = 1_000;
     pair.nodes[1].accepted(OTHER, me(2), Capabilities::ALL);
-    (0..requests).for_each(|n| _ = pair.call(n, &n.to_string()));
+    for n in 0..requests {
+        pair.call(n, &n.to_string());
+    }
     pair.found(1);
     pair.deliver();
     let (taken, _) = pair.take(run(1, 1)).unwrap();

@@ -27,14 +27,18 @@ pub(super) struct Digested {
 impl Digested {
     /// Whether both values serialize and are equal, apart from the order of maps and sequences.
     pub(super) fn is_same(one: Option<Digested>, other: Option<Digested>) -> bool {
-        one.zip(other).is_some_and(|(one, other)| one.hash == other.hash)
+        match (one, other) {
+            (Some(one), Some(other)) => one.hash == other.hash,
+            _ => false,
+        }
     }
 }
 
 /// Returns the digest of a value, or `None` if it does not serialize.
 pub(super) fn digest<T: Serialize>(value: &T) -> Option<Digested> {
     let mut digest = Digested::new();
-    value.serialize(&mut digest).ok().map(|()| digest)
+    value.serialize(&mut digest).ok()?;
+    Some(digest)
 }
 
 /// Odd, so that multiplying by it loses nothing.
@@ -212,8 +216,12 @@ impl<'a> Serializer for &'a mut Digested {
         let name = type_name::<I>().split('<').next().unwrap_or_default();
         let is_hashed = name.ends_with("::HashMap");
         let mut map = self.unordered();
-        map.keys.take_if(|_| is_hashed || name.ends_with("::BTreeMap"));
-        entries.into_iter().try_for_each(|(key, value)| map.serialize_entry(&key, &value))?;
+        if is_hashed || name.ends_with("::BTreeMap") {
+            map.keys = None;
+        }
+        for (key, value) in entries {
+            map.serialize_entry(&key, &value)?;
+        }
         map.digest.has_hash_map |= is_hashed && map.count > 1;
         SerializeMap::end(map)
     }
@@ -265,9 +273,10 @@ impl SerializeMap for Unordered<'_> {
     }
 
     fn end(self) -> Result<(), Error> {
-        self.digest.has_map |= self.count > 1;
-        let keys = self.keys.filter(|_| self.count > 1);
-        self.digest.order = self.digest.order.wrapping_add(keys.unwrap_or(0));
+        if self.count > 1 {
+            self.digest.has_map = true;
+            self.digest.order = self.digest.order.wrapping_add(self.keys.unwrap_or(0));
+        }
         self.end_all()
     }
 }

@@ -44,6 +44,7 @@ pub(super) fn write<C: Arguments>(child: &C, digested: Option<Digested>) -> Resu
             extended => (extended, write_extended),
         }
     };
+
     let back = written.back.as_ref().map_err(|reason| not_read_back::<C>(reason.clone()))?;
     let fidelity = if Digested::is_same(written.digested, digested) {
         Fidelity::Same
@@ -86,9 +87,11 @@ fn write_extended<C: Arguments>(child: &C, digested: Option<Digested>) -> Result
     if bytes == value {
         order.clear();
     }
+
     let has_hash_map = digested.is_some_and(|digested| digested.has_hash_map);
     let bytes = [&EXTENDED[..], &bytes, &[u8::from(has_hash_map)]].concat();
-    let back = read::<C>(&bytes, Some(&order[..]).filter(|order| !order.is_empty()));
+    let needed_order = if order.is_empty() { None } else { Some(&order[..]) };
+    let back = read::<C>(&bytes, needed_order);
     Ok(Written { digested: back.as_ref().ok().and_then(digest), bytes, order, back })
 }
 
@@ -104,8 +107,10 @@ fn not_read_back<C>(reason: String) -> SpecError {
 pub(super) fn read<C: Arguments>(named: &[u8], order: Option<&[u8]>) -> Result<C, String> {
     guarded::<C, _>(|| {
         let Some(order) = order else { return values::read(named) };
-        let (prefix, value) = named.split_at(if named.starts_with(&EXTENDED) { EXTENDED.len() } else { 0 });
-        values::read(&[prefix, &restored(value, order).ok_or("the order of their maps is malformed")?].concat())
+        let prefix_len = if named.starts_with(&EXTENDED) { EXTENDED.len() } else { 0 };
+        let (prefix, value) = named.split_at(prefix_len);
+        let value = restored(value, order).ok_or("the order of their maps is malformed")?;
+        values::read(&[prefix, &value].concat())
     })
 }
 

@@ -35,47 +35,72 @@ fn rank_bytes(entries: usize) -> usize {
     if entries <= 256 { 1 } else { 2 }
 }
 
+/// An entry of a map, with its offsets in the bytes of all entries.
+struct Entry {
+    /// Its position before the map is sorted.
+    index: usize,
+    start: usize,
+    key_end: usize,
+    end: usize,
+}
+
 fn sort(from: &mut &[u8], to: &mut Sorted, level: usize) -> Option<()> {
-    let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
+    if level >= LEVELS_MAX {
+        return None;
+    }
+    let (token, head) = take_token(from)?;
     to.bytes.extend_from_slice(head);
     let Token::Map(count @ 2..) = token else {
-        return (0..token.values()?).try_for_each(|_| sort(from, to, level + 1));
+        for _ in 0..token.values()? {
+            sort(from, to, level + 1)?;
+        }
+        return Some(());
     };
     if count > from.len() {
         return None;
     }
+
     let first = to.bytes.len();
     let ranks = to.order.len();
     let width = rank_bytes(count);
     to.order.resize(ranks + count * width, 0);
     let mut entries = Vec::with_capacity(count);
     for index in 0..count {
-        let entry = to.bytes.len() - first;
+        let start = to.bytes.len() - first;
         sort(from, to, level + 1)?;
-        let value = to.bytes.len() - first;
+        let key_end = to.bytes.len() - first;
         sort(from, to, level + 1)?;
-        entries.push((index, entry, value, to.bytes.len() - first));
+        entries.push(Entry { index, start, key_end, end: to.bytes.len() - first });
     }
+
     let unsorted = to.bytes.split_off(first);
-    entries.sort_by_key(|&(_, entry, value, _)| &unsorted[entry..value]);
-    for (rank, (index, entry, _, end)) in entries.into_iter().enumerate() {
-        to.bytes.extend_from_slice(&unsorted[entry..end]);
-        to.order[ranks + index * width..][..width].copy_from_slice(&rank.to_le_bytes()[..width]);
+    entries.sort_by_key(|entry| &unsorted[entry.start..entry.key_end]);
+    for (rank, entry) in entries.into_iter().enumerate() {
+        to.bytes.extend_from_slice(&unsorted[entry.start..entry.end]);
+        to.order[ranks + entry.index * width..][..width].copy_from_slice(&rank.to_le_bytes()[..width]);
     }
     Some(())
 }
 
 fn restore(from: &mut &[u8], order: &mut &[u8], to: &mut Vec<u8>, level: usize) -> Option<()> {
-    let (token, head) = take_token(from).filter(|_| level < LEVELS_MAX)?;
+    if level >= LEVELS_MAX {
+        return None;
+    }
+    let (token, head) = take_token(from)?;
     to.extend_from_slice(head);
     let Token::Map(count @ 2..) = token else {
-        return (0..token.values()?).try_for_each(|_| restore(from, order, to, level + 1));
+        for _ in 0..token.values()? {
+            restore(from, order, to, level + 1)?;
+        }
+        return Some(());
     };
+
     let ranks = order.split_off(..count.checked_mul(rank_bytes(count))?)?;
     let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
         entries.push(Some([take_value(from)?, take_value(from)?]));
     }
+
     for rank in ranks.chunks(rank_bytes(count)) {
         let rank = rank.iter().rev().fold(0, |rank, byte| rank << 8 | usize::from(*byte));
         // Each entry is used once, so the result is no longer than the input.

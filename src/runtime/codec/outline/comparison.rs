@@ -55,10 +55,9 @@ impl Unmatched {
 }
 
 impl Comparison<'_> {
-    /// Notes that the type has changed, and returns `true`.
-    fn excuse(&self) -> bool {
+    /// Notes that a change of the type has explained a difference.
+    fn note_change(&self) {
         self.has_changed.set(true);
-        true
     }
 
     /// Whether a field of the first request and one of the second agree, with all that they contain.
@@ -66,12 +65,15 @@ impl Comparison<'_> {
         let first = &self.first[old];
         let second = self.second.field(new);
         if first.is_defaulted || second.is_defaulted {
-            return self.excuse();
+            self.note_change();
+            return true;
         }
         let is_skipped_as_empty = first.is_empty && second.is_empty && first.has_skips != second.has_skips;
         if is_skipped_as_empty {
-            return self.excuse();
+            self.note_change();
+            return true;
         }
+
         let mut unmatched = Unmatched { lost: Vec::new(), added: self.second.children[new].clone() };
         for &child in &self.first_children[old] {
             match unmatched.take_added(|added| self.second.field(added).step == self.first[child].step) {
@@ -80,6 +82,7 @@ impl Comparison<'_> {
                 None => unmatched.lost.push(child),
             }
         }
+
         let variants = self.extract(&mut unmatched, |step| matches!(step, Step::Variant(_)));
         let names = self.extract(&mut unmatched, |step| matches!(step, Step::Name(_)));
         let has_same_values = first.hash == second.hash || self.are_renamed(variants) || self.is_unstable(second);
@@ -105,12 +108,23 @@ impl Comparison<'_> {
                 return false;
             }
         }
-        variants.added.is_empty() && self.excuse()
+        if !variants.added.is_empty() {
+            return false;
+        }
+        self.note_change();
+        true
     }
 
     fn is_unstable(&self, field: &Field) -> bool {
-        let paths = || self.unstable_paths.get_or_init(|| self.second.unstable_paths());
-        self.has_same_digest && paths().contains(&field.path) && self.excuse()
+        if !self.has_same_digest {
+            return false;
+        }
+        let paths = self.unstable_paths.get_or_init(|| self.second.unstable_paths());
+        if !paths.contains(&field.path) {
+            return false;
+        }
+        self.note_change();
+        true
     }
 
     /// Whether nothing is unmatched, or a list has become a set or the reverse. Only the number of their items can be compared.
@@ -118,7 +132,10 @@ impl Comparison<'_> {
         let is_items = |field: &Field| matches!(field.step, Step::ListItems | Step::SetItems);
         match (&unmatched.lost[..], &unmatched.added[..]) {
             ([], []) => true,
-            ([lost], [added]) => is_items(&self.first[*lost]) && is_items(self.second.field(*added)) && self.excuse(),
+            ([lost], [added]) if is_items(&self.first[*lost]) && is_items(self.second.field(*added)) => {
+                self.note_change();
+                true
+            }
             _ => false,
         }
     }
@@ -130,6 +147,7 @@ impl Comparison<'_> {
         if names.is_empty() {
             return true;
         }
+
         let mut removed = Vec::new();
         for lost in std::mem::take(&mut names.lost) {
             let field = &self.first[lost];
@@ -142,9 +160,14 @@ impl Comparison<'_> {
                 None => removed.push(lost),
             }
         }
+
         // After a rollback, a renamed field looks like one that is removed and one that is added.
         let had_other_name = |added| removed.iter().any(|lost| self.agree(*lost, added));
         let is_explained = |added| self.has_same_digest || self.second.has_default(added) || had_other_name(added);
-        names.added.into_iter().all(is_explained) && self.excuse()
+        if !names.added.into_iter().all(is_explained) {
+            return false;
+        }
+        self.note_change();
+        true
     }
 }

@@ -19,7 +19,13 @@ pub(super) fn items(mut part: &[u8]) -> Vec<&[u8]> {
 /// Returns the entries of a map, or `None` for another value.
 pub(super) fn entries(mut part: &[u8]) -> Option<Vec<Entry<'_>>> {
     let (Token::Map(_), _) = take_token(&mut part)? else { return None };
-    Some(std::iter::from_fn(|| take_value(&mut part).zip(take_value(&mut part))).collect())
+    let mut entries = Vec::new();
+    while let Some(key) = take_value(&mut part)
+        && let Some(value) = take_value(&mut part)
+    {
+        entries.push((key, value));
+    }
+    Some(entries)
 }
 
 /// Returns the text of a string.
@@ -67,6 +73,7 @@ pub(super) fn edit_maps<'a>(body: &[u8], parts: &[&'a [u8]], edit: &dyn Fn(&mut 
         let start = part.as_ptr().addr() - body.as_ptr().addr();
         edited.extend(&body[copied..start]);
         copied = start + part.len();
+
         edit(&mut entries);
         edited.push(0xdf);
         edited.extend((entries.len() as u32).to_be_bytes());

@@ -47,6 +47,7 @@ impl<'a> Reader<'a> {
             sent_names: vec![None; count],
             trials: Cell::new(0),
         };
+
         reader.parts[0].push(encoded::root(&request.body));
         for field in 0..count {
             reader.locate_named_children(field);
@@ -66,6 +67,7 @@ impl<'a> Reader<'a> {
         if named.is_empty() {
             return;
         }
+
         let mut sent: BTreeMap<&str, Vec<&[u8]>> = BTreeMap::new();
         let mut has_map = false;
         for entries in self.parts[parent].iter().filter_map(|part| encoded::entries(part)) {
@@ -75,6 +77,7 @@ impl<'a> Reader<'a> {
                 sent.entry(name).or_default().push(value);
             }
         }
+
         let mut absent = Vec::new();
         for child in named {
             match self.field(child).name().and_then(|name| sent.remove_entry(name)) {
@@ -82,8 +85,12 @@ impl<'a> Reader<'a> {
                 None => absent.push(child),
             }
         }
+
         for child in absent {
-            let Some(name) = self.field(child).name().filter(|_| !self.field(child).has_skips) else { continue };
+            if self.field(child).has_skips {
+                continue;
+            }
+            let Some(name) = self.field(child).name() else { continue };
             let alias = sent.keys().copied().find(|unknown| self.are_aliases(parent, unknown, name));
             match alias.and_then(|alias| sent.remove_entry(alias)) {
                 Some((alias, parts)) => self.locate(child, alias, parts),
@@ -133,15 +140,18 @@ impl<'a> Reader<'a> {
         let position = |entries: &[Entry<'_>]| entries.iter().position(|(key, _)| encoded::text_of(key) == Some(sent));
         let both = self.try_edit(parent, &|entries| {
             if let Some(at) = position(entries) {
-                entries.push((&other, entries[at].1));
+                let (_, value) = entries[at];
+                entries.push((&other, value));
             }
         });
         if both.is_ok() {
             return false;
         }
+
         let renamed = self.try_edit(parent, &|entries| {
             if let Some(at) = position(entries) {
-                entries[at].0 = &other;
+                let (_, value) = entries[at];
+                entries[at] = (&other, value);
             }
         });
         renamed.is_ok()
@@ -185,6 +195,7 @@ impl<'a> Reader<'a> {
         let error = self.try_body(&encoded::replace_text(body, &variant.name, UNKNOWN_NAME)).err().unwrap_or_default();
         let mut names = error.split('`').chain(encoded::texts(body));
         let Some(other) = names.find(|name| hash_text(name) as u32 == hash) else { return false };
+
         let with_own = self.try_body(&encoded::replace_text(body, other, &variant.name));
         let with_other = self.try_body(&encoded::replace_text(body, &variant.name, other));
         let hash_of_enum = |hashed: Hashed| Some(hashed.field_at(self.field(self.field(field).parent).path)?.hash);

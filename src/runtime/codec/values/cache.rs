@@ -16,7 +16,9 @@ static ENTRIES: [[AtomicU64; WAYS]; SETS] = [const { [const { AtomicU64::new(0) 
 
 fn locate(type_id: u64, place: Place) -> (u64, &'static [AtomicU64; WAYS]) {
     let hash = fmix64(fmix64(type_id ^ ((place.risk as u64) << 60)) ^ place.path);
-    ((hash | 2) & !1, &ENTRIES[(hash >> 32) as usize % SETS])
+    let key = (hash | 2) & !1;
+    let set = &ENTRIES[(hash >> 32) as usize % SETS];
+    (key, set)
 }
 
 /// Whether a place needs its mark; `None` if no value with it was read back yet.
@@ -28,5 +30,6 @@ pub(super) fn get(type_id: u64, place: Place) -> Option<bool> {
 pub(super) fn insert(type_id: u64, place: Place, is_marked: bool) {
     let (key, set) = locate(type_id, place);
     let own_or_free = set.iter().find(|entry| [key, 0].contains(&(entry.load(Relaxed) & !1)));
-    own_or_free.unwrap_or(&set[(key >> 8) as usize % WAYS]).store(key | u64::from(is_marked), Relaxed);
+    let entry = own_or_free.unwrap_or(&set[(key >> 8) as usize % WAYS]);
+    entry.store(key | u64::from(is_marked), Relaxed);
 }

@@ -32,9 +32,18 @@ pub(super) struct Report {
 ///
 /// A field with `deserialize_with` may turn a plain nil into `Some(None)`, and fail if it is given a `Some`. After a failure, the marks for
 /// `Some` are therefore used only in the fields that accept them.
-pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Report) {
+pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    let (result, _) = read_with_report(bytes);
+    result
+}
+
+/// Like [`read`], and also returns what the type did with the marks.
+pub(super) fn read_with_report<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Report) {
     let mut value = None;
-    let (result, report) = search(bytes, &mut |reader| T::deserialize(reader).map(|read| value = Some(read)));
+    let (result, report) = search(bytes, &mut |reader| {
+        value = Some(T::deserialize(reader)?);
+        Ok(())
+    });
     (result.and_then(|()| value.ok_or_else(|| malformed().to_string())), report)
 }
 
@@ -46,6 +55,7 @@ fn search(bytes: &[u8], decode: Decode<'_>) -> (Result<(), String>, Report) {
     if first.result.is_ok() || first.fields.is_empty() {
         return (first.result, first.report);
     }
+
     let mut accepted = OrdSet::new();
     let mut best = attempt(bytes, decode, Some(&accepted));
     let fields = Vec::from_iter(std::mem::take(&mut best.fields));
@@ -182,7 +192,9 @@ impl<'de> Reader<'_, 'de> {
         loop {
             match self.peek()? {
                 // The usual `deserialize_with` for a double option reads the inner one, and wraps the result in `Some`.
-                Token::Mark(Mark::SomeOption) if is_single_option(type_name) => drop(self.take()?),
+                Token::Mark(Mark::SomeOption) if is_single_option(type_name) => {
+                    self.take()?;
+                }
                 Token::Mark(Mark::Some | Mark::SomeOption) => {
                     self.take()?;
                     if self.accepts_some() {
@@ -205,7 +217,8 @@ impl<'de> Reader<'_, 'de> {
     /// Visits an array or a map, or lets `scalar` read anything else.
     fn visit<V: Visitor<'de>>(
         &mut self,
-        (token, bytes): (Token, &'de [u8]),
+        token: Token,
+        bytes: &'de [u8],
         visitor: V,
         scalar: impl FnOnce(&'de [u8], V) -> Result<V::Value, Error>,
     ) -> Result<V::Value, Error> {
@@ -231,10 +244,11 @@ impl<'de> Reader<'_, 'de> {
                 let outer = std::mem::replace(&mut self.is_readable, true);
                 let value = self.deeper(|reader| reader.visit_untyped(visitor, scalar))?;
                 self.is_readable = outer;
-                self.skip_value().map(|()| value)
+                self.skip_value()?;
+                Ok(value)
             }
             (Token::Mark(_), _) => self.deeper(|reader| visitor.visit_some(reader)),
-            token => self.visit(token, visitor, scalar),
+            (token, bytes) => self.visit(token, bytes, visitor, scalar),
         }
     }
 
@@ -272,8 +286,8 @@ fn visit_scalar<'de, V: Visitor<'de>>(bytes: &'de [u8], visitor: V) -> Result<V:
 macro_rules! numbers {
     ($($method:ident),*) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            let token = self.take_typed()?;
-            self.visit(token, visitor, |bytes, visitor| Rmp::from_read_ref(bytes).$method(visitor))
+            let (token, bytes) = self.take_typed()?;
+            self.visit(token, bytes, visitor, |bytes, visitor| Rmp::from_read_ref(bytes).$method(visitor))
         })*
     };
 }
@@ -297,13 +311,13 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     same_as!(deserialize_seq: deserialize_tuple(usize), deserialize_tuple_struct(&str, usize), deserialize_struct(&str, &[&str]));
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let token = self.take_typed()?;
-        self.visit(token, visitor, visit_scalar)
+        let (token, bytes) = self.take_typed()?;
+        self.visit(token, bytes, visitor, visit_scalar)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let token = self.take_typed()?;
-        self.visit(token, visitor, |bytes, visitor| match Scalar::of(bytes) {
+        let (token, bytes) = self.take_typed()?;
+        self.visit(token, bytes, visitor, |bytes, visitor| match Scalar::of(bytes) {
             Scalar::Bytes(bytes) => visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied())),
             scalar => scalar.visit(visitor),
         })
@@ -337,13 +351,14 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match self.take_typed()? {
             (Token::Array(0), _) => visitor.visit_unit(),
-            token => self.visit(token, visitor, visit_scalar),
+            (token, bytes) => self.visit(token, bytes, visitor, visit_scalar),
         }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         if name == rmp_serde::MSGPACK_EXT_STRUCT_NAME {
-            return Rmp::from_read_ref(self.take_typed()?.1).deserialize_newtype_struct(name, visitor);
+            let (_, bytes) = self.take_typed()?;
+            return Rmp::from_read_ref(bytes).deserialize_newtype_struct(name, visitor);
         }
         visitor.visit_newtype_struct(self)
     }
@@ -403,8 +418,8 @@ impl<'de> MapAccess<'de> for Parts<'_, '_, 'de> {
             return Ok(None);
         }
         self.taken += 1;
-        let key;
-        (key, self.key) = self.reader.key(seed)?;
+        let (key, bytes) = self.reader.key(seed)?;
+        self.key = bytes;
         Ok(Some(key))
     }
 

@@ -194,11 +194,11 @@ impl Generator {
             5 => Value::Nothings {
                 unit: self.maybe(|_| ()),
                 marker: self.maybe(|_| Marker),
-                nested: self.maybe(|it| it.maybe(|it| it.maybe(|_| 7))),
+                nested: self.maybe(|generator| generator.maybe(|generator| generator.maybe(|_| 7))),
                 bare: Marker,
             },
             6 => {
-                let [derived, by_hand] = [1, 2].map(|number| self.maybe(|it| it.maybe(|_| number)));
+                let [derived, by_hand] = [1, 2].map(|number| self.maybe(|generator| generator.maybe(|_| number)));
                 Value::Patch(Patch { derived, by_hand })
             }
             7 => {
@@ -233,13 +233,13 @@ impl Generator {
 
     fn value(&mut self, depth: u32, is_buffered: bool) -> Value {
         let Some(depth) = depth.checked_sub(1) else { return self.leaf(is_buffered) };
-        let inner = |it: &mut Self| it.value(depth, is_buffered);
+        let inner = |generator: &mut Self| generator.value(depth, is_buffered);
         match self.below(18) {
             0 => Value::Optional(self.maybe(inner).map(Box::new)),
             1 => Value::List(self.some(inner)),
             2 | 3 => Value::Ordered(self.ordered(depth, is_buffered)),
             4 => Value::Hashed((0..self.below(4) as i16).map(|key| (-200 * key, inner(self))).collect()),
-            5 => Value::ByAddress(self.some(|it| (it.ip(), inner(it)))),
+            5 => Value::ByAddress(self.some(|generator| (generator.ip(), inner(generator)))),
             6 => Value::Internal(Box::new(match self.below(4) {
                 0 => Internal::Unit,
                 1 => Internal::Newtype(Extra { buffered: self.value(depth, true) }),

@@ -111,7 +111,7 @@ fn released_nodes_exchange_the_bytes_that_they_always_did() {
         }
         let expected = rmp_serde::from_slice::<Value>(&released).ok();
         assert_eq!(read::<Value>(&released).ok(), expected, "seed {seed}");
-        assert_eq!(reader::read::<Value>(&released).0.ok(), expected, "seed {seed}");
+        assert_eq!(reader::read::<Value>(&released).ok(), expected, "seed {seed}");
     }
 }
 

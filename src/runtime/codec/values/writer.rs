@@ -59,15 +59,21 @@ fn write_root(root: &dyn Fn(&mut Output<'_>) -> Written, decide: Decide<'_>) -> 
     Ok(out.bytes)
 }
 
-/// A reason, and the steps to its field, outermost first.
 #[derive(Debug, thiserror::Error)]
-#[error("{}", in_field(&field_name(&self.0.1), &self.0.0))]
-struct Error(Box<(String, Vec<Step>)>);
+#[error("{}", in_field(&field_name(&self.0.steps), &self.0.reason))]
+struct Error(Box<ErrorDetails>);
+
+#[derive(Debug)]
+struct ErrorDetails {
+    reason: String,
+    /// The steps to the field, outermost first.
+    steps: Vec<Step>,
+}
 
 impl Error {
     #[cold]
     fn under(mut self, step: Step) -> Self {
-        self.0.1.insert(0, step);
+        self.0.steps.insert(0, step);
         self
     }
 
@@ -80,7 +86,7 @@ impl Error {
 impl ser::Error for Error {
     #[cold]
     fn custom<T: fmt::Display>(reason: T) -> Self {
-        Error(Box::new((reason.to_string(), Vec::new())))
+        Error(Box::new(ErrorDetails { reason: reason.to_string(), steps: Vec::new() }))
     }
 }
 

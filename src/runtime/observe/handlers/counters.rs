@@ -79,12 +79,17 @@ impl KindCounters {
 
     pub(crate) fn of(&self, request: &'static str) -> &Counters {
         let new = |request| Box::new(Counters { request, ..Counters::default() });
-        let own = self.requests.iter().map(|place| place.get_or_init(|| new(request))).find(|it| it.request == request);
-        own.unwrap_or_else(|| self.other.get_or_init(|| new(OTHER)))
+        for place in &self.requests {
+            let counters = place.get_or_init(|| new(request));
+            if counters.request == request {
+                return counters;
+            }
+        }
+        self.other.get_or_init(|| new(OTHER))
     }
 
     pub(super) fn requests(&self) -> impl Iterator<Item = &Counters> {
-        self.requests.iter().chain([&self.other]).map_while(|place| place.get().map(|it| &**it))
+        self.requests.iter().chain([&self.other]).map_while(|place| place.get().map(Box::as_ref))
     }
 }
 
@@ -104,11 +109,14 @@ impl Counters {
             Cause::Panic => *panics += 1,
             Cause::Abort => *aborts += 1,
         }
+
         logged.retain(|(_, at)| failure.at.since(*at) < LOG_PERIOD);
         // Errors with a changing text must leave room for a panic.
         let room = if cause == Cause::Error { LOGGED_MAX } else { 2 * LOGGED_MAX };
         let is_logged = logged.len() < room && logged.iter().all(|(text, _)| *text != failure.text);
-        logged.extend(is_logged.then(|| (failure.text.clone(), failure.at)));
+        if is_logged {
+            logged.push((failure.text.clone(), failure.at));
+        }
         *last = Some(failure);
         is_logged.then_some(*errors + *panics + *aborts)
     }

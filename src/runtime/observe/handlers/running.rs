@@ -54,8 +54,14 @@ struct Handler {
 pub(crate) struct Running {
     /// Those that were listed since the last check.
     new: Mutex<Vec<Arc<Slot>>>,
-    /// Those that had a handler at the last check, and the time of that check.
-    checked: Mutex<(Vec<Arc<Slot>>, Time)>,
+    checked: Mutex<Checked>,
+}
+
+/// The slots that had a handler at the last check.
+#[derive(Default)]
+struct Checked {
+    slots: Vec<Arc<Slot>>,
+    last_check: Time,
 }
 
 impl Slot {
@@ -77,7 +83,8 @@ impl Slot {
     pub(crate) fn end(&self) -> Option<ChildId> {
         let mut state = lock(&self.state);
         state.handler = None;
-        std::mem::take(&mut state.calling).pop_first().map(|(_, child)| child)
+        let mut calling = std::mem::take(&mut state.calling);
+        calling.pop_first().map(|(_, child)| child)
     }
 
     fn describe(&self, state: &SlotState, node: &Arc<str>, now: Time) -> Option<RunningHandler> {
@@ -108,13 +115,14 @@ impl Running {
 
     /// Unlists the slots without a handler. Logs a handler when it is first found hung, and again whenever its age has doubled.
     pub(crate) fn check(&self, node: &Arc<str>, now: Time) {
-        let (slots, last_check) = &mut *lock(&self.checked);
+        let Checked { slots, last_check } = &mut *lock(&self.checked);
         if now.since(*last_check) < CHECK_INTERVAL {
             return;
         }
         *last_check = now;
         let new = std::mem::take(&mut *lock(&self.new));
         slots.extend(new);
+
         let mut due = OrdMap::<Arc<str>, Vec<RunningHandler>>::new();
         slots.retain(|slot| {
             let mut state = lock(&slot.state);
@@ -123,10 +131,13 @@ impl Running {
             let age = now.since(handler.began);
             if age >= HUNG_AFTER.max(2 * handler.reported) {
                 handler.reported = age;
-                due.entry(slot.kind.scope_name.clone()).or_default().extend(slot.describe(&state, node, now));
+                if let Some(hung) = slot.describe(&state, node, now) {
+                    due.entry(slot.kind.scope_name.clone()).or_default().push(hung);
+                }
             }
             true
         });
+
         for (scope, hung) in due {
             log(&scope, hung);
         }
@@ -134,10 +145,18 @@ impl Running {
 
     /// Returns how many handlers of a scope are hung, and the age of the oldest.
     pub(crate) fn count_hung(&self, scope: ScopeId, now: Time) -> (u64, Duration) {
-        let (slots, _) = &*lock(&self.checked);
-        let handlers = slots.iter().filter(|it| it.kind.scope == scope).filter_map(|it| lock(&it.state).handler);
-        let ages = handlers.map(|handler| now.since(handler.began)).filter(|age| *age >= HUNG_AFTER);
-        ages.fold((0, Duration::ZERO), |(count, oldest), age| (count + 1, oldest.max(age)))
+        let checked = lock(&self.checked);
+        let mut count = 0;
+        let mut oldest = Duration::ZERO;
+        for slot in checked.slots.iter().filter(|slot| slot.kind.scope == scope) {
+            let Some(handler) = lock(&slot.state).handler else { continue };
+            let age = now.since(handler.began);
+            if age >= HUNG_AFTER {
+                count += 1;
+                oldest = oldest.max(age);
+            }
+        }
+        (count, oldest)
     }
 
     /// Returns up to `limit` hung handlers of a scope, and the number of all.
@@ -148,7 +167,7 @@ impl Running {
         now: Time,
         limit: usize,
     ) -> (Vec<RunningHandler>, usize) {
-        let slots = Vec::from_iter(lock(&self.checked).0.iter().filter(|it| it.kind.scope == scope).cloned());
+        let slots = Vec::from_iter(lock(&self.checked).slots.iter().filter(|slot| slot.kind.scope == scope).cloned());
         let handlers = slots.iter().filter_map(|slot| slot.describe(&lock(&slot.state), node, now));
         let mut hung = Vec::from_iter(handlers.filter(RunningHandler::is_hung));
         let count = hung.len();
@@ -159,8 +178,9 @@ impl Running {
     /// Returns the running handlers of one child, whatever their age.
     pub(crate) fn of_child(&self, node: &Arc<str>, scope: ScopeId, now: Time, child: &ChildId) -> Vec<RunningHandler> {
         // In the order of `check`, which moves slots from one list to the other.
-        let (checked, new) = (lock(&self.checked), lock(&self.new));
-        let slots = checked.0.iter().chain(&*new).filter(|it| it.kind.scope == scope && it.child == *child);
+        let checked = lock(&self.checked);
+        let new = lock(&self.new);
+        let slots = checked.slots.iter().chain(&*new).filter(|slot| slot.kind.scope == scope && slot.child == *child);
         slots.filter_map(|slot| slot.describe(&lock(&slot.state), node, now)).collect()
     }
 }
@@ -181,7 +201,10 @@ fn log(scope: &Arc<str>, mut hung: Vec<RunningHandler>) {
 }
 
 /// Notes in the slot of the current handler, if there is one, that it awaits the reply of a child.
-pub(crate) struct Calling(Arc<Slot>, u64);
+pub(crate) struct Calling {
+    slot: Arc<Slot>,
+    number: u64,
+}
 
 impl Calling {
     pub(crate) fn begin(child: &ChildId) -> Option<Self> {
@@ -191,12 +214,12 @@ impl Calling {
         let number = state.calls;
         state.calling.insert(number, child.clone());
         drop(state);
-        Some(Calling(slot, number))
+        Some(Calling { slot, number })
     }
 }
 
 impl Drop for Calling {
     fn drop(&mut self) {
-        lock(&self.0.state).calling.remove(&self.1);
+        lock(&self.slot.state).calling.remove(&self.number);
     }
 }

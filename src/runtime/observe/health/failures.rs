@@ -32,21 +32,26 @@ pub(crate) struct FailureLog(OrdMap<ChildId, Series>);
 
 impl FailureLog {
     pub(super) fn note_failure(&mut self, now: SystemTime, id: &ChildId) {
-        let earlier = self.0.remove(id).filter(|it| !it.is_over(now));
-        let (count, first, longest_run) =
-            earlier.map_or((0, now, Duration::ZERO), |Series { failures, longest_run, restarted }| {
-                (failures.count, failures.first, longest_run.max(now.duration_since(restarted).unwrap_or_default()))
-            });
+        let mut failures = Failures { count: 1, first: now, last: now, next_retry: None };
+        let mut longest_run = Duration::ZERO;
+        if let Some(earlier) = self.0.remove(id)
+            && !earlier.is_over(now)
+        {
+            failures.count = earlier.failures.count.saturating_add(1);
+            failures.first = earlier.failures.first;
+            let last_run = now.duration_since(earlier.restarted).unwrap_or_default();
+            longest_run = earlier.longest_run.max(last_run);
+        }
+
         if self.0.len() < CHILDREN_MAX {
-            let failures = Failures { count: count.saturating_add(1), first, last: now, next_retry: None };
             self.0.insert(id.clone(), Series { failures, longest_run, restarted: now });
         }
     }
 
     pub(super) fn note_backoff(&mut self, until: SystemTime, id: &ChildId) {
-        if let Some(it) = self.0.get_mut(id) {
-            it.failures.next_retry = Some(until);
-            it.restarted = until;
+        if let Some(series) = self.0.get_mut(id) {
+            series.failures.next_retry = Some(until);
+            series.restarted = until;
         }
     }
 
@@ -55,7 +60,10 @@ impl FailureLog {
         let Some(series) = self.0.get_mut(&start.id) else { return };
         match start.reason {
             StartReason::Restarted { .. } | StartReason::Unknown => {
-                series.failures.next_retry.take().inspect(|_| series.restarted = now);
+                if series.failures.next_retry.is_some() {
+                    series.failures.next_retry = None;
+                    series.restarted = now;
+                }
             }
             _ => self.forget(&start.id),
         }
@@ -68,12 +76,15 @@ impl FailureLog {
     /// Also forgets the series that are over, and those of children that are gone.
     pub(super) fn count_crash_loops(&mut self, now: SystemTime, is_here: impl Fn(&ChildId) -> bool) -> u64 {
         self.0.retain(|id, series| !series.is_over(now) && is_here(id));
-        self.0.values().filter(|it| it.failures.is_crash_loop()).count() as u64
+        self.0.values().filter(|series| series.failures.is_crash_loop()).count() as u64
     }
 
     /// Returns the failures of one child, or of all.
     pub(crate) fn current(&self, now: SystemTime, of: Option<&ChildId>) -> Vec<(ChildId, Failures)> {
-        let selected = of.map_or_else(|| self.0.iter(), |id| self.0.range(id.clone()..=id.clone()));
-        selected.filter(|(_, it)| !it.is_over(now)).map(|(id, it)| (id.clone(), it.failures)).collect()
+        let selected = match of {
+            Some(id) => self.0.range(id.clone()..=id.clone()),
+            None => self.0.iter(),
+        };
+        selected.filter(|(_, series)| !series.is_over(now)).map(|(id, series)| (id.clone(), series.failures)).collect()
     }
 }

@@ -27,12 +27,14 @@ impl Losses {
         members: impl Fn() -> Vec<MemberInfo>,
     ) {
         let is_planned = info.left || info.draining || info.waits_for_place;
-        if is_planned
-            || self.current(at).len() >= LOST_MAX
-            || self.0.iter().any(|lost| lost.info.instance == info.instance)
-        {
+        if is_planned {
             return;
         }
+        let current = self.current(at);
+        if current.len() >= LOST_MAX || current.iter().any(|lost| lost.info.instance == info.instance) {
+            return;
+        }
+
         let replaces =
             |live: &MemberInfo| live.instance != info.instance && (live.waits_for_place || is_same_node(live, info));
         if !members().iter().any(replaces) {
@@ -44,7 +46,11 @@ impl Losses {
     pub(super) fn note_up(&mut self, now: SystemTime, info: &MemberInfo, members: impl Fn() -> Vec<MemberInfo>) {
         let is_restart = || members().iter().any(|live| live.instance != info.instance && is_same_node(live, info));
         let own = self.current(now).iter().position(|lost| is_same_node(&lost.info, info));
-        own.or_else(|| (!self.0.is_empty() && !is_restart()).then_some(0)).map(|at| self.0.remove(at));
+        if let Some(at) = own {
+            self.0.remove(at);
+        } else if !self.0.is_empty() && !is_restart() {
+            self.0.remove(0);
+        }
     }
 
     pub(crate) fn current(&mut self, now: SystemTime) -> &[LostMember] {
@@ -100,6 +106,6 @@ mod tests {
         losses.note_down(now, &member(1, 1), true, Vec::new);
         losses.note_up(now, &member(2, 3), || vec![member(2, 2), member(2, 3)]);
         losses.note_down(now, &member(2, 2), false, || vec![member(2, 3)]);
-        assert_eq!(Vec::from_iter(losses.current(now).iter().map(|it| &*it.info.name)), ["1"]);
+        assert_eq!(Vec::from_iter(losses.current(now).iter().map(|lost| &*lost.info.name)), ["1"]);
     }
 }

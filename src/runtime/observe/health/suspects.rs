@@ -22,26 +22,30 @@ pub(crate) struct Suspects(Vec<Suspect>);
 
 impl Suspects {
     pub(crate) fn note_failure(&mut self, now: SystemTime, id: &ChildId) {
-        if self.0.iter().any(|it| it.id == *id) {
+        if self.0.iter().any(|suspect| suspect.id == *id) {
             return;
-        } else if self.0.len() == SUSPECTS_MAX {
-            self.0.remove(self.0.iter().position(|it| !it.is_confirmed).unwrap_or(0));
+        }
+        if self.0.len() == SUSPECTS_MAX {
+            let unconfirmed = self.0.iter().position(|suspect| !suspect.is_confirmed);
+            self.0.remove(unconfirmed.unwrap_or(0));
         }
         self.0.push(Suspect { id: id.clone(), since: now, is_confirmed: false });
     }
 
     pub(crate) fn note_check(&mut self, id: &ChildId, has_failed: bool) {
-        self.0.retain(|it| has_failed || it.id != *id);
-        for it in self.0.iter_mut().filter(|it| it.id == *id) {
-            it.is_confirmed = true;
+        let Some(at) = self.0.iter().position(|suspect| suspect.id == *id) else { return };
+        if has_failed {
+            self.0[at].is_confirmed = true;
+        } else {
+            self.0.remove(at);
         }
     }
 
     /// Returns each with its first failure: the confirmed ones, and then the newest.
     pub(crate) fn by_likelihood(&self) -> impl Iterator<Item = (ChildId, SystemTime)> {
-        let confirmed = self.0.iter().filter(|it| it.is_confirmed);
-        let others = self.0.iter().filter(|it| !it.is_confirmed);
-        confirmed.chain(others.rev()).map(|it| (it.id.clone(), it.since))
+        let confirmed = self.0.iter().filter(|suspect| suspect.is_confirmed);
+        let others = self.0.iter().filter(|suspect| !suspect.is_confirmed);
+        confirmed.chain(others.rev()).map(|suspect| (suspect.id.clone(), suspect.since))
     }
 }
 

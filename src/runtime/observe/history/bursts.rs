@@ -17,7 +17,14 @@ const LENGTH_MAX: Duration = Duration::from_secs(10);
 const BURSTS_MAX: usize = 64;
 
 /// What the entries of a burst share. With the kind, a single job is named although a thousand accounts move with it.
-type Key = (HistoryEvent, bool, Option<Kind>, Option<Arc<str>>, Option<Arc<str>>);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    event: HistoryEvent,
+    is_routine: bool,
+    kind: Option<Kind>,
+    member: Option<Arc<str>>,
+    detail: Option<Arc<str>>,
+}
 
 struct Burst {
     began: Time,
@@ -33,6 +40,36 @@ impl Burst {
         let latest = self.began + LENGTH_MAX;
         if self.summary.is_some() { latest.min(self.last + PAUSE) } else { latest }
     }
+
+    /// The summary keeps only the fields in which all its entries agree.
+    fn add_to_summary(&mut self, entry: &HistoryEntry) {
+        let may_repeat = matches!(entry.event, HistoryEvent::Failed | HistoryEvent::Declined | HistoryEvent::Restarted);
+        if may_repeat && let Some(child) = &entry.child {
+            self.children.insert(child.clone());
+        }
+        let Some(summary) = &mut self.summary else {
+            self.summary = Some(entry.clone());
+            return;
+        };
+
+        summary.absorb(entry);
+        if self.children.len() > 1 {
+            summary.count = self.children.len() as u64;
+        }
+
+        if summary.child != entry.child {
+            summary.child = None;
+        }
+        if summary.kind != entry.kind {
+            summary.kind = None;
+        }
+        if summary.member != entry.member {
+            summary.member = None;
+        }
+        if summary.detail != entry.detail {
+            summary.detail = None;
+        }
+    }
 }
 
 #[derive(Default)]
@@ -43,11 +80,13 @@ impl Bursts {
     pub(super) fn admit(&mut self, now: Time, entry: &HistoryEntry, is_routine: bool) -> bool {
         // Errors often contain the child's id or a number.
         let has_error = matches!(entry.event, HistoryEvent::Failed | HistoryEvent::Declined | HistoryEvent::Completed);
-        let detail = entry.detail.clone().filter(|_| !has_error && entry.event != HistoryEvent::RanTwice);
-        let mut key = (entry.event, is_routine, entry.kind.clone(), entry.member.clone(), detail);
+        let detail = if has_error || entry.event == HistoryEvent::RanTwice { None } else { entry.detail.clone() };
+        let mut key =
+            Key { event: entry.event, is_routine, kind: entry.kind.clone(), member: entry.member.clone(), detail };
         if self.0.len() >= BURSTS_MAX && !self.0.contains_key(&key) {
-            key = (entry.event, is_routine, None, None, None);
+            key = Key { event: entry.event, is_routine, kind: None, member: None, detail: None };
         }
+
         let burst = self.0.entry(key).or_insert(Burst {
             began: now,
             last: now,
@@ -55,26 +94,12 @@ impl Bursts {
             summary: None,
             children: OrdSet::new(),
         });
-        (burst.last, burst.named) = (now, burst.named.saturating_add(1));
-        if burst.named > NAMED_MAX
-            && matches!(entry.event, HistoryEvent::Failed | HistoryEvent::Declined | HistoryEvent::Restarted)
-        {
-            burst.children.extend(entry.child.clone());
+        burst.last = now;
+        burst.named = burst.named.saturating_add(1);
+        if burst.named <= NAMED_MAX {
+            return true;
         }
-        match &mut burst.summary {
-            _ if burst.named <= NAMED_MAX => return true,
-            None => burst.summary = Some(entry.clone()),
-            Some(summary) => {
-                summary.absorb(entry);
-                summary.child.take_if(|child| Some(&*child) != entry.child.as_ref());
-                if burst.children.len() > 1 {
-                    summary.count = burst.children.len() as u64;
-                }
-                summary.kind.take_if(|kind| Some(&*kind) != entry.kind.as_ref());
-                summary.member.take_if(|member| Some(&*member) != entry.member.as_ref());
-                summary.detail.take_if(|detail| Some(&*detail) != entry.detail.as_ref());
-            }
-        }
+        burst.add_to_summary(entry);
         false
     }
 
@@ -86,9 +111,11 @@ impl Bursts {
     /// Forgets the bursts that have ended by this time, or all. Returns their summaries, and whether each is routine.
     pub(super) fn take_ended(&mut self, by: Option<Time>) -> Vec<(HistoryEntry, bool)> {
         let mut summaries = Vec::new();
-        self.0.retain(|(_, is_routine, ..), burst| {
+        self.0.retain(|key, burst| {
             let has_ended = by.is_none_or(|now| burst.end() <= now);
-            summaries.extend(burst.summary.take_if(|_| has_ended).map(|summary| (summary, *is_routine)));
+            if has_ended && let Some(summary) = burst.summary.take() {
+                summaries.push((summary, key.is_routine));
+            }
             !has_ended
         });
         summaries

@@ -53,6 +53,7 @@ impl Note {
             StartReason::Restarted { after: Outcome::Stopped | Outcome::Aborted } => (Restarted, None, None),
             StartReason::Restarted { after: Outcome::Error(_) | Outcome::Panic(_) } => return None,
         };
+
         let is_routine = waited_for.is_none()
             && matches!(reason, StartReason::FirstKnown | StartReason::Restarted { after: Outcome::Success });
         let note = Note::new(event, Some(id), detail.map(Arc::from)).routine(is_routine);
@@ -62,10 +63,11 @@ impl Note {
     /// Returns `None` for a stop that the next start explains.
     pub(crate) fn of_stop(id: &ChildId, reason: &StopReason) -> Option<Self> {
         use StopReason::{Idle, Leaving, Moved, Restart, Updated};
-        let is_told = !matches!(reason, Moved { .. } | Leaving { to: Some(_) } | Updated | Restart);
-        is_told.then(|| {
-            Note::new(HistoryEvent::Stopped, Some(id), Some(reason.to_string().into())).routine(*reason == Idle)
-        })
+        if matches!(reason, Moved { .. } | Leaving { to: Some(_) } | Updated | Restart) {
+            return None;
+        }
+        let note = Note::new(HistoryEvent::Stopped, Some(id), Some(reason.to_string().into()));
+        Some(note.routine(*reason == Idle))
     }
 
     pub(crate) fn of_loss(id: &ChildId, loss: Loss) -> Self {
@@ -122,15 +124,18 @@ impl Note {
             }
             Command::Restart { scope, id } => (RestartRequested, Some(*scope), Some(id)),
             Command::Apply { scope, set } => {
-                let name = String::from_utf8_lossy(set.mark().as_bytes().split_last()?.1).into_owned();
+                let (_, name) = set.mark().as_bytes().split_last()?;
+                let name = String::from_utf8_lossy(name);
                 let detail = format!("{name}, revision {}", set.revision().number);
                 return Some((Some(*scope), Note::new(Applied, None, Some(detail.into()))));
             }
             Command::Drain { is_drained } => (if *is_drained { Drained } else { Undrained }, None, None),
             _ => return None,
         };
+
         let note = Note::new(event, id, Some(by.unwrap_or_else(|| "the service".into())));
-        Some((scope, Note { member: id.is_none().then(|| node.clone()), ..note }))
+        let member = if id.is_none() { Some(node.clone()) } else { None };
+        Some((scope, Note { member, ..note }))
     }
 
     /// Completes the note of a command. Returns `None` if the reply says that it has changed nothing.

@@ -8,7 +8,7 @@ fn scope() -> ScopeId {
 }
 
 fn histories(instance: u64) -> Histories {
-    let mut histories = Histories::new(("a".into(), InstanceId::new(instance)), SystemTime::UNIX_EPOCH);
+    let mut histories = Histories::new("a".into(), InstanceId::new(instance), SystemTime::UNIX_EPOCH);
     histories.add_scope("jobs".into());
     histories
 }
@@ -19,7 +19,7 @@ fn id(number: u64) -> ChildId {
 
 fn stop(histories: &mut Histories, millis: u64, child: u64) {
     histories.end_bursts(Some(at(millis)));
-    histories.record((at(millis), at(millis)), scope(), Note::of_stop(&id(child), &StopReason::Terminated).unwrap());
+    histories.record(at(millis), at(millis), scope(), Note::of_stop(&id(child), &StopReason::Terminated).unwrap());
 }
 
 fn timeline(histories: &Histories) -> Vec<String> {
