@@ -47,7 +47,10 @@ impl<A: Actor> ActorRef<A> {
         plain: impl FnOnce(&str) -> ChildRef,
     ) -> Self {
         let id = format!("{}/{key}", A::KIND);
-        let child = spec(id.as_bytes(), A::KIND, A::EXCLUSIVE).map_or_else(|_| plain(&id), on_demand);
+        let child = match spec(id.as_bytes(), A::KIND, A::EXCLUSIVE) {
+            Ok(spec) => on_demand(spec),
+            Err(_) => plain(&id),
+        };
         ActorRef { child, metadata: Metadata::default(), caller: None, actor: PhantomData }
     }
 
@@ -150,9 +153,12 @@ impl<A: Actor> ActorRef<A> {
     where
         A::Requests: Lists<A, Streamed<R>, I>,
     {
-        self.call_metadata()
-            .iter()
-            .fold(self.child.subscribe(request), |call, (name, value)| call.metadata(name, value))
+        let metadata = self.call_metadata();
+        let mut subscribe = self.child.subscribe(request);
+        for (name, value) in metadata.iter() {
+            subscribe = subscribe.metadata(name, value);
+        }
+        subscribe
     }
 
     /// Waits until the actor has no [task](super::Task) with this name: its `finish` is committed, or it was cancelled. Then read the

@@ -31,6 +31,13 @@ pub(super) struct ActorType {
     pub(super) context: fn(RunContext) -> Box<dyn AnyContext>,
 }
 
+/// A type of task among the requests of an actor.
+pub(super) struct ListedTask {
+    pub(super) name: &'static str,
+    pub(super) type_id: TypeId,
+    pub(super) begin: Begin,
+}
+
 impl ActorType {
     pub(super) fn of<A: Actor>() -> &'static ActorType {
         &const {
@@ -51,14 +58,18 @@ impl ActorType {
         }
     }
 
-    /// H8: returns why the next run could not load a state.
+    /// Returns why the next run could not load a state (H8).
     pub(super) fn check(&self, state: &EncodedState) -> Result<(), String> {
         let read = guarded(|| match (self.decode)(state) {
             Err(LoadError::Deserialize { reason, .. }) => Err(reason),
             result => result.map(drop).map_err(|error| error.to_string()),
         });
-        read.and_then(|read| read)
-            .map_err(|why| format!("the request was undone, because its state could not be loaded again: {why}"))
+        match read {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(why)) | Err(why) => {
+                Err(format!("the request was undone, because its state could not be loaded again: {why}"))
+            }
+        }
     }
 
     /// Returns the route of the request or task with this name.
@@ -66,10 +77,10 @@ impl ActorType {
         self.routes.iter().find(|route| route.name == name)
     }
 
-    /// Returns the name, the Rust type and the first step of each of its tasks.
-    pub(super) fn tasks(&self) -> impl Iterator<Item = (&'static str, TypeId, Begin)> {
+    /// Returns its types of task.
+    pub(super) fn tasks(&self) -> impl Iterator<Item = ListedTask> {
         self.routes.iter().filter_map(|route| match route.handler {
-            Handler::Task(type_id, begin) => Some((route.name, type_id(), begin)),
+            Handler::Task(type_id, begin) => Some(ListedTask { name: route.name, type_id: type_id(), begin }),
             _ => None,
         })
     }

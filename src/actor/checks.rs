@@ -1,8 +1,8 @@
-//! H8: reads a large state back once for all handlers that share a commit, and finds the guilty one if that fails.
+//! Reads a large state back once for all handlers that share a commit, and finds the guilty one if that fails (H8).
 
 use super::actor_type::ActorType;
 use super::confirmation::{Confirmation, Confirmer};
-use super::effects::{Effects, fits};
+use super::effects::{Effects, Size};
 use super::state::{Snapshot, Write};
 
 /// The most handlers that wait for a check, and the size of their states at which no more do.
@@ -18,7 +18,7 @@ pub(super) struct Unchecked {
     results: Vec<(Write, Effects)>,
     state_bytes: usize,
     /// The sum of the [sizes](Effects::size) of their effects.
-    size: (usize, usize),
+    size: Size,
     confirmer: Confirmer,
 }
 
@@ -33,20 +33,20 @@ pub(super) struct Checked {
 
 impl Unchecked {
     pub(super) fn new() -> Self {
-        Unchecked { results: Vec::new(), state_bytes: 0, size: (0, 0), confirmer: Confirmer::new() }
+        Unchecked { results: Vec::new(), state_bytes: 0, size: Size::default(), confirmer: Confirmer::new() }
     }
 
     /// Whether the effects of another handler fit in. One that deletes does not, so that nothing follows a delete.
     pub(super) fn can_take(&self, effects: &Effects) -> bool {
         let has_room = self.results.len() < HANDLERS_MAX && self.state_bytes < STATE_BYTES_TARGET;
-        has_room && !effects.deletes && fits(self.size.0 + effects.size().0, self.size.1 + effects.size().1)
+        has_room && !effects.deletes && (self.size + effects.size()).fits_messages()
     }
 
     pub(super) fn push(&mut self, write: Write, effects: Effects) {
         if let Write::Unchecked(state, _) = &write {
             self.state_bytes += state.size();
         }
-        self.size = (self.size.0 + effects.size().0, self.size.1 + effects.size().1);
+        self.size += effects.size();
         self.results.push((write, effects));
     }
 
@@ -60,16 +60,22 @@ impl Unchecked {
 
     pub(super) fn check(self, actor: &ActorType) -> Checked {
         let Unchecked { results, mut confirmer, .. } = self;
-        let error_of =
-            |write: &Write| if let Write::Unchecked(state, _) = write { actor.check(state).err() } else { None };
+        let error_of = |write: &Write| match write {
+            Write::Unchecked(state, _) => actor.check(state).err(),
+            _ => None,
+        };
         let last = results.iter().map(|(write, _)| write).rfind(|write| !matches!(write, Write::Keep));
         let has_guilty = last.and_then(error_of).is_some();
+
         let mut all =
             Checked { write: Write::Keep, effects: Effects::default(), handlers: results.len(), rewind: None };
         for (write, effects) in results {
-            let error = (has_guilty && all.rewind.is_none()).then(|| error_of(&write)).flatten();
-            all.effects.append(match (write, error) {
-                _ if all.rewind.is_some() => effects.undo(UNDONE_WITH_EARLIER),
+            if all.rewind.is_some() {
+                all.effects.append(effects.undo(UNDONE_WITH_EARLIER));
+                continue;
+            }
+            let error = if has_guilty { error_of(&write) } else { None };
+            let remaining = match (write, error) {
                 (Write::Unchecked(_, before), Some(error)) => {
                     all.rewind = Some(*before);
                     effects.undo(&format!("haulout: {error}"))
@@ -79,8 +85,10 @@ impl Unchecked {
                     effects
                 }
                 (Write::Keep | Write::Delete, _) => effects,
-            });
+            };
+            all.effects.append(remaining);
         }
+
         if all.rewind.is_none() {
             all.effects.after_commit.push(Box::new(move |_, _| confirmer.confirm()));
         }

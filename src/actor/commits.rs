@@ -17,7 +17,7 @@ use super::tasks::{Finished, TaskRequest, TaskTable};
 use crate::messages::Commit;
 use crate::{BoxError, ChildContext, Inbox, Received, SaveError};
 
-/// H7: the most handlers in one batch. Their replies wait in memory.
+/// The most handlers in one batch (H7). Their replies wait in memory.
 const HANDLERS_MAX: usize = 1_024;
 /// The most notes of tasks in one poll. More could use up tokio's budget, and leave none for requests.
 const NOTES_MAX: usize = 32;
@@ -30,6 +30,13 @@ struct Batch {
     handlers: usize,
     confirmer: Confirmer,
     commit: Option<<Commit as IntoFuture>::IntoFuture>,
+}
+
+impl Batch {
+    /// Whether this many later handlers with these effects can share its commit.
+    fn can_take(&self, effects: &Effects, handlers: usize) -> bool {
+        self.commit.is_none() && self.handlers + handlers <= HANDLERS_MAX && self.effects.can_take(effects)
+    }
 }
 
 /// The batches that are not committed yet. Only the first can be under way.
@@ -97,11 +104,7 @@ impl Commits {
                     act(&mut self.subscribers, None);
                 }
             }
-            Some(last)
-                if last.commit.is_none()
-                    && last.handlers + handlers <= HANDLERS_MAX
-                    && last.effects.can_take(&effects) =>
-            {
+            Some(last) if last.can_take(&effects, handlers) => {
                 if is_changed {
                     last.write = write;
                 }
@@ -116,7 +119,7 @@ impl Commits {
         }
     }
 
-    /// H8: checks the states that have waited for that. If one can't be loaded, [`take_rewind`](Self::take_rewind) has to follow.
+    /// Checks the states that have waited for that (H8). If one can't be loaded, [`take_rewind`](Self::take_rewind) has to follow.
     pub(super) fn check_states(&mut self) {
         if let Some(unchecked) = self.unchecked.take() {
             let Checked { write, effects, handlers, rewind } = unchecked.check(self.actor);
@@ -132,8 +135,13 @@ impl Commits {
 
     /// Returns the confirmation of all handlers so far.
     pub(super) fn confirmation(&self) -> Confirmation {
-        let of_batches = || self.batches.back().map(|last| last.confirmer.confirmation());
-        self.unchecked.as_ref().map(|unchecked| unchecked.confirmation()).or_else(of_batches).unwrap_or_default()
+        if let Some(unchecked) = &self.unchecked {
+            unchecked.confirmation()
+        } else if let Some(last) = self.batches.back() {
+            last.confirmer.confirmation()
+        } else {
+            Confirmation::default()
+        }
     }
 
     /// Whether a handler has cancelled or replaced an alarm, which the inbox can't know yet. It knows once the commit has begun, and may
@@ -166,7 +174,10 @@ impl Commits {
         }
         poll_fn(|cx| match self.poll_during(cx, request.as_mut()) {
             Poll::Pending if self.has_nothing_to_do() => Poll::Ready(Ok(Next::Nothing)),
-            Poll::Pending => self.next_finished().map_or(Poll::Pending, |finished| Poll::Ready(Ok(finished))),
+            Poll::Pending => match self.next_finished() {
+                Some(finished) => Poll::Ready(Ok(finished)),
+                None => Poll::Pending,
+            },
             ready => ready.map_ok(Next::Request),
         })
         .await
@@ -219,14 +230,17 @@ impl Commits {
         poll_fn(|cx| self.poll_reading(cx, read.as_mut())).await
     }
 
-    /// W5: a read that has failed ends the run, even if the handler has stopped waiting for it.
+    /// A read that has failed ends the run, even if the handler has stopped waiting for it (W5).
     fn poll_reading<F: Future>(
         &mut self,
         cx: &mut Context<'_>,
         work: Pin<&mut F>,
     ) -> Poll<Result<F::Output, BoxError>> {
         let poll = self.poll_during(cx, work)?;
-        self.tables.take_failure().map_or(poll.map(Ok), |error| Poll::Ready(Err(error.into())))
+        match self.tables.take_failure() {
+            Some(error) => Poll::Ready(Err(error.into())),
+            None => poll.map(Ok),
+        }
     }
 
     /// No handler that changes tasks is unchecked, so their rows may go ahead of those that are.
@@ -268,7 +282,7 @@ impl Commits {
 
     /// Commits until at most this many batches are left.
     pub(super) async fn reduce_to(&mut self, batches: usize) -> Result<(), SaveError> {
-        let is_over = |it: &Commits| it.batches.len() + usize::from(it.unchecked.is_some()) > batches;
+        let is_over = |commits: &Commits| commits.batches.len() + usize::from(commits.unchecked.is_some()) > batches;
         poll_fn(|cx| {
             if is_over(self) {
                 self.advance(cx)?;
@@ -284,20 +298,25 @@ impl Commits {
             if self.batches.front().is_none_or(|first| first.commit.is_none()) {
                 self.check_states();
             }
+
             let Some(Batch { write, effects, confirmer, commit, .. }) = self.batches.front_mut() else { return Ok(()) };
             if commit.is_none() {
                 let begun = match std::mem::take(write) {
-                    Write::Keep => effects.need_commit().then(|| self.ctx.commit_unchanged()),
+                    Write::Keep if effects.need_commit() => Some(self.ctx.commit_unchanged()),
+                    Write::Keep => None,
                     Write::Save(state) | Write::Unchecked(state, _) => Some(self.ctx.commit_encoded(Some(state))),
                     Write::Delete => Some(self.ctx.commit_encoded(None)),
                 };
-                *commit = begun.map(|begun| effects.add_to(begun).into_future());
+                if let Some(begun) = begun {
+                    *commit = Some(effects.add_to(begun).into_future());
+                }
             }
             if let Some(commit) = commit
                 && commit.as_mut().poll(cx)?.is_pending()
             {
                 return Ok(());
             }
+
             confirmer.confirm();
             if !effects.rows.is_empty() {
                 self.tables.confirm(effects.rows.len());

@@ -17,25 +17,30 @@ impl Confirmation {
 }
 
 /// The batch's end. If it is dropped without confirming, the commit has failed.
-pub(super) struct Confirmer(Confirmation);
+pub(super) struct Confirmer {
+    /// `None` once it has confirmed.
+    semaphore: Option<Arc<Semaphore>>,
+}
 
 impl Confirmer {
     pub(super) fn new() -> Self {
-        Confirmer(Confirmation(Some(Arc::new(Semaphore::new(0)))))
+        Confirmer { semaphore: Some(Arc::new(Semaphore::new(0))) }
     }
 
     pub(super) fn confirmation(&self) -> Confirmation {
-        self.0.clone()
+        Confirmation(self.semaphore.clone())
     }
 
     pub(super) fn confirm(&mut self) {
-        self.0.0.take().inspect(|semaphore| semaphore.add_permits(1));
+        if let Some(semaphore) = self.semaphore.take() {
+            semaphore.add_permits(1);
+        }
     }
 }
 
 impl Drop for Confirmer {
     fn drop(&mut self) {
-        for semaphore in self.0.0.iter() {
+        if let Some(semaphore) = &self.semaphore {
             semaphore.close();
         }
     }

@@ -1,6 +1,7 @@
 //! What handlers have asked for beside a change of the state, until it is committed or undone.
 
 use std::collections::BTreeMap;
+use std::ops::{Add, AddAssign};
 use std::sync::Arc;
 
 use super::streams::Subscribers;
@@ -12,9 +13,42 @@ use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, M
 const TOO_MANY_TASKS: &str =
     "a handler can start 2,000 tasks with 15 MiB of input: start a part, and set an alarm for the rest";
 
-/// H4: something that waits for a commit, such as a reply. It is dropped if the commit fails. It gets a reason if its
-/// handler was [undone](Effects::undo) after it had returned.
+/// Something that waits for a commit, such as a reply (H4). It is dropped if the commit fails. It gets a reason if its handler was
+/// [undone](Effects::undo) after it had returned.
 pub(super) type AfterCommit = Box<dyn FnOnce(&mut Subscribers, Option<&str>) + Send>;
+
+/// How much of a commit's limits some writes take.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Size {
+    count: usize,
+    bytes: usize,
+}
+
+impl Size {
+    /// Whether one commit can take this much of messages, alarms, cancellations and tasks.
+    pub(super) fn fits_messages(self) -> bool {
+        self.count <= COMMIT_MESSAGES_MAX && self.bytes <= COMMIT_BYTES_MAX
+    }
+
+    /// Whether one commit can take this much of writes to tables.
+    fn fits_rows(self) -> bool {
+        self.count <= COMMIT_WRITES_MAX && self.bytes <= COMMIT_ROW_BYTES_MAX
+    }
+}
+
+impl Add for Size {
+    type Output = Size;
+
+    fn add(self, other: Size) -> Size {
+        Size { count: self.count + other.count, bytes: self.bytes + other.bytes }
+    }
+}
+
+impl AddAssign for Size {
+    fn add_assign(&mut self, other: Size) {
+        *self = *self + other;
+    }
+}
 
 /// The effects of one handler, or of all that share a commit.
 #[derive(Default)]
@@ -24,9 +58,8 @@ pub(super) struct Effects {
     alarms: BTreeMap<String, Option<Message>>,
     /// `None` removes a row.
     task_rows: BTreeMap<RowKey, Option<Row>>,
-    count: usize,
-    bytes: usize,
-    /// H2: why the handler fails, whatever it returns.
+    size: Size,
+    /// Why the handler fails, whatever it returns (H2).
     pub(super) error: Option<String>,
     /// The tasks that it starts, or ends with `None`, each with the number of its change. They become rows before they are committed.
     tasks: BTreeMap<Arc<str>, (usize, Option<NewTask>)>,
@@ -35,7 +68,7 @@ pub(super) struct Effects {
     task_bytes: usize,
     /// The changes to tables and the recorded calls, for each handler that has any, and the sum of their sizes.
     pub(super) rows: Vec<Arc<RowChanges>>,
-    row_size: (usize, usize),
+    row_size: Size,
     pub(super) deletes: bool,
     pub(super) forces_save: bool,
     pub(super) done: Vec<Delivery>,
@@ -44,20 +77,24 @@ pub(super) struct Effects {
 
 impl Effects {
     pub(super) fn send(&mut self, message: Result<Message, MessageError>) {
-        let message = self.admit(message.map(Some));
-        self.messages.extend(message.flatten());
+        if let Some(Some(message)) = self.admit(message.map(Some)) {
+            self.messages.push(message);
+        }
     }
 
     pub(super) fn set_alarm(&mut self, name: &str, alarm: Result<Option<Message>, MessageError>) {
-        let alarm = self.admit(alarm);
-        self.alarms.extend(alarm.map(|alarm| (name.to_owned(), alarm)));
+        if let Some(alarm) = self.admit(alarm) {
+            self.alarms.insert(name.to_owned(), alarm);
+        }
     }
 
     /// Starts or ends a task. One beyond the limits of a commit is dropped at once, so that a handler can't fill the memory with them.
     pub(super) fn set_task(&mut self, name: &str, task: Option<NewTask>) {
         let size = |task: &Option<NewTask>| task.as_ref().map_or(0, |task| task.input.len());
-        let task_bytes = self.task_bytes + size(&task) - self.tasks.get(name).map_or(0, |(_, old)| size(old));
-        if fits(self.count + self.tasks.len() + 1, self.bytes + task_bytes) {
+        let replaced_bytes = self.tasks.get(name).map_or(0, |(_, old)| size(old));
+        let task_bytes = self.task_bytes + size(&task) - replaced_bytes;
+        let with_tasks = self.size + Size { count: self.tasks.len() + 1, bytes: task_bytes };
+        if with_tasks.fits_messages() {
             self.task_bytes = task_bytes;
             self.task_changes += 1;
             self.tasks.insert(name.into(), (self.task_changes, task));
@@ -86,9 +123,9 @@ impl Effects {
     }
 
     fn change_task_row(&mut self, key: RowKey, row: Option<Row>) {
-        self.count += 1;
-        self.bytes += row.as_ref().map_or(0, Row::size);
-        if fits(self.count, self.bytes) {
+        self.size.count += 1;
+        self.size.bytes += row.as_ref().map_or(0, Row::size);
+        if self.size.fits_messages() {
             self.task_rows.insert(key, row);
         } else {
             self.error.get_or_insert_with(|| TOO_MANY_TASKS.into());
@@ -97,20 +134,29 @@ impl Effects {
 
     /// Counts a message or a cancellation, and returns it unless it is invalid or beyond the limits.
     fn admit(&mut self, message: Result<Option<Message>, MessageError>) -> Option<Option<Message>> {
-        self.count += 1;
-        self.bytes += message.iter().flatten().map(Message::size).sum::<usize>();
-        let checked = if fits(self.count, self.bytes) { message } else { Err(MessageError::TooMany) };
-        checked.map_err(|error| self.error.get_or_insert_with(|| error.to_string())).ok()
+        self.size.count += 1;
+        if let Ok(Some(message)) = &message {
+            self.size.bytes += message.size();
+        }
+        let checked = if self.size.fits_messages() { message } else { Err(MessageError::TooMany) };
+        match checked {
+            Ok(message) => Some(message),
+            Err(error) => {
+                self.error.get_or_insert_with(|| error.to_string());
+                None
+            }
+        }
     }
 
     pub(super) fn add_rows(&mut self, rows: Arc<RowChanges>) {
-        self.row_size = rows.size();
+        let (count, bytes) = rows.size();
+        self.row_size = Size { count, bytes };
         self.rows.push(rows);
     }
 
     /// Whether the store has to hear of them.
     pub(super) fn need_commit(&self) -> bool {
-        self.count > 0 || self.deletes || !self.done.is_empty() || !self.rows.is_empty()
+        self.size.count > 0 || self.deletes || !self.done.is_empty() || !self.rows.is_empty()
     }
 
     /// Whether they store an alarm or a task. Those need a saved state, with whose delete they go.
@@ -124,26 +170,27 @@ impl Effects {
     }
 
     /// Returns how many messages, alarms and cancellations they have, and how many bytes of those.
-    pub(super) fn size(&self) -> (usize, usize) {
-        (self.count, self.bytes)
+    pub(super) fn size(&self) -> Size {
+        self.size
     }
 
-    /// H7: whether later effects fit into the same commit. A delete would cancel their alarms.
+    /// Whether later effects fit into the same commit (H7). A delete would cancel their alarms.
     pub(super) fn can_take(&self, later: &Effects) -> bool {
-        let writes = self.row_size.0 + later.row_size.0;
-        let bytes = self.row_size.1 + later.row_size.1;
-        let do_rows_fit = later.rows.is_empty() || writes <= COMMIT_WRITES_MAX && bytes <= COMMIT_ROW_BYTES_MAX;
-        !self.deletes && do_rows_fit && fits(self.count + later.count, self.bytes + later.bytes)
+        let do_rows_fit = later.rows.is_empty() || (self.row_size + later.row_size).fits_rows();
+        !self.deletes && do_rows_fit && (self.size + later.size).fits_messages()
     }
 
-    /// H8: returns what is left of the effects of a handler that fails after it has returned.
+    /// Returns what is left of the effects of a handler that fails after it has returned (H8).
     pub(super) fn undo(self, why: &str) -> Effects {
         for delivery in self.done {
             delivery.fail(why);
         }
         let why = why.to_owned();
-        let report: AfterCommit =
-            Box::new(move |all, _| self.after_commit.into_iter().for_each(|act| act(all, Some(&why))));
+        let report: AfterCommit = Box::new(move |all, _| {
+            for act in self.after_commit {
+                act(all, Some(&why));
+            }
+        });
         Effects { after_commit: vec![report], ..Effects::default() }
     }
 
@@ -153,36 +200,40 @@ impl Effects {
         self.task_rows.extend(later.task_rows);
         self.done.extend(later.done);
         self.rows.extend(later.rows);
-        self.row_size = (self.row_size.0 + later.row_size.0, self.row_size.1 + later.row_size.1);
+        self.row_size += later.row_size;
         self.after_commit.extend(later.after_commit);
-        (self.count, self.bytes, self.deletes) = (self.count + later.count, self.bytes + later.bytes, later.deletes);
+        self.size += later.size;
+        self.deletes = later.deletes;
     }
 
     /// Moves the messages, alarms, tasks and acknowledgements into a commit, and copies the rows.
     pub(super) fn add_to(&mut self, commit: Commit) -> Commit {
-        let commit = match &self.rows[..] {
+        let mut commit = match &self.rows[..] {
             [] => commit,
             [one] => commit.with_rows(one.clone()),
             several => {
                 let mut all = RowChanges::default();
-                for later in several.iter() {
+                for later in several {
                     all.extend(later);
                 }
                 commit.with_rows(all.into())
             }
         };
-        let commit = self.done.drain(..).fold(commit, Commit::done);
-        let mut commit = self.messages.drain(..).fold(commit, Commit::push);
+        for delivery in self.done.drain(..) {
+            commit = commit.done(delivery);
+        }
+        for message in self.messages.drain(..) {
+            commit = commit.push(message);
+        }
         for (key, row) in std::mem::take(&mut self.task_rows) {
             commit = commit.with_task_row(&key, row);
         }
-        std::mem::take(&mut self.alarms).into_iter().fold(commit, |commit, (name, alarm)| match alarm {
-            Some(alarm) => commit.push(alarm),
-            None => commit.cancel_alarm(&name),
-        })
+        for (name, alarm) in std::mem::take(&mut self.alarms) {
+            commit = match alarm {
+                Some(alarm) => commit.push(alarm),
+                None => commit.cancel_alarm(&name),
+            };
+        }
+        commit
     }
-}
-
-pub(super) fn fits(count: usize, bytes: usize) -> bool {
-    count <= COMMIT_MESSAGES_MAX && bytes <= COMMIT_BYTES_MAX
 }

@@ -57,6 +57,7 @@ impl Lookups {
         if let Some(answer) = tables.uncommitted_call(key) {
             return Ok(answer);
         }
+
         let mut keys = child.queued_keys(SHARED_MAX);
         // The store may not know yet what an earlier handler has recorded.
         keys.retain(|queued| tables.uncommitted_call(queued).is_none());

@@ -77,7 +77,7 @@ impl KindState {
         self.task_types.iter().map(|task_type| task_type.options.grace_period).max()
     }
 
-    /// K8: logs the first stored task whose type this node does not know.
+    /// Logs the first stored task whose type this node does not know (K8).
     pub(super) fn report_unknown_task(&self, child: &ChildId, task_type: &str) {
         if !self.has_had_unknown_task.swap(true, Ordering::Relaxed) {
             warn!(
@@ -87,7 +87,7 @@ impl KindState {
         }
     }
 
-    /// H8: whether a handler has left a state that can't be read. From then on each one is checked by itself.
+    /// Whether a handler has left a state that can't be read (H8). From then on each one is checked by itself.
     pub(super) fn has_had_unreadable(&self) -> bool {
         self.has_had_unreadable.load(Ordering::Relaxed)
     }

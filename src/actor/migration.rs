@@ -11,17 +11,22 @@ use crate::messages::EncodedState;
 impl ActorType {
     /// Deserializes a saved state of any version.
     pub(super) fn read(&self, saved: &EncodedState) -> Result<Box<dyn AnyState>, LoadError> {
-        let migrate = || guarded(|| (self.migrate)(saved)).unwrap_or_else(|panic| Err(panic.into()));
         match saved.version().cmp(&self.version) {
             Ordering::Equal => (self.decode)(saved),
             Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: self.version }),
-            Ordering::Less => migrate().map_err(|error| {
-                let reason = match error.downcast_ref() {
-                    Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
-                    _ => error.to_string(),
-                };
-                LoadError::Migration { found: saved.version(), reason }
-            }),
+            Ordering::Less => self.read_older(saved),
         }
+    }
+
+    fn read_older(&self, saved: &EncodedState) -> Result<Box<dyn AnyState>, LoadError> {
+        let reason = match guarded(|| (self.migrate)(saved)) {
+            Ok(Ok(state)) => return Ok(state),
+            Ok(Err(error)) => match error.downcast_ref() {
+                Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
+                _ => error.to_string(),
+            },
+            Err(panic) => panic,
+        };
+        Err(LoadError::Migration { found: saved.version(), reason })
     }
 }

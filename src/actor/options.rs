@@ -48,14 +48,13 @@ type SpecChange = Arc<dyn Fn(ChildSpec) -> Result<ChildSpec, SpecError> + Send +
 
 impl Default for ActorOptions {
     fn default() -> Self {
-        let (resources, tasks, spec_changes, link) = Default::default();
         ActorOptions {
             idle_timeout: Duration::from_secs(120),
             handler_timeout: None,
-            resources,
-            tasks,
-            spec_changes,
-            link,
+            resources: Vec::new(),
+            tasks: Vec::new(),
+            spec_changes: Vec::new(),
+            link: None,
         }
     }
 }
@@ -106,6 +105,14 @@ impl ActorOptions {
         link: impl Fn(&Span, &mut std::collections::HashMap<String, String>) + Send + Sync + 'static,
     ) -> Self {
         ActorOptions { link: Some(Arc::new(link)), ..self }
+    }
+
+    /// Returns the options that were set last for a type of task, or the defaults.
+    pub(super) fn of_task(&self, task_type: TypeId) -> TaskOptions {
+        match self.tasks.iter().rfind(|(type_id, ..)| *type_id == task_type) {
+            Some((.., options)) => *options,
+            None => TaskOptions::default(),
+        }
     }
 
     pub(super) fn has(&self, resource: &ResourceType) -> bool {
@@ -168,8 +175,10 @@ impl ActorOptions {
 
 impl fmt::Debug for ActorOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut fields = f.debug_struct("ActorOptions");
-        fields.field("idle_timeout", &self.idle_timeout).field("handler_timeout", &self.handler_timeout);
-        fields.field("tasks", &self.tasks).finish_non_exhaustive()
+        f.debug_struct("ActorOptions")
+            .field("idle_timeout", &self.idle_timeout)
+            .field("handler_timeout", &self.handler_timeout)
+            .field("tasks", &self.tasks)
+            .finish_non_exhaustive()
     }
 }

@@ -12,8 +12,13 @@ use crate::BoxError;
 /// Runs user code, and returns the message of its panic.
 pub(super) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(code)).map_err(|panic| {
-        let text = panic.downcast_ref::<&str>().copied().or(panic.downcast_ref::<String>().map(String::as_str));
-        text.unwrap_or("no message").to_owned()
+        if let Some(text) = panic.downcast_ref::<&str>() {
+            (*text).to_owned()
+        } else if let Some(text) = panic.downcast_ref::<String>() {
+            text.clone()
+        } else {
+            "no message".to_owned()
+        }
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::actor_type::ActorType;
+use super::actor_type::{ActorType, ListedTask};
 use super::child::{Registration, Specs, run};
 use super::kind::KindState;
 use super::requests::are_names_unique;
@@ -35,7 +35,14 @@ impl ScopeBuilder {
         if let Some(missing) = actor.resources.iter().find(|resource| !options.has(resource)) {
             scope.fail(JoinScopeError::MissingResource { kind: actor.kind.into(), resource: (missing.name)().into() });
         }
-        let task_types = task_types(actor, &options).map_err(|error| scope.fail(error)).unwrap_or_default();
+
+        let task_types = match task_types(actor, &options) {
+            Ok(task_types) => task_types,
+            Err(error) => {
+                scope.fail(error);
+                Vec::new()
+            }
+        };
         let kind = Arc::new(KindState::new(actor, task_types));
         if let Ok(name) = Kind::new(actor.kind) {
             let types =
@@ -43,20 +50,27 @@ impl ScopeBuilder {
             let timetable = kind.timetable.clone();
             scope = scope.task_kind(TaskKind { kind: name, types, spec, timetable, tickets: kind.tickets.clone() });
         }
-        let specs = specs(actor, &options).map_err(|error| scope.fail(error.into())).ok().flatten();
+
+        let specs = match specs(actor, &options) {
+            Ok(specs) => specs,
+            Err(error) => {
+                scope.fail(error.into());
+                None
+            }
+        };
         if let Some(specs) = &specs {
             scope = scope.actor_spec(specs.with_options.clone());
         }
+
         let idle_timeout = options.idle_timeout;
         let registration = Arc::new(Registration { options: Arc::new(options), kind, specs });
-        let scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, registration.clone()));
-        let scope = scope.check_states(actor.kind, actor.check_saved);
-        let scope = match spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
-            Ok(spec) => {
-                scope.actor_kind(AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() }, idle_timeout)
-            }
-            Err(_) => scope,
-        };
+        scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, registration.clone()));
+        scope = scope.check_states(actor.kind, actor.check_saved);
+        if let Ok(spec) = spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
+            let accepted = AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() };
+            scope = scope.actor_kind(accepted, idle_timeout);
+        }
+
         // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.
         match spec(format!("{}/", actor.kind).as_bytes()) {
             Ok(spec) => scope.start_for_messages(spec),
@@ -66,21 +80,28 @@ impl ScopeBuilder {
 }
 
 fn task_types(actor: &ActorType, options: &ActorOptions) -> Result<Vec<Arc<TaskType>>, JoinScopeError> {
-    if let Some((_, name, _)) = options.tasks.iter().find(|(id, ..)| actor.tasks().all(|(_, listed, _)| listed != *id))
-    {
-        return Err(JoinScopeError::UnknownTask { kind: actor.kind.into(), task_type: (*name).into() });
+    for &(type_id, type_name, _) in &options.tasks {
+        if actor.tasks().all(|task| task.type_id != type_id) {
+            return Err(JoinScopeError::UnknownTask { kind: actor.kind.into(), task_type: type_name.into() });
+        }
     }
-    let options_of = |id| options.tasks.iter().rfind(|it| it.0 == id).map(|it| it.2).unwrap_or_default();
-    Ok(actor
-        .tasks()
-        .map(|(name, id, begin)| Arc::new(TaskType::new(actor.kind, name, options_of(id), begin)))
-        .collect())
+
+    let mut task_types = Vec::new();
+    for ListedTask { name, type_id, begin } in actor.tasks() {
+        let task_type = TaskType::new(actor.kind, name, options.of_task(type_id), begin);
+        task_types.push(Arc::new(task_type));
+    }
+    Ok(task_types)
 }
 
 /// Returns `None` if the options do not change the spec.
 fn specs(actor: &ActorType, options: &ActorOptions) -> Result<Option<Specs>, SpecError> {
     let plain = (actor.spec)(actor.kind.as_bytes())?;
-    let with_options = options.spec_changes.iter().try_fold(plain.clone(), |spec, change| change(spec))?;
+    let mut with_options = plain.clone();
+    for change in &options.spec_changes {
+        with_options = change(with_options)?;
+    }
+
     let plain = Arc::new(plain.into_on_demand()?);
     let with_options = Arc::new(with_options.into_on_demand()?);
     Ok((plain != with_options).then_some(Specs { plain, with_options }))

@@ -22,7 +22,7 @@ use super::tasks::{Finished, TaskRequest, TaskTable};
 use crate::for_actors::task_rows::Part;
 use crate::for_actors::{Conditions, NO_SUCH_ACTOR};
 use crate::messages::Delivery;
-use crate::{BoxError, ChildContext, HandlerMonitor, Received};
+use crate::{BoxError, ChildContext, HandlerMonitor, Received, ReplyTo};
 
 pub(super) struct Run {
     actor: &'static ActorType,
@@ -39,6 +39,13 @@ pub(super) struct Run {
 
 /// The reply of a handler, or why it has failed.
 type Handled = Result<Box<dyn AnyReply>, String>;
+
+/// Where the result of a handler goes.
+enum Origin {
+    Call(ReplyTo<()>),
+    /// A durable message or an alarm.
+    Message(Delivery),
+}
 
 /// What a run keeps while it has nothing to do but wait for a request. That is far less than a [`Run`].
 pub(super) struct Parked {
@@ -105,6 +112,7 @@ impl Run {
     pub(super) async fn route(&mut self, mut received: Received) -> Result<(), BoxError> {
         let Conditions { key, if_exists } = received.take_conditions();
         let Some(route) = self.actor.route(received.name()) else { return Ok(()) };
+
         let mut call = None;
         // The key comes first, so that a repeat gets its reply even if the actor has been deleted since.
         if let Some((key, body)) = key {
@@ -117,6 +125,7 @@ impl Run {
             received = unanswered;
             call = Some(new_call);
         }
+
         if if_exists && !self.exists()? {
             self.turn_away(received);
             return Ok(());
@@ -142,7 +151,9 @@ impl Run {
             debug!(target: "haulout::scope", child = ?child.to_string(), "a message is dropped, because its actor does not exist");
         }
         let mut effects = answer_without_handler(received, Err(NO_SUCH_ACTOR.into()));
-        effects.done.extend(delivery);
+        if let Some(delivery) = delivery {
+            effects.done.push(delivery);
+        }
         self.commits.push(Write::Keep, effects);
     }
 
@@ -154,13 +165,7 @@ impl Run {
         mut received: Received,
         call: Option<NewCall>,
     ) -> Result<(), BoxError> {
-        let read = guarded(|| match received.read_with::<_, ()>(route.name, |body| decode(body, false)) {
-            Some((request, reply)) => Some((request, Some(reply), None)),
-            None => {
-                received.read_durable_with(route.name, |body| decode(body, true)).map(|it| (it.0, None, Some(it.1)))
-            }
-        });
-        let (request, reply, delivery) = match read {
+        let (request, origin) = match guarded(|| read_request(&mut received, route.name, decode)) {
             Ok(Some(read)) => read,
             Ok(None) => return Ok(()),
             Err(panic) => {
@@ -168,28 +173,41 @@ impl Run {
                 return Ok(());
             }
         };
-        if delivery.as_ref().and_then(Delivery::alarm).is_some_and(|name| self.commits.cancels(name)) {
-            let mut effects = Effects::default();
-            effects.done.extend(delivery);
-            self.push(effects);
-            return Ok(());
-        }
+        let (reply, delivery) = match origin {
+            Origin::Call(reply) => (Some(reply), None),
+            Origin::Message(delivery) if delivery.alarm().is_some_and(|name| self.commits.cancels(name)) => {
+                let mut effects = Effects::default();
+                effects.done.push(delivery);
+                self.push(effects);
+                return Ok(());
+            }
+            Origin::Message(delivery) => (None, Some(delivery)),
+        };
+
         let ctx = self.ctx.run();
         ctx.received = Some(received);
         ctx.delivery = delivery;
         self.prepare()?;
-        let result = self.handle(route, request, None).await?;
-        let result = result.and_then(|value| self.record(route.name, call, &*value).map(|()| value));
+        let mut result = self.handle(route, request, None).await?;
+        if let Some(call) = call
+            && let Ok(value) = &result
+            && let Err(why) = self.record(route.name, call, &**value)
+        {
+            result = Err(why);
+        }
         let (result, mut effects) = self.conclude(route, result)?;
-        match (reply, self.ctx.run().delivery.take(), result) {
-            (Some(reply), _, result) => {
-                effects.after_commit.push(Box::new(|_, undone| match or_undone(result, undone) {
-                    Ok(value) => _ = guarded(move || reply.send_encoded(value.encode())),
-                    Err(error) => reply.refuse(error),
-                }))
+
+        let delivery = self.ctx.run().delivery.take();
+        if let Some(reply) = reply {
+            effects.after_commit.push(Box::new(|_, undone| match or_undone(result, undone) {
+                Ok(value) => _ = guarded(move || reply.send_encoded(value.encode())),
+                Err(error) => reply.refuse(error),
+            }));
+        } else if let Some(delivery) = delivery {
+            match result {
+                Ok(_) => effects.done.push(delivery),
+                Err(error) => delivery.fail(&error),
             }
-            (None, delivery, Ok(_)) => effects.done.extend(delivery),
-            (None, delivery, Err(error)) => delivery.into_iter().for_each(|it| it.fail(&error)),
         }
         self.push(effects);
         Ok(())
@@ -226,7 +244,13 @@ impl Run {
         self.prepare()?;
         let result = self.handle(route, Box::new(outcome), None).await?;
         let (result, effects) = self.conclude(route, result)?;
-        result.err().map(|error| failed.send(error));
+        match result {
+            // A closed channel tells the worker that the handler has succeeded.
+            Ok(_) => drop(failed),
+            Err(error) => {
+                _ = failed.send(error);
+            }
+        }
         self.push(effects);
         Ok(())
     }
@@ -259,23 +283,28 @@ impl Run {
         let ctx = self.ctx.run();
         let span = ctx.begin_span(route.name);
         let attempt = ctx.delivery.as_ref().map(Delivery::attempt);
-        let handler =
-            (route.start)(Arguments { state: &mut *self.state.value, ctx: &mut *self.ctx, request, subscriber });
+        let arguments = Arguments { state: &mut *self.state.value, ctx: &mut *self.ctx, request, subscriber };
+        let handler = (route.start)(arguments);
         self.commits.during_handler(caught(self.monitor.run(route.name, attempt, handler), span)).await
     }
 
     /// Records the reply to a call with a key, or returns why its handler fails after all.
-    fn record(&mut self, request: &'static str, call: Option<NewCall>, reply: &dyn AnyReply) -> Result<(), String> {
-        let record = |call: NewCall| call.record(&self.ctx.run().tables, guarded(|| reply.encode()).and_then(|it| it));
-        call.map_or(Ok(()), record).map_err(|why| self.monitor.reject(request, why))
+    fn record(&mut self, request: &'static str, call: NewCall, reply: &dyn AnyReply) -> Result<(), String> {
+        let encoded = guarded(|| reply.encode()).unwrap_or_else(Err);
+        let recorded = call.record(&self.ctx.run().tables, encoded);
+        recorded.map_err(|why| self.monitor.reject(request, why))
     }
 
     /// Keeps what a handler has done, or undoes it. Returns its final result, and the effects to commit.
-    fn conclude(&mut self, route: &Route, result: Handled) -> Result<(Handled, Effects), BoxError> {
+    fn conclude(&mut self, route: &Route, mut result: Handled) -> Result<(Handled, Effects), BoxError> {
         let ctx = self.ctx.run();
         let mut effects = std::mem::take(&mut *ctx.effects());
         let draft = ctx.tables.take_draft(effects.deletes);
-        let result = result.and_then(|value| self.keep(route, &mut effects, draft).map(|()| value));
+        if result.is_ok()
+            && let Err(why) = self.keep(route, &mut effects, draft)
+        {
+            result = Err(why);
+        }
         if result.is_err() {
             effects = Effects::default();
             if route.may_change_state() {
@@ -288,7 +317,7 @@ impl Run {
 
     /// A handler that changes tasks or rows, or that deletes, is checked at once with all before it, because those can't be undone (H8).
     fn keep(&mut self, route: &Route, effects: &mut Effects, mut draft: Option<Box<Draft>>) -> Result<(), String> {
-        let changes_tasks = effects.changes_tasks() || effects.deletes && self.commits.tasks.is_some();
+        let changes_tasks = effects.changes_tasks() || (effects.deletes && self.commits.tasks.is_some());
         let is_final = changes_tasks || effects.deletes || draft.is_some();
         if is_final {
             self.commits.check_states();
@@ -296,17 +325,26 @@ impl Run {
                 return Err(UNDONE_WITH_EARLIER.into());
             }
         }
-        let changes = self.commits.tasks.as_mut().filter(|_| changes_tasks).map(|tasks| tasks.prepare(effects));
+
+        let task_changes = match &mut self.commits.tasks {
+            Some(tasks) if changes_tasks => Some(tasks.prepare(effects)),
+            _ => None,
+        };
         // Only an actor without a table has any left. Another version of it may have started them.
         for (name, _) in effects.take_tasks() {
             for part in Part::ALL {
                 effects.remove_task_row(&name, part);
             }
         }
+
         if let Some(draft) = &mut draft {
-            effects.error = effects.error.take().or(draft.error.take());
-            // W6: rows need a state, because they go with its delete.
-            effects.forces_save |= !self.state.is_stored() && draft.has_puts();
+            if let Some(error) = draft.error.take() {
+                effects.error.get_or_insert(error);
+            }
+            // Rows need a state, because they go with its delete (W6).
+            if !self.state.is_stored() && draft.has_puts() {
+                effects.forces_save = true;
+            }
         }
         let kept = match effects.error.take() {
             Some(error) => Err(error),
@@ -314,6 +352,7 @@ impl Run {
             None => Ok(Write::Keep),
         };
         self.write = kept.map_err(|why| self.monitor.reject(route.name, why))?;
+
         if let Some(changes) = self.ctx.run().tables.keep(draft, effects.deletes, self.state.is_stored()) {
             // What was looked up for the queued calls is no longer true.
             if changes.key_deletion.is_some() {
@@ -321,7 +360,9 @@ impl Run {
             }
             effects.add_rows(changes);
         }
-        if let Some((tasks, changes)) = self.commits.tasks.as_mut().zip(changes) {
+        if let Some(tasks) = &mut self.commits.tasks
+            && let Some(changes) = task_changes
+        {
             tasks.apply(changes, effects);
         }
         Ok(())
@@ -335,7 +376,19 @@ impl Run {
     }
 }
 
+/// Deserializes a call or a durable message with this name. It runs user code.
+fn read_request(received: &mut Received, name: &str, decode: Decode) -> Option<(AnyRequest, Origin)> {
+    if let Some((request, reply)) = received.read_with(name, |body| decode(body, false)) {
+        return Some((request, Origin::Call(reply)));
+    }
+    let (request, delivery) = received.read_durable_with(name, |body| decode(body, true))?;
+    Some((request, Origin::Message(delivery)))
+}
+
 /// Returns the result of a handler, unless it was undone for this reason after it had returned.
 fn or_undone(result: Handled, undone: Option<&str>) -> Handled {
-    undone.map_or(result, |why| Err(why.to_owned()))
+    match undone {
+        Some(why) => Err(why.to_owned()),
+        None => result,
+    }
 }

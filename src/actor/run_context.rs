@@ -41,8 +41,19 @@ impl RunContext {
     ) -> Self {
         let id = String::from_utf8_lossy(child.id().as_bytes());
         let key = id.strip_prefix(kind).and_then(|rest| rest.strip_prefix('/')).unwrap_or(&id).into();
-        let (effects, attached, earlier, received, delivery, finished) = Default::default();
-        RunContext { child, kind, key, options, effects, attached, tables, earlier, received, delivery, finished }
+        RunContext {
+            child,
+            kind,
+            key,
+            options,
+            effects: Mutex::default(),
+            attached: Mutex::default(),
+            tables,
+            earlier: Confirmation::default(),
+            received: None,
+            delivery: None,
+            finished: None,
+        }
     }
 
     /// Returns the span of the handler that is about to run, and sets the trace context that it passes on.
@@ -82,9 +93,10 @@ impl RunContext {
         if attached.iter().next().is_none() {
             return Ok(message);
         }
-        message
-            .with_metadata(&attached)
-            .or_else(|error| trace::has_only_trace(&attached).then_some(message).ok_or(error))
+        match message.with_metadata(&attached) {
+            Err(_) if trace::has_only_trace(&attached) => Ok(message),
+            result => result,
+        }
     }
 
     pub(super) fn send(&self, message: Result<Message, MessageError>) {
@@ -116,13 +128,12 @@ impl RunContext {
         task_type: &'static str,
         input: Result<Bytes, String>,
     ) {
-        let input = input.and_then(checked_depth);
-        match input {
-            _ if !(1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) => self.fail(format!(
-                "the name of a task has {} bytes, and must have 1 to {}",
-                name.len(),
-                task_rows::NAME_BYTES_MAX
-            )),
+        let name_max = task_rows::NAME_BYTES_MAX;
+        if !(1..=name_max).contains(&name.len()) {
+            self.fail(format!("the name of a task has {} bytes, and must have 1 to {name_max}", name.len()));
+            return;
+        }
+        match input.and_then(checked_depth) {
             Err(why) => self.fail(format!("the input of the task {task_type} {why}")),
             Ok(input) => {
                 let metadata = self.attached().clone();

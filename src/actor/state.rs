@@ -10,7 +10,7 @@ use super::panics::guarded;
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildContext};
 
-/// H8: a state of up to this size is read back after each handler, which takes microseconds.
+/// A state of up to this size is read back after each handler, which takes microseconds (H8).
 const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 << 10;
 
 /// What a commit does to the saved state.
@@ -37,7 +37,7 @@ pub(super) struct State {
     pub(super) child: ChildContext,
     pub(super) kind: Arc<KindState>,
     last: Snapshot,
-    /// H9: what has to be saved before the next handler, because it would not come out the same again.
+    /// What has to be saved before the next handler, because it would not come out the same again (H9).
     drawn: Option<Box<EncodedState>>,
     /// The fields that only the loaded state has, until a save drops them.
     unknown_fields: Vec<String>,
@@ -47,8 +47,13 @@ impl State {
     pub(super) async fn load(child: &ChildContext, kind: Arc<KindState>) -> Result<Self, BoxError> {
         let mut saved = None;
         let actor = kind.actor;
-        let value = child.load_as((actor.state_type)(), |state| actor.read(saved.insert(state.clone()))).await?;
+        let read = |state: &EncodedState| {
+            saved = Some(state.clone());
+            actor.read(state)
+        };
+        let value = child.load_as((actor.state_type)(), read).await?;
         let value = value.unwrap_or_else(actor.default);
+
         let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
         let mut state =
             State { value, actor, child: child.clone(), kind, last, drawn: None, unknown_fields: Vec::new() };
@@ -59,26 +64,29 @@ impl State {
         Ok(state)
     }
 
-    /// H9: finds out whether the `Default` that the actor now has would differ in the next run.
+    /// Finds out whether the `Default` that the actor now has would differ in the next run (H9).
     fn compare_defaults(&mut self) -> Result<(), BoxError> {
-        let is_stable = (self.actor.default)().encode(&self.child)?.is_read_like(&self.last.encoded, None);
+        let second = (self.actor.default)().encode(&self.child)?;
+        let is_stable = second.is_read_like(&self.last.encoded, None);
         self.drawn = if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.actor.version)?)) };
         Ok(())
     }
 
-    /// H9: finds out what reading the saved state has dropped, and whether it has added something that would differ in the next run.
+    /// Finds out what reading the saved state has dropped, and whether it has added something that would differ in the next run (H9).
     fn compare_with(&mut self, saved: &EncodedState) -> Result<(), BoxError> {
         let first = &self.last.encoded;
         let is_migrated = saved.version() != self.actor.version;
         if !is_migrated && saved.is_like(first) {
             return Ok(());
         }
+
         let second = self.actor.read(saved)?.encode(&self.child)?;
         if is_migrated {
             self.drawn =
                 if first.is_like(&second) { None } else { Some(Box::new(first.with_version(self.actor.version)?)) };
             return Ok(());
         }
+
         self.unknown_fields = saved.fields_dropped_by(first);
         if !first.is_read_like(&second, Some(saved)) {
             // A merge can go wrong, for example with the old and the new name of one field.
@@ -87,7 +95,8 @@ impl State {
                 again.is_some_and(|again| again.is_like(first))
             };
             let merged = saved.with_fields_added_by(first).filter(reads_the_same);
-            self.drawn = Some(Box::new(merged.as_ref().unwrap_or(first).with_version(self.actor.version)?));
+            let to_save = merged.as_ref().unwrap_or(first);
+            self.drawn = Some(Box::new(to_save.with_version(self.actor.version)?));
             if merged.is_none() {
                 self.report_dropped_fields();
             }
@@ -126,11 +135,14 @@ impl State {
         if encoded == self.last.encoded && !needs_row && !effects.forces_save {
             return Ok(Write::Keep);
         }
+
         let versioned = encoded.with_version(self.actor.version).map_err(|error| error.to_string())?;
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
-        if is_checked {
-            self.actor.check(&encoded).inspect_err(|_| self.kind.note_unreadable())?;
+        if is_checked && let Err(why) = self.actor.check(&encoded) {
+            self.kind.note_unreadable();
+            return Err(why);
         }
+
         let before = std::mem::replace(&mut self.last, Snapshot { encoded, is_stored: true });
         self.report_dropped_fields();
         Ok(if is_checked { Write::Save(versioned) } else { Write::Unchecked(versioned, Box::new(before)) })
@@ -160,7 +172,7 @@ impl State {
             self.kind.note_unreadable();
         }
         self.value = (self.actor.decode)(&self.last.encoded)?;
-        // H6: a decoded `HashMap` has another order.
+        // A decoded `HashMap` has another order, which the next handler's comparison would take for a change (H6).
         self.last.encoded = self.value.encode(&self.child)?;
         Ok(())
     }

@@ -91,10 +91,16 @@ pub(super) trait AnySubscriber: Any + Send {
 impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
     fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers) {
         let stays_open = self.stays_open && result.is_ok();
-        let event = result.map_or_else(Event::Fail, |()| if stays_open { Event::Open } else { Event::Finish });
-        if self.events.send(event).is_ok()
-            && let Some(list) = all.lists.of::<R>().filter(|_| stays_open)
-        {
+        let event = match result {
+            Err(error) => Event::Fail(error),
+            Ok(()) if stays_open => Event::Open,
+            Ok(()) => Event::Finish,
+        };
+        if self.events.send(event).is_err() {
+            return;
+        }
+        let Some(list) = all.lists.of::<R>() else { return };
+        if stays_open {
             // Before the list grows, so that this takes constant time on average.
             if list.len() == list.capacity() {
                 list.retain(|other| !other.events.is_closed());
@@ -113,7 +119,10 @@ async fn forward<R: Request<Reply: Sync>>(
     let mut next = if earlier.is_committed().await { events.recv().await } else { None };
     let mut stream = match next {
         None => return,
-        Some(Event::Fail(error)) => return reply.refuse(error),
+        Some(Event::Fail(error)) => {
+            reply.refuse(error);
+            return;
+        }
         Some(_) => reply.stream(),
     };
     loop {
@@ -122,8 +131,14 @@ async fn forward<R: Request<Reply: Sync>>(
                 let Ok(()) = stream.send(item).await else { return };
             }
             Some(Event::Open) => {}
-            Some(Event::Finish) => return stream.finish(),
-            Some(Event::Fail(error)) => return stream.fail(error),
+            Some(Event::Finish) => {
+                stream.finish();
+                return;
+            }
+            Some(Event::Fail(error)) => {
+                stream.fail(error);
+                return;
+            }
             None => return,
         }
         next = tokio::select! {
@@ -165,8 +180,11 @@ impl Subscribers {
         let Some(list) = list else { return };
         let item = Arc::new(item);
         list.retain_mut(|to| {
-            to.keeps_up(&self.ctx)
-                && to.events.send(Event::Item(item.clone(), Place::Published(to.room.clone()))).is_ok()
+            if !to.keeps_up(&self.ctx) {
+                return false;
+            }
+            let event = Event::Item(item.clone(), Place::Published(to.room.clone()));
+            to.events.send(event).is_ok()
         });
         if list.is_empty() {
             self.lists.0.remove(R::NAME);

@@ -86,7 +86,9 @@ impl<K, V> Table<K, V> {
         V: DeserializeOwned,
     {
         let other_type = || unreadable(self.name, key, type_name::<K>(), "its key has another type".into());
-        Ok((keys::decode(key).ok_or_else(other_type)?, read_value(self.name, key, value)?))
+        let typed_key = keys::decode(key).ok_or_else(other_type)?;
+        let value = read_value(self.name, key, value)?;
+        Ok((typed_key, value))
     }
 }
 
@@ -165,7 +167,9 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
         let table = self.table.name;
         let range = Range::only(encode(key));
         async move {
-            tables.read(table, range, 1).await?.pop().map(|(key, value)| read_value(table, &key, &value)).transpose()
+            let mut rows = tables.read(table, range, 1).await?;
+            let Some((key, value)) = rows.pop() else { return Ok(None) };
+            read_value(table, &key, &value).map(Some)
         }
     }
 
@@ -260,7 +264,8 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
     /// Returns the rows whose keys are in a range, such as `..`, `7..` or `1..=5`. One that ends before it begins is empty.
     #[doc(alias = "scan", alias = "list")]
     pub fn range(&self, keys: impl RangeBounds<K>) -> Rows<'a, K, V> {
-        Rows::new(self.tables, self.table, keys::range(keys.start_bound().map(encode), keys.end_bound().map(encode)))
+        let range = keys::range(keys.start_bound().map(encode), keys.end_bound().map(encode));
+        Rows::new(self.tables, self.table, range)
     }
 
     /// Returns the rows of a table with tuples as keys whose first part is this one.
@@ -274,15 +279,14 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
 
 /// Returns a row to write, or the end of a sentence that says why it is refused.
 fn checked(key: Bytes, value: Result<Vec<u8>, String>) -> Result<(Bytes, Option<Bytes>), String> {
-    match value? {
-        _ if key.len() > KEY_BYTES_MAX => {
-            Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()))
-        }
-        value if value.len() > VALUE_BYTES_MAX => {
-            Err(format!("its value has {} bytes, and the limit is {VALUE_BYTES_MAX}", value.len()))
-        }
-        value => Ok((key, Some(value.into()))),
+    let value = value?;
+    if key.len() > KEY_BYTES_MAX {
+        return Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()));
     }
+    if value.len() > VALUE_BYTES_MAX {
+        return Err(format!("its value has {} bytes, and the limit is {VALUE_BYTES_MAX}", value.len()));
+    }
+    Ok((key, Some(value.into())))
 }
 
 fn read_value<V: DeserializeOwned>(table: &'static str, key: &[u8], value: &[u8]) -> Result<V, TableError> {

@@ -24,7 +24,7 @@ pub(super) fn handler_span(kind: &str, key: &str, request: &str) -> Span {
     info_span!(target: "haulout::actor", "handler", kind, key, request)
 }
 
-pub(super) fn task_span(kind: &str, key: &str, (request, task): (&str, &str)) -> Span {
+pub(super) fn task_span(kind: &str, key: &str, request: &str, task: &str) -> Span {
     info_span!(target: "haulout::actor", "task", kind, key, request, task, attempt = Empty)
 }
 
@@ -34,26 +34,39 @@ pub(super) fn inherit<'a>(
     span: &Span,
     metadata: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> Metadata {
-    let known =
-        |(name, value): (&str, &'a str)| Some((*INHERITED.iter().find(|it| it.eq_ignore_ascii_case(name))?, value));
-    let inherited = metadata.filter_map(known);
-    let Some(link) = options.link.as_ref().filter(|_| !span.is_disabled()) else { return collect(inherited) };
+    let inherited = metadata.filter_map(|(name, value)| {
+        let known = INHERITED.iter().find(|known| known.eq_ignore_ascii_case(name))?;
+        Some((*known, value))
+    });
+    let link = match &options.link {
+        Some(link) if !span.is_disabled() => link,
+        _ => return collect(inherited),
+    };
+
     let mut fields = inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     _ = super::panics::guarded(|| link(span, &mut fields));
-    collect(BTreeMap::from_iter(fields.iter().map(|(name, value)| (&name[..], &value[..]))).into_iter())
+    let sorted = BTreeMap::from_iter(fields.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    collect(sorted.into_iter())
 }
 
 /// Leaves out what is empty or does not fit, because a trace must not fail a request.
 fn collect<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Metadata {
     let mut metadata = Metadata::default();
-    fields.filter(|(_, value)| !value.is_empty()).for_each(|(name, value)| _ = metadata.push(name, value));
+    for (name, value) in fields {
+        if !value.is_empty() {
+            _ = metadata.push(name, value);
+        }
+    }
     metadata
 }
 
 /// Returns metadata with another value for a name, or without the name if the value is empty.
 pub(super) fn with(metadata: &Metadata, name: &str, value: &str) -> Result<Metadata, String> {
     let mut changed = collect(metadata.iter().filter(|(other, _)| *other != name));
-    if value.is_empty() { Ok(changed) } else { changed.push(name, value).map(|()| changed) }
+    if !value.is_empty() {
+        changed.push(name, value)?;
+    }
+    Ok(changed)
 }
 
 pub(super) fn has_only_trace(metadata: &Metadata) -> bool {

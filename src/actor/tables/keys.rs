@@ -42,7 +42,8 @@ pub(super) fn encode<K: TableKey + ?Sized>(key: &K) -> Bytes {
 }
 
 pub(super) fn decode<K: TableKey>(mut bytes: &[u8]) -> Option<K> {
-    K::take(&mut bytes).filter(|_| bytes.is_empty())
+    let key = K::take(&mut bytes)?;
+    if bytes.is_empty() { Some(key) } else { None }
 }
 
 pub(super) fn range(start: Bound<Bytes>, end: Bound<Bytes>) -> Range {

@@ -46,9 +46,10 @@ impl<'a, K: TableKey + 'a, V: DeserializeOwned + 'a> IntoFuture for Rows<'a, K, 
 
     fn into_future(self) -> Self::IntoFuture {
         let Rows { tables, table, range, limit } = self;
-        Box::pin(
-            async move { tables.read(table.name, range, limit).await?.iter().map(|row| table.decode(row)).collect() },
-        )
+        Box::pin(async move {
+            let rows = tables.read(table.name, range, limit).await?;
+            rows.iter().map(|row| table.decode(row)).collect()
+        })
     }
 }
 

@@ -35,12 +35,14 @@ pub(in crate::actor) struct Draft {
 impl Draft {
     /// Counts a write. Returns its table unless it is beyond the limits.
     fn admit(&mut self, table: &str, bytes: usize) -> Option<&mut TableChanges> {
-        (self.writes, self.bytes) = (self.writes + 1, self.bytes + bytes);
+        self.writes += 1;
+        self.bytes += bytes;
         if self.writes > COMMIT_WRITES_MAX || self.bytes > COMMIT_ROW_BYTES_MAX {
             let why = "a handler may make 10,000 writes to tables, with 16 MiB in all: write a part, and set an alarm for the rest";
             self.error.get_or_insert_with(|| why.into());
             return None;
-        } else if !self.changes.tables.contains_key(table) {
+        }
+        if !self.changes.tables.contains_key(table) {
             self.changes.tables.insert(table.into(), TableChanges::default());
         }
         self.changes.tables.get_mut(table)
@@ -60,9 +62,9 @@ struct Inner {
     draft: Option<Box<Draft>>,
     /// The changes of earlier handlers that are not committed yet, the oldest first.
     layers: VecDeque<Arc<RowChanges>>,
-    /// W6: whether the store may have rows from before a delete, because the actor has had no state. A node of 0.1.2 leaves them.
+    /// Whether the store may have rows from before a delete, because the actor has had no state (W6). A node of 0.1.2 leaves them.
     owes_drop: bool,
-    /// W5: why a read has failed. The run has to end.
+    /// Why a read has failed (W5). The run has to end.
     failure: Option<Box<LoadError>>,
 }
 
@@ -97,11 +99,14 @@ impl Tables {
         let draft = inner.draft.get_or_insert_default();
         match row {
             Ok((key, value)) => {
-                _ = draft
-                    .admit(table, key.len() + value.as_ref().map_or(0, Bytes::len))
-                    .map(|it| it.rows.insert(key, value))
+                let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);
+                if let Some(changes) = draft.admit(table, bytes) {
+                    changes.rows.insert(key, value);
+                }
             }
-            Err(why) => _ = draft.error.get_or_insert_with(|| format!("a row of the table {table} is refused: {why}")),
+            Err(why) => {
+                draft.error.get_or_insert_with(|| format!("a row of the table {table} is refused: {why}"));
+            }
         }
     }
 
@@ -128,7 +133,10 @@ impl Tables {
     pub(in crate::actor) fn take_draft(&self, deletes: bool) -> Option<Box<Draft>> {
         let mut inner = self.lock();
         let may_drop = (deletes || inner.owes_drop) && self.kind.has_tables();
-        inner.draft.take().or_else(|| may_drop.then(Box::default))
+        match inner.draft.take() {
+            None if may_drop => Some(Box::default()),
+            draft => draft,
+        }
     }
 
     /// Keeps what a handler has done that is not undone any more. Returns what to commit, and then to [confirm](Self::confirm).
@@ -143,13 +151,15 @@ impl Tables {
         }
         let mut inner = self.lock();
         let mut changes = draft.map(|draft| draft.changes).unwrap_or_default();
-        changes.drops_all = (deletes || inner.owes_drop && is_stored) && self.kind.has_tables();
-        inner.owes_drop = !is_stored || inner.owes_drop && !changes.drops_all;
+        let is_drop_due = deletes || (inner.owes_drop && is_stored);
+        changes.drops_all = is_drop_due && self.kind.has_tables();
+        inner.owes_drop = !is_stored || (inner.owes_drop && !changes.drops_all);
         if !is_stored {
             changes.tables.clear();
         } else if !changes.tables.is_empty() {
             changes.kind = self.kind.name.clone();
         }
+
         if changes.is_empty() {
             return None;
         }
@@ -167,7 +177,7 @@ impl Tables {
         self.lock().failure.take().map(|error| *error)
     }
 
-    /// W5: a failure never reaches the handler, which could take it for a missing row. Only a lack of rights does.
+    /// A failure never reaches the handler, which could take it for a missing row (W5). Only a lack of rights does.
     async fn ask(&self, queries: Vec<Query>) -> Result<Vec<Found>, StoreError> {
         match self.child.read_rows(queries).await {
             Ok(found) => return Ok(found),
@@ -186,7 +196,7 @@ impl Tables {
         result
     }
 
-    /// O4: returns the call that has had a key, or `Some(None)` if none has. Returns `None` if only the store knows that.
+    /// Returns the call that has had a key, or `Some(None)` if none has (O4). Returns `None` if only the store knows that.
     pub(in crate::actor) fn uncommitted_call(&self, key: &RequestKey) -> Option<Option<RecordedCall>> {
         for layer in self.lock().layers.iter().rev() {
             let call = layer.calls.get(key);
@@ -197,7 +207,7 @@ impl Tables {
         None
     }
 
-    /// O4: returns what the store has for each of these keys, in one statement.
+    /// Returns what the store has for each of these keys, in one statement (O4).
     pub(in crate::actor) async fn stored_calls(
         &self,
         keys: &[RequestKey],
@@ -211,7 +221,8 @@ impl Tables {
     fn uncommitted(&self, table: &str, range: &Range) -> TableChanges {
         let inner = self.lock();
         let mut all = TableChanges { clears: inner.owes_drop, ..TableChanges::default() };
-        for layer in inner.layers.iter().map(|it| &**it).chain(inner.draft.iter().map(|draft| &draft.changes)) {
+        let of_draft = inner.draft.as_ref().map(|draft| &draft.changes);
+        for layer in inner.layers.iter().map(Arc::as_ref).chain(of_draft) {
             if layer.drops_all {
                 all = TableChanges { clears: true, ..TableChanges::default() };
             }
@@ -243,15 +254,16 @@ impl Tables {
         let TableChanges { clears, rows } = self.uncommitted(table, &range);
         let is_known = clears
             || range.from >= range.to
-            || rows.contains_key(&range.from) && range == Range::only(range.from.clone());
+            || (rows.contains_key(&range.from) && range == Range::only(range.from.clone()));
+
         let mut merge = Merge::new(rows.into_iter().collect(), range, limit);
         let mut has_more = !is_known;
         while has_more && !merge.is_full() {
             let query = Query::Rows { table: table.into(), range: merge.rest.clone(), count_max: merge.wanted() };
             let found = self.ask_for_rows(vec![query]).await?.pop();
             let Some(Found::Rows { rows, has_more: is_cut }) = found else { break };
-            for row in rows {
-                merge.add_stored(row);
+            for (key, value) in rows {
+                merge.add_stored(key, value);
             }
             has_more = is_cut;
         }
@@ -274,6 +286,7 @@ impl Tables {
                 None => unknown.push(index),
             }
         }
+
         let name: Arc<str> = table.into();
         let mut bytes = 0;
         while !unknown.is_empty() {
@@ -308,6 +321,7 @@ impl Tables {
         let room = self.lock().draft.as_ref().map_or(RANGE_DELETES_MAX, |draft| draft.room_for_deletes());
         // One more row shows whether any remain.
         let (rows, bytes) = self.read_up_to_limits(table, range, room + 1).await?;
+
         let mut inner = self.lock();
         let mut count = 0;
         for (key, _) in &rows {
@@ -348,33 +362,38 @@ impl Merge {
         self.rows.len() >= self.limit || self.bytes > RANGE_BYTES_MAX
     }
 
-    /// W3: each uncommitted delete may hide a stored row.
+    /// Each uncommitted delete may hide a stored row (W3).
     fn wanted(&self) -> usize {
         let deletes = self.uncommitted.iter().filter(|(_, value)| value.is_none()).count();
         (self.limit - self.rows.len()).saturating_add(deletes).min(PAGE_ROWS_MAX)
     }
 
-    fn push(&mut self, (key, value): (Bytes, Option<Bytes>)) {
-        if let Some(value) = value.filter(|_| !self.is_full()) {
+    fn push(&mut self, key: Bytes, value: Option<Bytes>) {
+        if let Some(value) = value
+            && !self.is_full()
+        {
             self.bytes += key.len() + value.len() + ROW_BYTES;
             self.rows.push((key, value));
         }
     }
 
-    fn add_stored(&mut self, (key, value): (Bytes, Bytes)) {
+    fn add_stored(&mut self, key: Bytes, value: Bytes) {
         let is_reversed = self.rest.is_reversed;
-        while let Some(earlier) = self.uncommitted.pop_if(|(other, _)| *other != key && (*other < key) != is_reversed) {
-            self.push(earlier);
+        let comes_earlier = |other: &Bytes| if is_reversed { *other > key } else { *other < key };
+        while let Some((earlier_key, earlier_value)) = self.uncommitted.pop_if(|(other, _)| comes_earlier(other)) {
+            self.push(earlier_key, earlier_value);
         }
         self.rest.continue_after(&key);
-        let replaced = self.uncommitted.pop_if(|(other, _)| *other == key);
-        self.push(replaced.unwrap_or((key, Some(value))));
+        match self.uncommitted.pop_if(|(other, _)| *other == key) {
+            Some((key, replacement)) => self.push(key, replacement),
+            None => self.push(key, Some(value)),
+        }
     }
 
     /// Returns the rows and their size.
     fn finish(mut self) -> (Vec<(Bytes, Bytes)>, usize) {
-        while let Some(later) = self.uncommitted.pop() {
-            self.push(later);
+        while let Some((key, value)) = self.uncommitted.pop() {
+            self.push(key, value);
         }
         (self.rows, self.bytes)
     }

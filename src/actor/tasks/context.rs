@@ -86,7 +86,8 @@ impl<A: Actor> TaskContext<A> {
     where
         A: HandleStream<R>,
     {
-        self.job.owner.send(Note::Publish(self.job.clone(), Box::new(|subscribers| subscribers.publish::<R>(item))));
+        let note = Note::Publish(self.job.clone(), Box::new(|subscribers| subscribers.publish::<R>(item)));
+        self.job.owner.send(note);
     }
 
     /// Stores a value of up to 64 KiB for later attempts, in place of the last one, and returns when it is committed. It shares a commit of

@@ -33,7 +33,10 @@ pub(in crate::actor) fn begin<A: Actor, T: Task<A>>(job: &Arc<Job>, attached: Me
     let input = &job.input;
     let task: T = depth::decode_stored(input, || task_rows::decode(input))?;
     let context = TaskContext::new(job.clone(), attached);
-    Ok(Box::pin(async move { Ok(task_rows::encode(&task.run(&context).await?).map_err(TaskError::Output)) }))
+    Ok(Box::pin(async move {
+        let output = task.run(&context).await?;
+        Ok(task_rows::encode(&output).map_err(TaskError::Output))
+    }))
 }
 
 /// Returns an encoded input or checkpoint, or the end of a sentence that says why it can't be stored.
@@ -120,12 +123,12 @@ pub(super) struct Progress {
     pub(super) arrival: u64,
     /// The `held_until` of the stored head. That of `head` is 0 while the actor runs, because the queue decides then.
     pub(super) stored_hold: u64,
-    /// K1: whether the commit that creates it is done.
+    /// Whether the commit that creates it is done (K1).
     pub(super) is_committed: bool,
     /// The id of the task whose attempt has last asked for it.
     pub(super) asker: Option<Arc<str>>,
     pub(super) checkpoints: Checkpoints,
-    /// K8: whether it waits for a version that can read it.
+    /// Whether it waits for a version that can read it (K8).
     pub(super) is_unreadable: bool,
     /// Whether `finish` has failed in this run.
     pub(super) has_finish_failed: bool,
@@ -183,7 +186,10 @@ impl Progress {
         if !self.head.is_open {
             return false;
         }
-        self.head.attempts -= u32::from(std::mem::take(&mut self.is_first_pending));
+        if self.is_first_pending {
+            self.is_first_pending = false;
+            self.head.attempts -= 1;
+        }
         self.head.is_open = false;
         self.head.not_before = 0;
         self.forget_crashes();

@@ -131,7 +131,9 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut usage = lock(&self.limits.usage);
         usage.taken -= 1;
-        usage.reserved -= usize::from(!self.has_begun);
+        if !self.has_begun {
+            usage.reserved -= 1;
+        }
         drop(usage);
         self.limits.owner.send(Note::Changed);
     }

@@ -45,6 +45,7 @@ impl Listings {
         let messages = child.pending_messages().await?;
         let (reader, mut result) = oneshot::channel();
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push_back((child.id().clone(), reader));
+
         // The run that gets a turn reads for those that have waited longest. If its read fails or is dropped, so do theirs.
         let shared = loop {
             let turn = tokio::select! {
@@ -61,17 +62,30 @@ impl Listings {
         if let Some(tasks) = shared {
             return Ok(tasks);
         }
+
         let _turn = self.large.acquire().await;
         Ok(messages.tasks_of(child.id()).await?)
     }
 
+    /// Takes the actors that have waited longest and still do, as many as one statement reads for.
+    fn take_waiting(&self) -> (Vec<ChildId>, Vec<Reader>) {
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut actors = Vec::new();
+        let mut readers = Vec::new();
+        while actors.len() < ACTORS_PER_LISTING_MAX
+            && let Some((actor, reader)) = waiting.pop_front()
+        {
+            if !reader.is_closed() {
+                actors.push(actor);
+                readers.push(reader);
+            }
+        }
+        (actors, readers)
+    }
+
     /// Returns `false` if no actor waits, because other statements are reading for all.
     async fn read_waiting(&self, messages: &PendingMessages) -> Result<bool, BoxError> {
-        let (actors, readers): (Vec<ChildId>, Vec<Reader>) = {
-            let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-            let live = std::iter::from_fn(|| waiting.pop_front()).filter(|(_, reader)| !reader.is_closed());
-            live.take(ACTORS_PER_LISTING_MAX).unzip()
-        };
+        let (actors, readers) = self.take_waiting();
         if actors.is_empty() {
             return Ok(false);
         }

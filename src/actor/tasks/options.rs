@@ -33,12 +33,11 @@ pub(super) const TIME_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 impl Default for TaskOptions {
     fn default() -> Self {
-        let [second, minute] = [1, 60].map(Duration::from_secs);
         TaskOptions {
             attempts_max: 5,
-            backoff: (second, minute),
-            timeout: 5 * minute,
-            grace_period: 90 * second,
+            backoff: (Duration::from_secs(1), Duration::from_secs(60)),
+            timeout: Duration::from_secs(5 * 60),
+            grace_period: Duration::from_secs(90),
             running_max: None,
             running_max_per_actor: None,
             rate_max_per_actor: None,

@@ -223,9 +223,10 @@ impl Queue {
             return Err(Pause::Held(None));
         };
         self.wait.set(Some((TaskWait::Rate, until.map(to_system_time))));
-        let is_far =
-            |until: &u64| until.saturating_sub(now) / 1_000_000 * HELD_PER_SECOND_MAX >= self.jobs.len() as u64;
-        Err(until.filter(is_far).map_or(Pause::Held(until), Pause::Rate))
+        let Some(until) = until else { return Err(Pause::Held(None)) };
+        let seconds_left = until.saturating_sub(now) / 1_000_000;
+        let is_far = seconds_left * HELD_PER_SECOND_MAX >= self.jobs.len() as u64;
+        Err(if is_far { Pause::Rate(until) } else { Pause::Held(Some(until)) })
     }
 
     fn poll_permit(&mut self, cx: &mut Context<'_>) -> Result<Option<OwnedSemaphorePermit>, Pause> {

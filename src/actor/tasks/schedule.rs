@@ -55,6 +55,7 @@ impl Schedule {
                 queue.ticket = Some(ticket);
             }
         }
+
         let mut turns = Vec::new();
         if self.queues.is_empty() {
             return turns;
@@ -75,7 +76,7 @@ impl Schedule {
     fn stay_as_needed(&mut self) {
         let is_awake = self.pauses().any(|pause| matches!(pause, Pause::Held(_)));
         if is_awake != self.awake.is_some() {
-            self.awake = is_awake.then(|| self.owner.child.keep_awake());
+            self.awake = if is_awake { Some(self.owner.child.keep_awake()) } else { None };
         }
         // Such an actor makes room if that is needed. Otherwise it stays, because the next scan would only start it again.
         let postpones_idle = self.pauses().any(|pause| pause == Pause::NodeLimit);
@@ -95,10 +96,13 @@ impl Schedule {
         if self.timer.as_ref().map(Timer::time) == time {
             return;
         }
-        self.timer = time.map(|time| {
-            let owner = self.owner.clone();
-            self.kind.timetable.set_timer(time, Box::new(move || owner.send(Note::TimerFired)))
-        });
+        let Some(time) = time else {
+            self.timer = None;
+            return;
+        };
+        let owner = self.owner.clone();
+        let notify = Box::new(move || owner.send(Note::TimerFired));
+        self.timer = Some(self.kind.timetable.set_timer(time, notify));
     }
 
     /// Leaves the tickets with the node, because the actor is stopped to make room.

@@ -64,7 +64,7 @@ impl Drop for Spawned {
 }
 
 struct Entry {
-    /// K8: `None` if this node does not know the task.
+    /// `None` if this node does not know the task (K8).
     job: Option<Arc<Job>>,
     /// `None` while the job waits for a turn.
     worker: Option<Spawned>,
@@ -111,9 +111,11 @@ impl TaskTable {
         let (sender, notes) = mpsc::unbounded_channel();
         let pressed = PressedAskers::default();
         let owner = Arc::new(Owner { child: child.clone(), key, options, grace_period, pressed, notes: sender });
+        let schedule = Schedule::new(owner.clone(), kind.clone());
+        let listing = if may_have_tasks { Some(Listing::begin(&owner, &kind)) } else { None };
         TaskTable {
-            schedule: Schedule::new(owner.clone(), kind.clone()),
-            listing: may_have_tasks.then(|| Listing::begin(&owner, &kind)),
+            schedule,
+            listing,
             owner,
             kind,
             entries: BTreeMap::new(),
@@ -162,9 +164,12 @@ impl TaskTable {
                 changes.push(Change { name, new: None });
                 continue;
             };
+
             let room = rooms.entry(new.task_type).or_insert_with(|| self.room_for(new.task_type, now));
             let begins_at_once = new.not_before <= now && *room > 0;
-            *room -= usize::from(begins_at_once);
+            if begins_at_once {
+                *room -= 1;
+            }
             let head = self.new_head(&new, now, begins_at_once);
             effects.put_task_row(Row::head(&name, new.task_type, &head));
             if head.input.is_none() {
@@ -176,10 +181,11 @@ impl TaskTable {
     }
 
     fn room_for(&mut self, task_type: &str, now: u64) -> usize {
-        self.task_type(task_type).map_or(0, |known| self.schedule.queue(&known).room(now))
+        let Some(known) = self.task_type(task_type) else { return 0 };
+        self.schedule.queue(&known).room(now)
     }
 
-    /// K4: an attempt that begins at once is opened by the same commit. A task that waits is not, or every stop would have to close it.
+    /// An attempt that begins at once is opened by the same commit (K4). A task that waits is not, or every stop would have to close it.
     fn new_head(&mut self, new: &NewTask, now: u64, begins_at_once: bool) -> Head {
         self.started += 1;
         let serial = Serial { token: self.owner.child.token().unwrap_or(0), number: self.started };
@@ -201,21 +207,31 @@ impl TaskTable {
         let mut created = Vec::new();
         if effects.deletes {
             for name in Vec::from_iter(self.entries.keys().cloned()) {
-                ended.extend(self.remove(&name));
+                if let Some(entry) = self.remove(&name) {
+                    ended.push(entry);
+                }
             }
             self.end_listing(effects);
             self.waiters.answer_all(effects);
         }
+
         for Change { name, new } in changes {
-            ended.extend(self.remove(&name));
+            if let Some(entry) = self.remove(&name) {
+                ended.push(entry);
+            }
             if let Some(listing) = &mut self.listing {
                 listing.note_ended(&name);
             }
             match new {
-                Some((new, head)) => created.extend(self.insert_new(name, new, head)),
+                Some((new, head)) => {
+                    if let Some(job) = self.insert_new(name, new, head) {
+                        created.push(job);
+                    }
+                }
                 None => self.waiters.answer(&name, effects),
             }
         }
+
         let owner = self.owner.clone();
         effects.after_commit.push(Box::new(move |_, _| {
             drop(ended);
@@ -251,8 +267,11 @@ impl TaskTable {
         let child = &self.owner.child;
         let head = &progress.head;
         let mut described = head.describe(child.id(), name, task_type.name, self.owner.now());
-        described.attempt -= u32::from(progress.is_first_pending);
-        let monitor = TaskMonitor::new(child, task_type.name, described, self.schedule.queue(&task_type).wait.clone());
+        if progress.is_first_pending {
+            described.attempt -= 1;
+        }
+        let queue_wait = self.schedule.queue(&task_type).wait.clone();
+        let monitor = TaskMonitor::new(child, task_type.name, described, queue_wait);
         Arc::new(Job {
             owner: self.owner.clone(),
             task_type,
@@ -355,7 +374,10 @@ impl TaskTable {
     /// Returns the next outcome of a task that no handler has ended.
     pub(in crate::actor) fn next_finished(&mut self) -> Option<Finished> {
         while let Some((job, failed)) = self.finished.pop_front() {
-            let outcome = self.entry_of(&job).and_then(|_| job.progress().outcome.clone());
+            if self.entry_of(&job).is_none() {
+                continue;
+            }
+            let outcome = job.progress().outcome.clone();
             if let Some(outcome) = outcome {
                 return Some(Finished { job, outcome, failed });
             }

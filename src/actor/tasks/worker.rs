@@ -28,7 +28,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The backoffs after a crash, and after a failure of `finish`.
 const CRASH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(3_600));
 const FINISH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(60));
-/// K12: a job is a suspect after this many crashes in a row. After one it runs again at once, because most crashes have other causes.
+/// A job is a suspect after this many crashes in a row (K12). After one it runs again at once, because most crashes have other causes.
 const SUSPECT_CRASHES_MIN: u32 = 2;
 /// How long a suspect keeps its turn while it runs. It doubles with each crash, in case the task takes long to end its process.
 const SUSPECT_TURN: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
@@ -61,7 +61,7 @@ enum End {
     Done(Working),
     /// It waits for another turn.
     Again,
-    /// K8: it waits for another version of the service, for this reason.
+    /// It waits for another version of the service, for this reason (K8).
     Unreadable(String),
 }
 
@@ -92,7 +92,7 @@ impl Job {
     async fn attempt(self: &Arc<Self>, mut turn: Turn) -> End {
         let suspect_turn = self.await_suspect_turn(&mut turn).await;
         let Some(mut working) = self.owner.child.begin_work(turn.urgency) else { return End::Again };
-        let span = trace::task_span(self.task_type.kind, &self.owner.key, (self.task_type.name, &self.name));
+        let span = trace::task_span(self.task_type.kind, &self.owner.key, self.task_type.name, &self.name);
         let attached = trace::inherit(&self.owner.options, &span, self.metadata.iter());
         let attempt = match guarded(|| (self.task_type.begin)(self, attached)) {
             Ok(Ok(attempt)) => attempt,
@@ -100,6 +100,7 @@ impl Job {
                 return End::Unreadable(format!("cannot deserialize its input, so it waits: {why}"));
             }
         };
+
         let is_counted = self.progress().is_first_pending;
         if !is_counted {
             self.open(1, suspect_turn.as_ref().is_some_and(SuspectTurn::is_alone)).await;
@@ -118,7 +119,7 @@ impl Job {
         self.conclude(result, working).await
     }
 
-    /// K12: waits for the job's turn among the suspects of the node, if it is one.
+    /// Waits for the job's turn among the suspects of the node, if it is one (K12).
     async fn await_suspect_turn(&self, turn: &mut Turn) -> Option<SuspectTurn> {
         let crashes = self.progress().head.crashes;
         if crashes < SUSPECT_CRASHES_MIN {
@@ -172,6 +173,7 @@ impl Job {
             self.commit_head().await;
             return End::Unreadable(format!("it waits for a version that can read its checkpoint: {error}"));
         }
+
         let Some(wait) = self.note_failure(&error, choice) else {
             self.progress().outcome = Some(Err(error));
             return End::Done(working);
@@ -210,6 +212,7 @@ impl Job {
             Choice::Backoff if has_more => Some(self.backoff(earlier)),
             Choice::After(_) | Choice::Backoff | Choice::Never => None,
         };
+
         let text = error.to_string();
         self.monitor.fail(&text.as_str().into(), wait.is_none());
         let head = &mut self.progress().head;
@@ -253,8 +256,12 @@ impl Job {
         let TaskOptions { timeout, grace_period, .. } = self.task_type.options;
         self.progress().checkpoints = Checkpoints::default();
         let mut timer = pin!(self.owner.child.sleep(timeout));
-        let mut grace = (grace_period < self.owner.grace_period).then(|| Box::pin(working.limit_to(grace_period)));
+        let mut grace = None;
+        if grace_period < self.owner.grace_period {
+            grace = Some(Box::pin(working.limit_to(grace_period)));
+        }
         let mut suspect_turn = suspect_turn.map(|turn| Box::pin(self.clone().end_suspect_turn(turn)) as BoxCall<_>);
+
         let result = poll_fn(|cx| {
             if let Some(grace) = &mut grace {
                 _ = grace.as_mut().poll(cx);
@@ -308,6 +315,7 @@ impl Job {
                 self.commit(Vec::from_iter(self.outcome_row())).await;
                 working = None;
             }
+
             let result = match early {
                 Some(result) => result,
                 None => failed.await,

@@ -19,13 +19,27 @@ pub(crate) struct Suspects(Watched<Turns>);
 
 #[derive(Default)]
 struct Turns {
-    /// By their crashes and their arrival.
-    waiting: OrdMap<(u32, u64), Waiter>,
+    waiting: OrdMap<Rank, Waiter>,
     arrivals: u64,
-    /// For each count of crashes, how many suspects wait or have a turn, and the most that did since there was none.
-    sizes: OrdMap<u32, (usize, usize)>,
+    /// For each count of crashes.
+    sizes: OrdMap<u32, Size>,
     /// Those that have a turn. All have the same count of crashes.
-    holders: OrdMap<(u32, u64), IsAlone>,
+    holders: OrdMap<Rank, IsAlone>,
+}
+
+/// The place of a suspect in the queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    crashes: u32,
+    arrival: u64,
+}
+
+#[derive(Default)]
+struct Size {
+    /// How many suspects wait or have a turn.
+    count: usize,
+    /// The most that did since there was none.
+    peak: usize,
 }
 
 type IsAlone = bool;
@@ -38,17 +52,17 @@ struct Waiter {
 /// A suspect's place in the queue, and then its turn. Dropping it gives up either.
 pub(crate) struct SuspectTurn {
     suspects: Arc<Suspects>,
-    key: (u32, u64),
+    key: Rank,
     is_alone: bool,
 }
 
 impl Turns {
     /// Gives turns to the first suspects, as far as there is room.
     fn admit(&mut self) {
-        while let Some(&key @ (crashes, _)) = self.waiting.keys().next() {
-            let room = self.sizes.get(&crashes).map_or(1, |(_, peak)| peak.div_ceil(GROUPS));
+        while let Some(&key) = self.waiting.keys().next() {
+            let room = self.sizes.get(&key.crashes).map_or(1, |size| size.peak.div_ceil(GROUPS));
             let holder = self.holders.iter().next();
-            let is_shut_out = holder.is_some_and(|((other, _), is_alone)| *other != crashes || *is_alone);
+            let is_shut_out = holder.is_some_and(|(other, is_alone)| other.crashes != key.crashes || *is_alone);
             if is_shut_out || self.holders.len() >= room {
                 return;
             }
@@ -67,11 +81,11 @@ impl Suspects {
         let (admit, admitted) = oneshot::channel();
         let key = self.0.update(|turns| {
             turns.arrivals += 1;
-            let key = (crashes, turns.arrivals);
+            let key = Rank { crashes, arrival: turns.arrivals };
             turns.waiting.insert(key, Waiter { wants_to_be_alone, admit });
-            let (count, peak) = turns.sizes.entry(crashes).or_default();
-            *count += 1;
-            *peak = (*peak).max(*count);
+            let size = turns.sizes.entry(crashes).or_default();
+            size.count += 1;
+            size.peak = size.peak.max(size.count);
             turns.admit();
             key
         });
@@ -95,13 +109,16 @@ impl SuspectTurn {
 
 impl Drop for SuspectTurn {
     fn drop(&mut self) {
-        let (crashes, _) = self.key;
+        let crashes = self.key.crashes;
         self.suspects.0.update_quietly(|turns| {
             turns.waiting.remove(&self.key);
             turns.holders.remove(&self.key);
-            match turns.sizes.get_mut(&crashes) {
-                Some((count @ 2.., _)) => *count -= 1,
-                _ => _ = turns.sizes.remove(&crashes),
+            if let Some(size) = turns.sizes.get_mut(&crashes)
+                && size.count > 1
+            {
+                size.count -= 1;
+            } else {
+                turns.sizes.remove(&crashes);
             }
             turns.admit();
         });
@@ -143,7 +160,7 @@ mod tests {
         let mut groups = Vec::new();
         while !waiting.is_empty() {
             let turns = admitted(&mut waiting);
-            groups.push((turns[0].key.0, turns.len(), turns[0].is_alone()));
+            groups.push((turns[0].key.crashes, turns.len(), turns[0].is_alone()));
         }
         let expected = [[(2, 3, false); 4].as_slice(), &[(3, 1, true); 2], &[(4, 1, true)]].concat();
         assert_eq!(groups, expected);

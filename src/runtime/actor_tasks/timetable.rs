@@ -54,7 +54,8 @@ pub(crate) struct Timer {
 
 impl Timer {
     pub(crate) fn time(&self) -> u64 {
-        self.key.0
+        let (at, _) = self.key;
+        at
     }
 }
 
@@ -87,7 +88,10 @@ impl Timetable {
             if let Some(old) = entries.starts.remove(&actor) {
                 entries.queues[usize::from(old.is_late())].remove(&(old.at, actor.clone()));
                 let is_for_owner = old.is_for_owner && start.is_for_owner;
-                start = Start { is_for_owner, ..if old.at <= start.at { old } else { start } };
+                if old.at <= start.at {
+                    start = old;
+                }
+                start.is_for_owner = is_for_owner;
             }
             let queue = &mut entries.queues[usize::from(start.is_late())];
             let is_first = queue.first().is_none_or(|(first, _)| start.at < *first);
@@ -128,7 +132,8 @@ impl Timetable {
     pub(crate) fn take_start(&self, now: u64, is_late: bool) -> Option<(ChildId, Start)> {
         self.0.update_quietly(|entries| {
             let queue = &mut entries.queues[usize::from(is_late)];
-            if queue.first()?.0 > now {
+            let (at, _) = queue.first()?;
+            if *at > now {
                 return None;
             }
             let (_, actor) = queue.pop_first()?;

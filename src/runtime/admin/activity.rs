@@ -18,14 +18,14 @@ const BUSIEST_MAX: usize = 1_000;
 
 /// Adds children to a list, and keeps those with the highest values above zero.
 fn keep_highest(list: &mut Vec<ChildLoad>, more: &[ChildLoad], limit: usize, value: fn(&ChildLoad) -> u64) {
-    list.extend(more.iter().filter(|it| value(it) > 0).cloned());
+    list.extend(more.iter().filter(|load| value(load) > 0).cloned());
     sort_by(list, |a, b| value(b).cmp(&value(a)).then_with(|| a.id.cmp(&b.id)));
     list.truncate(limit.min(BUSIEST_MAX));
 }
 
 fn add(busiest: &mut BusyChildren, by_rate: &[ChildLoad], by_inbox: &[ChildLoad], limit: usize) {
-    keep_highest(&mut busiest.by_rate, by_rate, limit, |it| it.requests_per_minute);
-    keep_highest(&mut busiest.by_inbox, by_inbox, limit, |it| it.inbox_len as u64);
+    keep_highest(&mut busiest.by_rate, by_rate, limit, |load| load.requests_per_minute);
+    keep_highest(&mut busiest.by_inbox, by_inbox, limit, |load| load.inbox_len as u64);
 }
 
 impl Answers<'_> {
@@ -39,12 +39,13 @@ impl Answers<'_> {
         let mut busiest = BusyChildren::default();
         let mut next = Some(0);
         while let Some(first) = next {
-            let page;
-            (page, next) = self.0.with(|calls, now| calls.loads(now, scope, first, PEEKED_MAX));
+            let (page, after_page) = self.0.with(|calls, now| calls.loads(now, scope, first, PEEKED_MAX));
+            next = after_page;
             let page = Vec::from_iter(page.into_iter().map(|load| load.on(&node)));
             add(&mut busiest, &page, &page, limit);
             tokio::task::yield_now().await;
         }
+
         let unopened = self.0.with(|calls, now| calls.unopened_inboxes(now, scope));
         let loads =
             move |node: &Node| Some(InboxLoad::of_unopened(&unopened, |id| Some(node.spec(scope, id)?.kind.clone())));
@@ -61,7 +62,8 @@ impl Admin {
         request: R,
     ) -> Result<(Vec<R::Reply>, Vec<Arc<str>>), AdminError> {
         let members = self.roster().await?;
-        let asked = members.iter().filter(|it| it.can_answer).map(|it| (it.info.instance, request.clone())).collect();
+        let able = members.iter().filter(|member| member.can_answer);
+        let asked = able.map(|member| (member.info.instance, request.clone())).collect();
         let answers = self.ask_each(asked).await;
         let missing = missing(&members, &answers);
         Ok((answers.into_values().collect(), missing))
@@ -70,7 +72,7 @@ impl Admin {
     pub(in crate::runtime) async fn activity(&self) -> Result<Activity, AdminError> {
         let (answers, missing) = self.ask_all(GetActivity {}).await?;
         let mut minutes = Vec::new();
-        for answer in answers.iter() {
+        for answer in &answers {
             merge(&mut minutes, answer);
         }
         Ok(Activity { minutes, missing })
@@ -79,7 +81,7 @@ impl Admin {
     pub(in crate::runtime) async fn busiest(&self, limit: usize) -> Result<BusyChildren, AdminError> {
         let (answers, missing) = self.ask_all(GetBusiest { scope: self.access.scope, limit }).await?;
         let mut busiest = BusyChildren { missing, ..BusyChildren::default() };
-        for answer in answers.iter() {
+        for answer in &answers {
             add(&mut busiest, &answer.by_rate, &answer.by_inbox, limit);
         }
         Ok(busiest)

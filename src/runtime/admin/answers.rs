@@ -56,7 +56,8 @@ impl Answers<'_> {
             let page = page.clone();
             let Page { children, next } = self.read(move |node| page(node, end)).await??;
             end = next;
-            if !take(children) || end.is_none() {
+            let wants_more = take(children);
+            if !wants_more || end.is_none() {
                 return Ok(end);
             }
             tokio::task::yield_now().await;
@@ -64,18 +65,14 @@ impl Answers<'_> {
     }
 
     pub(super) async fn part<T>(&self, items: Vec<T>, left_out: usize, next: Option<usize>) -> Answer<Part<T>> {
-        Ok(Part {
-            by: self.read(|node| Some(node.identity().instance)).await?,
-            items,
-            left_out,
-            next,
-            knows_order: true,
-        })
+        let by = self.read(|node| Some(node.identity().instance)).await?;
+        Ok(Part { by, items, left_out, next, knows_order: true })
     }
 
     pub(super) async fn scopes(&self, _: ListScopes) -> Answer<Scopes> {
         self.read(|node| {
-            let others = node.active().into_iter().map(|it| it.instance).filter(|it| node.answers_operators(*it));
+            let active = node.active().into_iter().map(|member| member.instance);
+            let others = active.filter(|instance| node.answers_operators(*instance));
             Some(Scopes { names: node.scope_names(), addr: node.identity().addr, others: others.collect() })
         })
         .await
@@ -92,6 +89,7 @@ impl Answers<'_> {
         let store = self.read(move |node| Some(node.store_status(scope))).await?;
         let mut calls = crate::Stats::default();
         self.0.measure(&mut calls);
+
         let overdue =
             OverdueMessages { count: stats.messages_overdue, oldest: Duration::from_nanos(stats.overdue_nanos_max) };
         let unmoved =
@@ -107,6 +105,7 @@ impl Answers<'_> {
             unmoved_messages: (unmoved.count > 0).then_some(unmoved),
             observations: Some(Box::new(observations)),
         };
+
         // The program and the console of 0.1.2 would say that nothing needs attention.
         if overdue.count > 0 && reads_overdue != Some(true) && !report.has_store_problem {
             report.store = Some(format!("{overdue}: list messages with a later version of the program haulout").into());
@@ -142,12 +141,15 @@ impl Answers<'_> {
 
     pub(super) async fn story(&self, GetStory { scope, id }: GetStory) -> Answer<(Vec<HistoryEntry>, Option<usize>)> {
         let inbox = self.0.with(|calls, now| {
-            let open = calls.inbox_len(&Target::new(scope, id.clone()));
-            open.or_else(|| {
-                calls.unopened_inboxes(now, scope).iter().find_map(|(child, len, _)| (*child == id).then_some(*len))
-            })
+            if let Some(len) = calls.inbox_len(&Target::new(scope, id.clone())) {
+                return Some(len);
+            }
+            let unopened = calls.unopened_inboxes(now, scope);
+            let (_, len, _) = unopened.iter().find(|(child, ..)| *child == id)?;
+            Some(*len)
         });
-        Ok((self.in_loop(move |access| access.histories().story(scope, &id)).await?, inbox))
+        let story = self.in_loop(move |access| access.histories().story(scope, &id)).await?;
+        Ok((story, inbox))
     }
 
     async fn conversions(&self, scope: ScopeId, kind: Kind) -> Answer<Conversions> {
@@ -187,6 +189,7 @@ impl Answers<'_> {
         if let Some(is_drained) = is_drained {
             self.command(Command::Drain { is_drained }, by).await?;
         }
+
         let mut progress = DrainProgress::default();
         for name in self.read(|node| Some(node.scope_names())).await? {
             let scope = ScopeId::of(&name);
@@ -207,6 +210,7 @@ impl Answers<'_> {
             let page = move |node: &Node, end| Some(Ok(node.remaining(scope, end, PEEKED_MAX).unwrap_or_else(none)));
             self.walk(None, page, count).await?;
         }
+
         let (is_drained, states) = self.read(|node| Some((node.is_drained(), node.states_in_transfer()))).await?;
         sort_by(&mut progress.stuck, |a, b| (&a.scope, &a.id).cmp(&(&b.scope, &b.id)));
         Ok(DrainProgress { is_drained, moving: progress.moving + states, ..progress })

@@ -32,22 +32,30 @@ impl Answers<'_> {
         let scope = request.scope;
         let me = self.read(|node| Some(node.identity().instance)).await?;
         let mut members = self.members(ListMembers { scope }).await?;
-        members.retain(|it| it.can_answer && node.is_none_or(|name| *it.info.name == *name));
-        let others = members.iter().filter(|it| it.info.instance != me).map(|it| (it.info.instance, request.clone()));
+        members.retain(|member| member.can_answer && node.is_none_or(|name| *member.info.name == *name));
+
+        let others = members.iter().filter(|member| member.info.instance != me);
+        let requests = others.map(|member| (member.info.instance, request.clone()));
         let admin = Admin { access: Access::of_node(self.0, scope), home: Some(me), by: None };
-        let mut answers = admin.ask_each(others.collect()).await;
+        let mut answers = admin.ask_each(requests.collect()).await;
         answers.insert(me, self.failures(request).await?);
-        let of = |Member { info, .. }| Some((info.name, answers.remove(&info.instance)?.into_iter().collect()));
-        Ok(members.into_iter().filter_map(of).collect())
+
+        let mut reported = Reported::new();
+        for Member { info, .. } in members {
+            if let Some(failures) = answers.remove(&info.instance) {
+                reported.insert(info.name, failures.into_iter().collect());
+            }
+        }
+        Ok(reported)
     }
 
     /// Whether the node of any of these children may have failures to report.
     async fn may_be_failing(&self, children: &[ChildSummary]) -> Answer<bool> {
-        let failed = || children.iter().filter(|it| it.info.last_error.is_some());
-        if failed().any(|it| it.condition == Condition::Failing) {
+        let failed = || children.iter().filter(|child| child.info.last_error.is_some());
+        if failed().any(|child| child.condition == Condition::Failing) {
             return Ok(true);
         }
-        let Some(latest) = failed().filter_map(|it| it.info.since).max() else { return Ok(false) };
+        let Some(latest) = failed().filter_map(|child| child.info.since).max() else { return Ok(false) };
         let now = self.0.with(|_, now| now);
         let now = self.read(move |node| Some(node.wall_time(now))).await?;
         // Twice as long, because the clocks may differ.
@@ -68,12 +76,13 @@ impl Answers<'_> {
                 reported = Some(self.collect_failures(GetFailures { scope, id: None }, None).await?);
             }
             if let Some(reported) = &reported {
-                for child in children.iter_mut() {
+                for child in &mut children {
                     add_failures(child, reported);
                 }
             }
             end = next;
-            if !take(children) || end.is_none() {
+            let wants_more = take(children);
+            if !wants_more || end.is_none() {
                 return Ok(end);
             }
             tokio::task::yield_now().await;
@@ -90,11 +99,13 @@ impl Answers<'_> {
                 let count = children.entry(child.condition).or_default();
                 *count += 1;
                 if kinds.len() < KINDS_MAX || kinds.contains_key(&child.info.kind) {
-                    *kinds.entry(child.info.kind.clone()).or_default().entry(child.condition).or_default() += 1;
+                    let of_kind = kinds.entry(child.info.kind.clone()).or_default();
+                    *of_kind.entry(child.condition).or_default() += 1;
                 }
-                let doubled_on = child.other_node.as_ref().filter(|_| child.condition == Condition::Doubled);
+                let doubled_on = if child.condition == Condition::Doubled { child.other_node.as_ref() } else { None };
                 for node in child.info.node.iter().chain(doubled_on) {
-                    *by_node.entry(node.clone()).or_default().entry(child.condition).or_default() += 1;
+                    let of_node = by_node.entry(node.clone()).or_default();
+                    *of_node.entry(child.condition).or_default() += 1;
                 }
                 if child.condition < Condition::Running && *count <= EXAMPLES_MAX {
                     examples.push(child);
@@ -104,12 +115,14 @@ impl Answers<'_> {
         };
         self.walk_children(scope, None, count).await?;
         sort_by(&mut examples, |a, b| (a.condition, &a.info.id).cmp(&(b.condition, &b.info.id)));
-        let status = |Member { info, can_answer }| MemberStatus {
-            children: by_node.remove(&info.name).unwrap_or_default(),
-            report: if can_answer { Report::Silent } else { Report::TooOld },
-            info,
-        };
-        let members = self.members(ListMembers { scope }).await?.into_iter().map(status).collect();
+
+        let mut members = Vec::new();
+        for Member { info, can_answer } in self.members(ListMembers { scope }).await? {
+            let children = by_node.remove(&info.name).unwrap_or_default();
+            let report = if can_answer { Report::Silent } else { Report::TooOld };
+            members.push(MemberStatus { children, report, info });
+        }
+
         let name_of = move |node: &Node| node.scope_names().into_iter().find(|name| ScopeId::of(name) == scope);
         let (scope, node) = self.read(move |node| Some((name_of(node)?, node.name().into()))).await?;
         Ok(ScopeStatus { scope, node, members, children, examples, kinds, unloadable: Vec::new() })
@@ -126,7 +139,8 @@ impl Answers<'_> {
             if found.len() > limit {
                 // The items that were kept are sorted already, which makes this a merge.
                 sort_by(&mut found, |a, b| filter.compare(a, b));
-                left_out += found.drain(limit..).len();
+                left_out += found.len() - limit;
+                found.truncate(limit);
             }
             true
         };
@@ -145,7 +159,10 @@ impl Answers<'_> {
             let reported = self.collect_failures(request, child.info.node.as_deref()).await?;
             add_failures(child, &reported);
         }
-        if let Some((Failures { count, first, .. }, error)) = child.failures.zip(child.info.last_error.as_ref()) {
+
+        if let Some(Failures { count, first, .. }) = child.failures
+            && let Some(error) = &child.info.last_error
+        {
             let times = if count == 1 { "1 failure".into() } else { format!("{count} failures in a row") };
             let state = match not_running {
                 Some(NotRunning::Backoff { node, .. }) => Some(format!("it is backing off on {node}")),
@@ -168,8 +185,8 @@ fn is_readable(child: &ChildSummary, reads_dormant: Option<bool>) -> bool {
 
 fn add_failures(child: &mut ChildSummary, reported: &Reported) {
     let failures = child.info.node.as_ref().and_then(|node| reported.get(node)?.get(&child.info.id)).copied();
-    if child.condition == Condition::Running && failures.is_some_and(|it| it.is_crash_loop()) {
+    if child.condition == Condition::Running && failures.is_some_and(|failures| failures.is_crash_loop()) {
         child.condition = Condition::Failing;
     }
-    child.failures = failures.filter(|_| child.condition == Condition::Failing);
+    child.failures = if child.condition == Condition::Failing { failures } else { None };
 }

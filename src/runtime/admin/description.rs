@@ -70,11 +70,18 @@ impl Admin {
             explanation => Some(explanation?),
         };
         let spec = self.ask_home(GetSpec { scope, id: id.clone() }).await?;
-        let asked =
-            members.iter().filter(|it| it.can_answer).map(|it| (it.info.instance, GetStory { scope, id: id.clone() }));
+
+        let asked = members
+            .iter()
+            .filter(|member| member.can_answer)
+            .map(|member| (member.info.instance, GetStory { scope, id: id.clone() }));
         let stories = self.ask_each(asked.collect()).await;
-        let answering: Vec<_> =
-            members.iter().filter(|it| !it.can_answer || stories.contains_key(&it.info.instance)).cloned().collect();
+        let answering: Vec<_> = members
+            .iter()
+            .filter(|member| !member.can_answer || stories.contains_key(&member.info.instance))
+            .cloned()
+            .collect();
+
         let arguments = match &spec {
             Some(spec) => self.ask_with_kind(&answering, &spec.kind, ShowArguments { scope, spec: spec.clone() }).await,
             None => Err(AdminError::NotFound),
@@ -85,17 +92,23 @@ impl Admin {
             }
             None => None,
         };
+
         let nodes = Vec::from_iter(stories.keys().copied());
         let may_be_actor = spec.as_ref().is_none_or(|spec| is_actor_of(&spec.kind, &id));
-        let tasks = self.tasks(if may_be_actor { &nodes } else { &[] }, &id, saved_bytes != Some(0));
+        let may_have_state = saved_bytes != Some(0);
+        let nodes_for_tasks: &[_] = if may_be_actor { &nodes } else { &[] };
+        let tasks = self.tasks(nodes_for_tasks, &id, may_have_state);
         let (messages, tasks) = tokio::join!(self.messages(&nodes, &id), tasks);
         let (messages, messages_pending) = messages.unzip();
-        let able = Vec::from_iter(answering.iter().filter(|it| it.can_answer).map(|it| &it.info));
-        let StateCheck { version: saved_version, error: load_error } = match may_be_actor && saved_bytes != Some(0) {
-            true => self.check_state(checkers(&able, &id), &id).await,
-            false => StateCheck::default(),
+
+        let able = Vec::from_iter(answering.iter().filter(|member| member.can_answer).map(|member| &member.info));
+        let StateCheck { version: saved_version, error: load_error } = if may_be_actor && may_have_state {
+            self.check_state(checkers(&able, &id), &id).await
+        } else {
+            StateCheck::default()
         };
         let ChildHandlers { running: handlers, last_error: handler_error } = self.child_handlers(nodes, &id).await;
+
         let missing = missing(&members, &stories);
         let inbox_len = stories.values().filter_map(|(_, inbox)| *inbox).max();
         let history = folded(stories.into_values().flat_map(|(story, _)| story).collect());
@@ -104,6 +117,7 @@ impl Admin {
         if explanation.is_none() && !is_remembered && !is_stored {
             return Err(AdminError::NotFound);
         }
+
         let spec = spec.map(|spec| ChildSpec::of_desired(id, &spec));
         Ok(ChildDescription {
             explanation,

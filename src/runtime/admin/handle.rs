@@ -96,7 +96,9 @@ impl Admin {
         }
         let mut answers = OrdMap::new();
         while let Some(ended) = calls.join_next().await {
-            answers.extend(ended.ok().flatten());
+            if let Ok(Some((node, reply))) = ended {
+                answers.insert(node, reply);
+            }
         }
         answers
     }
@@ -140,7 +142,8 @@ impl Admin {
     pub(super) async fn roster(&self) -> Result<Vec<Member>, AdminError> {
         let members = self.ask_home(ListMembers { scope: self.access.scope }).await?;
         if let Some(gateway) = &self.access.gateway {
-            gateway.learn(members.iter().filter(|it| it.can_answer).map(|it| it.info.addr).collect());
+            let able = members.iter().filter(|member| member.can_answer);
+            gateway.learn(able.map(|member| member.info.addr).collect());
         }
         Ok(members)
     }
@@ -167,7 +170,8 @@ impl Admin {
         let mut status = self.ask_home(Survey { scope, reads_dormant: Some(true) }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);
         let request = GetReport { scope, reads_overdue: Some(true) };
-        let mut reports = self.ask_each(asked.map(|it| (it.info.instance, request.clone())).collect()).await;
+        let requests = asked.map(|member| (member.info.instance, request.clone())).collect();
+        let mut reports = self.ask_each(requests).await;
         for member in &mut status.members {
             if let Some(report) = reports.remove(&member.info.instance) {
                 member.report = Report::Answered(report);
@@ -192,9 +196,11 @@ impl Admin {
     pub(in crate::runtime) async fn plan(&self, plan: Plan) -> Result<Vec<PlannedMove>, AdminError> {
         let scope = self.access.scope;
         let members = self.roster().await?;
-        plan.without.iter().chain(&plan.like).try_for_each(|name| named(&members, name).map(drop))?;
+        for name in plan.without.iter().chain(&plan.like) {
+            named(&members, name)?;
+        }
         let mut moves = self.list(|end| ComputePlan { scope, plan: plan.clone(), end }).await?.items;
-        sort_by_id(&mut moves, |it| &it.id);
+        sort_by_id(&mut moves, |planned| &planned.id);
         Ok(moves)
     }
 }
@@ -203,14 +209,17 @@ impl Admin {
 impl Admin {
     pub(in crate::runtime) async fn find(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
         let scope = self.access.scope;
-        let asked = ChildFilter { limit: filter.limit.map(|it| it.saturating_add(filter.offset)), ..filter.clone() };
+        let limit = filter.limit.map(|limit| limit.saturating_add(filter.offset));
+        let asked = ChildFilter { limit, ..filter.clone() };
         let mut found = self.list(|end| Find { scope, filter: asked.clone(), end, reads_dormant: Some(true) }).await?;
         let has_other_order = found.left_out > 0 && (filter.order != ChildOrder::Id || filter.is_reversed);
-        if !found.knows_order && (has_other_order || filter.ignores_case && filter.text.is_some()) {
+        let ignores_case = filter.ignores_case && filter.text.is_some();
+        if !found.knows_order && (has_other_order || ignores_case) {
             let all = ChildFilter { text: None, limit: None, ..asked };
             found = self.list(|end| Find { scope, filter: all.clone(), end, reads_dormant: Some(true) }).await?;
             found.items.retain(|child| filter.matches(child));
         }
+
         let mut children = found.items;
         // This also removes a child that two pages had.
         sort_by_id(&mut children, |child| &child.info.id);
@@ -227,7 +236,10 @@ impl Admin {
         // Only the owner knows what a start waits for.
         let Some(NotRunning::Pending { node }) = &explanation.not_running else { return Ok(explanation) };
         let Ok(Member { info, can_answer: true }) = self.member(node).await else { return Ok(explanation) };
-        Ok(self.call(info.instance, request, BRIEF_TIMEOUT).await.ok().flatten().unwrap_or(explanation))
+        match self.call(info.instance, request, BRIEF_TIMEOUT).await {
+            Ok(Some(of_owner)) => Ok(of_owner),
+            _ => Ok(explanation),
+        }
     }
 
     pub(in crate::runtime) async fn restart(&self, id: ChildId) -> Result<(), AdminError> {
@@ -246,10 +258,12 @@ impl Admin {
     ) -> Result<R::Reply, AdminError> {
         let mut knowing: Vec<_> = members.iter().filter(|member| member.info.kinds.contains(kind)).collect();
         knowing.sort_by_key(|member| (!member.can_answer, member.info.draining));
-        let mut kinds: Vec<_> = members.iter().flat_map(|it| &it.info.kinds).map(Kind::as_str).collect();
+
+        let mut kinds: Vec<_> = members.iter().flat_map(|member| &member.info.kinds).map(Kind::as_str).collect();
         kinds.sort_unstable();
         kinds.dedup();
         let unknown = format!("no member has registered the kind {kind}: the kinds are {}", listed(kinds));
+
         let mut reply = Err(AdminError::Refused(unknown.into()));
         for member in knowing.into_iter().take(2) {
             reply = self.ask(member, request.clone()).await;
@@ -267,7 +281,9 @@ impl Admin {
         arguments: Vec<u8>,
     ) -> Result<ChildSpec, AdminError> {
         let request = ConvertArguments { scope: self.access.scope, kind: kind.clone(), arguments: arguments.into() };
-        Ok(ChildSpec::of_desired(id, &self.ask_with_kind(&self.roster().await?, &kind, request).await?))
+        let members = self.roster().await?;
+        let spec = self.ask_with_kind(&members, &kind, request).await?;
+        Ok(ChildSpec::of_desired(id, &spec))
     }
 }
 

@@ -42,9 +42,12 @@ fn later(one: Option<HandlerError>, other: Option<HandlerError>) -> Option<Handl
 fn merge(other: &mut HandlerStats, sum: &mut HandlerStats) -> bool {
     let is_same = other.kind == sum.kind && other.request == sum.request;
     if is_same {
-        (sum.calls, sum.errors) = (sum.calls.saturating_add(other.calls), sum.errors.saturating_add(other.errors));
-        (sum.panics, sum.aborts) = (sum.panics.saturating_add(other.panics), sum.aborts.saturating_add(other.aborts));
-        (sum.time, sum.time_max) = (sum.time.saturating_add(other.time), sum.time_max.max(other.time_max));
+        sum.calls = sum.calls.saturating_add(other.calls);
+        sum.errors = sum.errors.saturating_add(other.errors);
+        sum.panics = sum.panics.saturating_add(other.panics);
+        sum.aborts = sum.aborts.saturating_add(other.aborts);
+        sum.time = sum.time.saturating_add(other.time);
+        sum.time_max = sum.time_max.max(other.time_max);
         sum.last_error = later(sum.last_error.take(), other.last_error.take());
     }
     is_same

@@ -68,14 +68,19 @@ impl History {
     pub async fn read(&mut self) -> Result<Vec<HistoryEntry>, AdminError> {
         let scope = self.admin.access.scope;
         let members = self.admin.roster().await?;
-        let request =
-            |node| (node, GetTimeline { scope, after: self.positions.get(&node).copied().unwrap_or_default() });
-        let requests: Vec<_> = members.iter().filter(|it| it.can_answer).map(|it| request(it.info.instance)).collect();
+        let mut requests = Vec::new();
+        for member in members.iter().filter(|member| member.can_answer) {
+            let node = member.info.instance;
+            let after = self.positions.get(&node).copied().unwrap_or_default();
+            requests.push((node, GetTimeline { scope, after }));
+        }
         let answers = self.admin.ask_each(requests).await;
+
         self.missing = missing(&members, &answers);
         self.positions.retain(|node, _| members.iter().any(|member| member.info.instance == *node));
         self.positions.extend(answers.iter().map(|(node, (_, position))| (*node, *position)));
-        Ok(news(&mut self.known, answers.into_values().flat_map(|(entries, _)| entries).collect()))
+        let entries = answers.into_values().flat_map(|(entries, _)| entries).collect();
+        Ok(new_entries(&mut self.known, entries))
     }
 
     /// Returns the members that the last [`read`](Self::read) lacks, because they are too old or have not answered.
@@ -85,49 +90,71 @@ impl History {
 }
 
 pub(super) fn missing<T>(members: &[Member], answers: &OrdMap<InstanceId, T>) -> Vec<Arc<str>> {
-    members.iter().filter(|it| !answers.contains_key(&it.info.instance)).map(|it| it.info.name.clone()).collect()
+    members
+        .iter()
+        .filter(|member| !answers.contains_key(&member.info.instance))
+        .map(|member| member.info.name.clone())
+        .collect()
 }
 
-fn of(known: &mut OrdMap<InstanceId, Known>, instance: InstanceId, at: SystemTime) -> &mut Known {
+/// Notes that an entry from or about an instance has this time, and returns what is known of the instance.
+fn note_instance(known: &mut OrdMap<InstanceId, Known>, instance: InstanceId, at: SystemTime) -> &mut Known {
     let known = known.entry(instance).or_insert(Known { number: 0, is_up: None, last: at });
     known.last = known.last.max(at);
     known
 }
 
 /// Sorts entries by time, and drops those that say nothing new.
-fn news(known: &mut OrdMap<InstanceId, Known>, mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
+fn new_entries(known: &mut OrdMap<InstanceId, Known>, mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
     sort_by(&mut entries, |a, b| a.origin.cmp(&b.origin));
     entries.retain(|entry| {
-        let last = &mut of(known, entry.origin.0, entry.at).number;
-        std::mem::replace(last, entry.origin.1.max(*last)) < entry.origin.1
+        let (instance, number) = entry.origin;
+        let origin = note_instance(known, instance, entry.at);
+        let is_new = number > origin.number;
+        if is_new {
+            origin.number = number;
+        }
+        is_new
     });
+
     // The members that have not seen a crash themselves only say that the member is down, and their clocks may be ahead.
-    let crashes: Vec<_> =
-        entries.iter().filter(|it| it.event == HistoryEvent::MemberCrashed).map(|it| (it.subject, it.at)).collect();
+    let crashes: Vec<_> = entries
+        .iter()
+        .filter(|entry| entry.event == HistoryEvent::MemberCrashed)
+        .map(|entry| (entry.subject, entry.at))
+        .collect();
     let has_crashed = |entry: &HistoryEntry| {
         crashes.iter().any(|(subject, at)| *subject == entry.subject && entry.at + Duration::from_secs(2) > *at)
     };
     entries.retain(|entry| entry.event != HistoryEvent::MemberDown || !has_crashed(entry));
+
     sort_by(&mut entries, |a, b| a.at.cmp(&b.at));
     entries.retain(|entry| {
         let is_up = Some(entry.event == HistoryEvent::MemberJoined);
-        entry.subject.is_none_or(|subject| std::mem::replace(&mut of(known, subject, entry.at).is_up, is_up) != is_up)
+        let Some(subject) = entry.subject else { return true };
+        let subject = note_instance(known, subject, entry.at);
+        let has_changed = subject.is_up != is_up;
+        subject.is_up = is_up;
+        has_changed
     });
+
     if known.len() > INSTANCES_MAX {
-        let mut times: Vec<_> = known.values().map(|it| it.last).collect();
+        let mut times: Vec<_> = known.values().map(|instance| instance.last).collect();
         sort_by(&mut times, Ord::cmp);
         let median = times[times.len() / 2];
-        known.retain(|_, it| it.last > median);
+        known.retain(|_, instance| instance.last > median);
     }
     entries
 }
 
 /// Sorts the entries about one child, and folds those that repeat.
 pub(super) fn folded(entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
-    let mut entries = news(&mut OrdMap::new(), entries);
+    let mut entries = new_entries(&mut OrdMap::new(), entries);
     entries.dedup_by(|next, first| {
-        let is_same = (next.event, &next.node, &next.member, &next.detail)
-            == (first.event, &first.node, &first.member, &first.detail);
+        let is_same = next.event == first.event
+            && next.node == first.node
+            && next.member == first.member
+            && next.detail == first.detail;
         if is_same {
             first.absorb(next);
         }
@@ -138,17 +165,6 @@ pub(super) fn folded(entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
 
 /// Sends the history of each scope to a member that stays. A leave waits for such calls, but not for longer than [`PASS_ON_TIMEOUT`].
 pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
-    let heirs = |node: &Node| {
-        let heir = |scope| {
-            let mut members = node.members(scope);
-            let me = node.identity().instance;
-            let version = members.iter().find(|it| it.instance == me)?.version.clone();
-            members.retain(|it| it.instance != me && it.settled && !it.draining && node.answers_operators(it.instance));
-            // Members of this node's version are probably replaced next.
-            Some((scope, members.iter().min_by_key(|it| it.version == version)?.instance))
-        };
-        node.scope_names().iter().filter_map(|name| heir(ScopeId::of(name))).collect::<Vec<_>>()
-    };
     for (scope, heir) in dispatcher.read(heirs).await.unwrap_or_default() {
         let send_rest = sender(dispatcher.clone(), scope, heir);
         let Ok(legacy) = dispatcher.in_loop(move |access| access.histories().pass_on(scope, send_rest)).await else {
@@ -157,6 +173,30 @@ pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
         let activity = dispatcher.in_loop(|access| access.activity().take()).await.ok();
         send_legacy(dispatcher, heir, Inherit { scope, legacy, activity });
     }
+}
+
+/// Returns the scopes in which a member can take this node's history, each with that member.
+fn heirs(node: &Node) -> Vec<(ScopeId, InstanceId)> {
+    let mut heirs = Vec::new();
+    for name in node.scope_names() {
+        let scope = ScopeId::of(&name);
+        if let Some(heir) = heir_in(node, scope) {
+            heirs.push((scope, heir));
+        }
+    }
+    heirs
+}
+
+fn heir_in(node: &Node, scope: ScopeId) -> Option<InstanceId> {
+    let mut members = node.members(scope);
+    let me = node.identity().instance;
+    let version = members.iter().find(|member| member.instance == me)?.version.clone();
+    members.retain(|member| {
+        member.instance != me && member.settled && !member.draining && node.answers_operators(member.instance)
+    });
+    // Members of this node's version are probably replaced next.
+    let heir = members.iter().min_by_key(|member| member.version == version)?;
+    Some(heir.instance)
 }
 
 fn sender(dispatcher: Arc<Dispatcher>, scope: ScopeId, heir: InstanceId) -> SendLegacy {

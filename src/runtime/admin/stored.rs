@@ -3,6 +3,7 @@
 //! Both are read when an operator asks, so they are known for a child that runs nowhere, and after all nodes have restarted.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use tokio::task::JoinSet;
 
@@ -27,11 +28,28 @@ const CHECKERS_MAX: usize = 3;
 const CHECKED_MAX: usize = 5;
 const ERROR_CHARS_MAX: usize = 1_000;
 
+/// An actor that has failed on a node, perhaps because of its state.
+struct Suspect<'a> {
+    /// Its position in the report of that node.
+    rank: usize,
+    node: InstanceId,
+    id: &'a ChildId,
+    since: SystemTime,
+}
+
+/// An actor whose state none of the asked members can load.
+struct Unloadable {
+    id: ChildId,
+    since: SystemTime,
+    error: Arc<str>,
+}
+
 impl Answers<'_> {
     pub(super) async fn messages(&self, GetMessages { scope, id }: GetMessages) -> Answer<Option<FirstMessages>> {
         let messages = self.in_loop(move |access| access.messages(scope)).await?.ok_or("the node has no store")?;
         let Ok(page) = messages.page_without_tasks(Some(&id), None).await else { return Ok(None) };
-        let first = page.iter().take(MESSAGES_MAX).map(|it| (it.to_bytes().into(), it.listed_at())).collect();
+        let first =
+            page.iter().take(MESSAGES_MAX).map(|message| (message.to_bytes().into(), message.listed_at())).collect();
         Ok(Some(FirstMessages { first, count: page.len() }))
     }
 
@@ -40,9 +58,13 @@ impl Answers<'_> {
         let state = states.get(id.as_bytes()).await.map_err(|error| error.to_string())?;
         let actor = id.clone();
         let check = self.in_loop(move |access| access.state_check(scope, &actor)).await?;
-        let error = check
-            .zip(state.as_ref())
-            .and_then(|(check, state)| guarded(|| check(&EncodedState(state.bytes().to_vec().into()))).err());
+        let mut error = None;
+        if let Some(check) = check
+            && let Some(state) = &state
+        {
+            let encoded = EncodedState(state.bytes().to_vec().into());
+            error = guarded(|| check(&encoded)).err();
+        }
         let has_failed = error.is_some();
         self.in_loop(move |access| access.note_state_check(scope, &id, has_failed)).await?;
         Ok(StateCheck {
@@ -83,34 +105,48 @@ impl Admin {
     pub(super) async fn add_unloadable(&self, status: &mut ScopeStatus) {
         let mut suspects = Vec::new();
         for (member, report) in status.reports().filter(|(_, report)| !report.has_store_problem) {
-            let own = report.observations.iter().flat_map(|it| it.suspects.iter().enumerate());
-            suspects.extend(own.map(|(rank, (id, since))| (rank, member.instance, id, *since)));
+            let Some(observations) = &report.observations else { continue };
+            for (rank, (id, since)) in observations.suspects.iter().enumerate() {
+                suspects.push(Suspect { rank, node: member.instance, id, since: *since });
+            }
         }
-        sort_by(&mut suspects, |a, b| a.0.cmp(&b.0));
-        let answering = |it: &&MemberStatus| matches!(it.report, Report::Answered(_));
-        let members = Vec::from_iter(status.members.iter().filter(answering).map(|it| &it.info));
+        sort_by(&mut suspects, |a, b| a.rank.cmp(&b.rank));
+
+        let answering = |member: &&MemberStatus| matches!(member.report, Report::Answered(_));
+        let members = Vec::from_iter(status.members.iter().filter(answering).map(|member| &member.info));
         let mut checks = JoinSet::new();
-        for (_, node, id, since) in suspects.into_iter().take(CHECKED_MAX) {
+        for Suspect { node, id, since, .. } in suspects.into_iter().take(CHECKED_MAX) {
+            let mut nodes = checkers(&members, id);
             // The node itself is asked too, so that it forgets a state that is repaired.
-            let (admin, id, mut nodes) = (self.clone(), id.clone(), checkers(&members, id));
-            nodes.extend((!nodes.contains(&node)).then_some(node));
-            let check = async move { Some((admin.check_state(nodes, &id).await.error?, id, since)) };
+            if !nodes.contains(&node) {
+                nodes.push(node);
+            }
+            let admin = self.clone();
+            let id = id.clone();
+            let check = async move {
+                let error = admin.check_state(nodes, &id).await.error?;
+                Some(Unloadable { id, since, error })
+            };
             checks.spawn_on(check, &self.access.dispatcher.user);
         }
-        let mut found: Vec<(Arc<str>, ChildId, _)> = Vec::new();
+
+        let mut found = Vec::new();
         while let Some(ended) = checks.join_next().await {
-            found.extend(ended.ok().flatten());
+            if let Ok(Some(unloadable)) = ended {
+                found.push(unloadable);
+            }
         }
-        sort_by(&mut found, |a, b| (&a.1, a.2).cmp(&(&b.1, b.2)));
-        found.dedup_by(|next, first| next.1 == first.1);
-        status.unloadable = found.into_iter().map(|(error, id, since)| (id, since, error)).collect();
+        sort_by(&mut found, |a, b| (&a.id, a.since).cmp(&(&b.id, b.since)));
+        found.dedup_by(|next, first| next.id == first.id);
+        status.unloadable = found.into_iter().map(|Unloadable { id, since, error }| (id, since, error)).collect();
     }
 }
 
 /// Returns a few of the members that can run this actor, with as many versions of the service as possible.
 pub(super) fn checkers(members: &[&MemberInfo], id: &ChildId) -> Vec<InstanceId> {
-    let able = Vec::from_iter(members.iter().filter(|it| it.kinds.iter().any(|kind| is_actor_of(kind, id))));
+    let able = Vec::from_iter(members.iter().filter(|member| member.kinds.iter().any(|kind| is_actor_of(kind, id))));
     let repeats = |at: &usize| able[..*at].iter().any(|other| other.version == able[*at].version);
-    let order = (0..able.len()).filter(|at| !repeats(at)).chain((0..able.len()).filter(repeats));
-    order.take(CHECKERS_MAX).map(|at| able[at].instance).collect()
+    let with_new_version = (0..able.len()).filter(|at| !repeats(at));
+    let others = (0..able.len()).filter(repeats);
+    with_new_version.chain(others).take(CHECKERS_MAX).map(|at| able[at].instance).collect()
 }

@@ -67,6 +67,7 @@ impl Answers<'_> {
                 return Err(format!("the tasks may have been changed, so look at them: {why}"));
             }
         };
+
         let change = match changes.change {
             TaskChange::Retry => "retry",
             TaskChange::Cancel => "cancel",
@@ -83,8 +84,9 @@ impl Admin {
     pub(super) async fn tasks(&self, nodes: &[InstanceId], id: &ChildId, may_be_stored: bool) -> Vec<TaskInfo> {
         let request = |reads_store| GetTasks { scope: self.access.scope, id: id.clone(), reads_store };
         let mut answers = self.ask_each(nodes.iter().map(|node| (*node, request(false))).collect()).await;
-        let reader = answers.keys().next().filter(|_| may_be_stored).map(|node| (*node, request(true)));
-        answers.extend(self.ask_each(reader.into_iter().collect()).await);
+        if may_be_stored && let Some(reader) = answers.keys().next().copied() {
+            answers.extend(self.ask_each(vec![(reader, request(true))]).await);
+        }
         let mut tasks = Vec::from_iter(answers.into_values().flatten());
         keep_telling(&mut tasks);
         tasks

@@ -15,7 +15,7 @@ impl ChildContext {
         Ok(messages.ok_or("the scope has no store")?)
     }
 
-    /// K12: waits for the turn of a task that this many crashes in a row have cut off.
+    /// Waits for the turn of a task that this many crashes in a row have cut off (K12).
     pub(crate) async fn take_suspect_turn(&self, crashes: u32, wants_to_be_alone: bool) -> SuspectTurn {
         self.dispatcher().actor_tasks.suspects.take_turn(crashes, wants_to_be_alone).await
     }

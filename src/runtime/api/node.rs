@@ -110,7 +110,8 @@ impl NodeBuilder {
     /// # Errors
     /// [`StartNodeError`], which says what to change. No socket or thread is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
-        Ok(Node { inner: Arc::new(launch::node(self.config, self.options, admin::answer).await?) })
+        let parts = launch::node(self.config, self.options, admin::answer).await?;
+        Ok(Node { inner: Arc::new(parts) })
     }
 }
 

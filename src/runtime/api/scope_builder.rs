@@ -156,7 +156,9 @@ impl ScopeBuilder {
 
     /// Lets operators see whether the actors of a registered kind can load their states.
     pub(crate) fn check_states(mut self, kind: &str, check: CheckState) -> Self {
-        if let Some(runner) = Kind::new(kind).ok().and_then(|kind| self.runners.get_mut(&kind)) {
+        if let Ok(kind) = Kind::new(kind)
+            && let Some(runner) = self.runners.get_mut(&kind)
+        {
             runner.check_state = Some(check);
         }
         self
@@ -180,9 +182,11 @@ impl ScopeBuilder {
     }
 
     fn register_typed<C: Child>(self, runner: Runner) -> Self {
-        let former = C::FORMER_KINDS.iter();
-        former
-            .fold(self.register::<C>(C::KIND, runner.clone()), |scope, kind| scope.register::<C>(kind, runner.clone()))
+        let mut scope = self.register::<C>(C::KIND, runner.clone());
+        for kind in C::FORMER_KINDS {
+            scope = scope.register::<C>(kind, runner.clone());
+        }
+        scope
     }
 
     fn register<T: 'static>(mut self, kind: &str, runner: Runner) -> Self {
@@ -290,7 +294,7 @@ impl ScopeBuilder {
         let prefix = spec.id().clone();
         match spec.into_on_demand() {
             Ok(spec) => self.message_starts.push((prefix, Arc::new(spec))),
-            Err(error) => _ = self.error.get_or_insert(error.into()),
+            Err(error) => self.fail(error.into()),
         }
         self.durable_messages()
     }
@@ -413,12 +417,12 @@ impl ScopeBuilder {
         let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, .. } = self;
         if let Some(error) = self.error {
             return Err(error);
-        } else if has_messages && store.is_none() {
-            return Err(StoreError::Config(
-                "actors and durable messages need a store, and this scope has none: call ScopeBuilder::store".into(),
-            )
-            .into());
         }
+        if has_messages && store.is_none() {
+            let why = "actors and durable messages need a store, and this scope has none: call ScopeBuilder::store";
+            return Err(StoreError::Config(why.into()).into());
+        }
+
         setup.types = types.into_values().collect();
         let name = setup.name.clone();
         let (events, first_events) = broadcast::channel(EVENTS_KEPT);
@@ -438,12 +442,15 @@ impl ScopeBuilder {
             key_retention: self.key_retention,
             accepted: self.has_outside.then_some(self.actor_kinds),
             events,
-            members: workers.queue(move |infos| drop(members.send_replace(infos))),
+            members: workers.queue(move |infos| {
+                members.send_replace(infos);
+            }),
         };
         let scope = match node.dispatcher().join(setup, parts).await? {
             Reply::Joined(result) => result?,
             other => return Err(unexpected(other).into()),
         };
+
         // The member list must contain this node when `join` returns, and the worker thread may not have delivered it yet.
         let infos = node.dispatcher().read(move |node| node.members(scope)).await?;
         first_members.send_if_modified(|known| {

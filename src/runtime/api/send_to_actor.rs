@@ -97,6 +97,7 @@ async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<
     let dispatcher = &access.dispatcher;
     let is_generated = row.key.is_none();
     let until = dispatcher.clock.now() + within.min(SEND_WITHIN_MAX);
+    // The error of the last attempt that may have stored the message.
     let mut doubt = None;
     let mut pause = RETRY_PAUSE_MIN;
     if is_generated {
@@ -104,19 +105,26 @@ async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<
             random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
         row.key = Some([&[GENERATED_PREFIX][..], &random].concat().into());
     }
+
     let mut cause: Option<Arc<str>> = None;
     loop {
         let origin = dispatcher.store_origin.load(Ordering::Relaxed);
         if is_generated && doubt.is_none() {
             // While the store's clock is unknown, the attempt is late, and only reads it.
-            row.deadline =
-                Some(if origin == 0 { 0 } else { origin + micros(until.since(Time::ZERO) + DEADLINE_SLACK) });
+            let deadline = if origin == 0 { 0 } else { origin + micros(until.since(Time::ZERO) + DEADLINE_SLACK) };
+            row.deadline = Some(deadline);
         }
+
         let left = until.since(dispatcher.clock.now());
-        let attempt = dispatcher.timers.timeout(left, attempt_send(access, row.clone(), left)).await;
-        // The last attempt may have had only milliseconds, so its silence says less than the error of an earlier one.
-        let silence = || Ok(Attempt::Failed(cause.clone().unwrap_or_else(|| "the node did not answer in time".into())));
-        let why = match attempt.ok().flatten().unwrap_or_else(silence) {
+        let attempt = match dispatcher.timers.timeout(left, attempt_send(access, row.clone(), left)).await {
+            Ok(Some(attempt)) => attempt,
+            // The last attempt may have had only milliseconds, so its silence says less than the error of an earlier one.
+            Ok(None) | Err(_) => {
+                let why = cause.clone().unwrap_or_else(|| "the node did not answer in time".into());
+                Ok(Attempt::Failed(why))
+            }
+        };
+        let why = match attempt {
             Ok(Attempt::Done) => return Ok(()),
             Ok(Attempt::Late(now)) if doubt.is_none() => {
                 let origin = now.saturating_sub(micros(dispatcher.clock.now().since(Time::ZERO)));
@@ -126,13 +134,17 @@ async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<
                 }
                 "the store's clock has jumped".into()
             }
-            Ok(Attempt::Failed(why)) if row.deadline != Some(0) => Arc::clone(doubt.insert(why)),
+            Ok(Attempt::Failed(why)) if row.deadline != Some(0) => {
+                doubt = Some(why.clone());
+                why
+            }
             Ok(Attempt::Failed(why) | Attempt::Unreached(why)) => why,
             Ok(Attempt::Late(_) | Attempt::NotOptedIn) => {
                 return Err(doubt.map_or(SendError::NotOptedIn, SendError::InDoubt));
             }
             Err(why) => return Err(doubt.map_or(SendError::NotSent(why.into()), SendError::InDoubt)),
         };
+
         if until.since(dispatcher.clock.now()) <= pause {
             return Err(doubt.map_or(SendError::NotSent(why), SendError::InDoubt));
         }

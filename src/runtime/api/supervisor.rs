@@ -488,7 +488,8 @@ impl Supervisor {
     #[doc(alias = "broadcast", alias = "multicall")]
     pub fn call_each<R: Request>(&self, request: R) -> CallEach<R> {
         let supervisor = self.clone();
-        CallEach::new(self.access(), &request, Box::pin(async move { supervisor.which_children(Which::Global).await }))
+        let listing = Box::pin(async move { supervisor.which_children(Which::Global).await });
+        CallEach::new(self.access(), &request, listing)
     }
 
     fn dispatcher(&self) -> &Arc<Dispatcher> {
@@ -616,10 +617,15 @@ impl Supervisor {
     #[doc(alias = "subscribe")]
     pub fn events(&self) -> broadcast::Receiver<Event> {
         let first = lock(&self.inner.first_events).take();
-        first.unwrap_or_else(|| match self.inner.events.upgrade() {
-            Some(events) => events.subscribe(),
-            None => broadcast::channel(1).1,
-        })
+        if let Some(first) = first {
+            return first;
+        }
+        if let Some(events) = self.inner.events.upgrade() {
+            return events.subscribe();
+        }
+        // The node has left, so the caller gets a channel that is closed.
+        let (_, closed) = broadcast::channel(1);
+        closed
     }
 }
 

@@ -87,7 +87,8 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
     // Dropping the set ends the starters.
     let mut starters = JoinSet::new();
     for kind in kinds.iter().filter(|kind| !kind.types.is_empty()) {
-        starters.spawn(erased(Starter::new(access.clone(), kind.clone(), shared.clone()).run()));
+        let starter = Starter::new(access.clone(), kind.clone(), shared.clone());
+        starters.spawn(erased(starter.run()));
     }
 
     let mut is_ready = false;
@@ -99,7 +100,11 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
         let with_kinds = scanner.with_own_kinds(&members.borrow_and_update());
         let Ok(able) = dispatcher.read(move |node| node.able_members(scope)).await else { return };
         scanner.plan.note_members(with_kinds, able);
-        let has_failed = is_ready && scanner.read_what_is_due().await.is_err();
+
+        let mut has_failed = false;
+        if is_ready {
+            has_failed = scanner.read_what_is_due().await.is_err();
+        }
         let pause = if has_failed { RETRY_PAUSE } else { CHECK_INTERVAL };
         // After a crash, the tasks of that node wait for the next scan.
         tokio::select! {

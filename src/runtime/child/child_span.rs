@@ -40,7 +40,10 @@ impl ChildSpan {
     /// Returns `None` if the span is disabled, which then costs only a pointer.
     pub(super) fn open(ctx: &ChildContext) -> Option<Box<Self>> {
         let span = ctx.span();
-        (!span.is_disabled()).then(|| Box::new(ChildSpan { span, closing: None }))
+        if span.is_disabled() {
+            return None;
+        }
+        Some(Box::new(ChildSpan { span, closing: None }))
     }
 
     /// Whether the span is to be closed now. Call it after each poll of the child.

@@ -168,10 +168,15 @@ pub(crate) struct NodeServices {
 
 impl ChildContext {
     pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>, store: Option<Arc<StoreUse>>) -> Self {
-        let id = start.id.clone();
-        let epoch = start.epoch;
-        let run = start.run;
-        ChildContext { inner: Arc::new(Inner { id, epoch, run, signal: StopSignal::default(), start_info, store }) }
+        let inner = Inner {
+            id: start.id.clone(),
+            epoch: start.epoch,
+            run: start.run,
+            signal: StopSignal::default(),
+            start_info,
+            store,
+        };
+        ChildContext { inner: Arc::new(inner) }
     }
 
     /// Creates the span for the child's log output.
@@ -197,17 +202,22 @@ impl ChildContext {
     /// Polls the child. An exclusive run whose lease has ended is aborted instead.
     pub(crate) fn poll_authorised<T>(&self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let Some(store) = self.store_use().filter(|store| store.is_exclusive()) else { return poll() };
-        store.execute(poll).unwrap_or_else(|| {
-            self.revoke().wake();
-            Poll::Pending
-        })
+        match store.execute(poll) {
+            Some(polled) => polled,
+            None => {
+                self.revoke().wake();
+                Poll::Pending
+            }
+        }
     }
 
     /// Aborts an exclusive run whose lease has ended.
     pub(crate) fn revoke(&self) -> PendingWakes {
-        self.store_use().inspect(|store| store.revoke());
-        self.signal()
-            .raise(StopLevel::Abort, StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) })
+        if let Some(store) = self.store_use() {
+            store.revoke();
+        }
+        let notice = StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) };
+        self.signal().raise(StopLevel::Abort, notice)
     }
 
     pub(crate) fn store_use(&self) -> Option<&Arc<StoreUse>> {
@@ -358,10 +368,16 @@ impl ChildContext {
     #[doc(alias = "handoff", alias = "save_state", alias = "state_transfer")]
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
         let read_as = self.inner.signal.use_state(|state| state.read_as);
-        let written = state_codec::write(state, read_as, self.services().state_bytes_max);
-        let written = written.inspect_err(|_| self.inner.signal.use_state(StateUse::note_refusal))?;
-        self.inner.signal.use_state(|state| state.hand_over(written));
-        Ok(())
+        match state_codec::write(state, read_as, self.services().state_bytes_max) {
+            Ok(written) => {
+                self.inner.signal.use_state(|state| state.hand_over(written));
+                Ok(())
+            }
+            Err(error) => {
+                self.inner.signal.use_state(StateUse::note_refusal);
+                Err(error)
+            }
+        }
     }
 
     /// Returns the state that the previous run [handed over](Self::hand_over), or `None` if there was none or it was lost.
@@ -384,7 +400,8 @@ impl ChildContext {
             Ok(Some(_)) => Reading::Decoded,
             Err(error) => Reading::Failed(shortened(&error.to_string())),
         };
-        if self.inner.signal.use_state(|state| state.note_reading(StateType::of::<S>(), reading)) {
+        let is_first = self.inner.signal.use_state(|state| state.note_reading(StateType::of::<S>(), reading));
+        if is_first {
             self.send_event(ChildEvent::UsesState);
         }
         state
@@ -535,7 +552,10 @@ impl ChildContext {
     pub(crate) fn open_stream(&self, back: ReplyAddress) -> bool {
         // Under the dispatcher's lock, so that the end of the run finds the stream.
         self.dispatcher().with(|calls, now| {
-            let may_open = self.is_authorised() && self.inner.signal.note_stream();
+            if !self.is_authorised() {
+                return false;
+            }
+            let may_open = self.inner.signal.note_stream();
             if may_open {
                 calls.open_stream(now, back);
             }
@@ -587,12 +607,16 @@ impl ChildContext {
 
     /// Reports the end of this run, after the state that it leaves to the next one.
     pub(crate) fn report_end(&self, event: ChildEvent, has_failed: bool) {
-        if let Some(event) = self.inner.signal.take_state_use().and_then(|state| state.into_event(has_failed)) {
+        if let Some(state) = self.inner.signal.take_state_use()
+            && let Some(event) = state.into_event(has_failed)
+        {
             self.send_event(event);
         }
         // Close the inbox before reporting the end, because the next run may start on this node.
         self.end_inbox(self.stop_level() == StopLevel::StartTimeout);
-        self.store_use().inspect(|store| store.end());
+        if let Some(store) = self.store_use() {
+            store.end();
+        }
         self.send_event(event);
     }
 

@@ -40,7 +40,8 @@ const SOURCES_MAX: usize = 32;
 /// # impl Request for Fetch { const NAME: &'static str = "fetch"; type Reply = String; }
 /// # async fn download(url: String) -> Result<String, BoxError> { Ok(url) }
 /// async fn run(ctx: ChildContext) -> Result<(), BoxError> {
-///     let (mut monitor, mut inbox) = (HandlerMonitor::new(&ctx, "fetcher"), ctx.inbox());
+///     let mut monitor = HandlerMonitor::new(&ctx, "fetcher");
+///     let mut inbox = ctx.inbox();
 ///     while let Some(mut received) = inbox.next().await {
 ///         let Some((Fetch { url }, reply)) = received.read() else { continue };
 ///         match monitor.run(Fetch::NAME, None, download(url)).await {
@@ -163,7 +164,10 @@ impl Handling<'_> {
 
     fn succeed(&mut self) -> Result<(), BoxError> {
         let (lasted, _) = self.end();
-        self.monitor.timeout.filter(|timeout| lasted > *timeout).map_or(Ok(()), |it| Err(self.time_out(it, None)))
+        match self.monitor.timeout {
+            Some(timeout) if lasted > timeout => Err(self.time_out(timeout, None)),
+            _ => Ok(()),
+        }
     }
 
     fn fail(&mut self, error: BoxError) -> BoxError {
@@ -181,9 +185,11 @@ impl Handling<'_> {
         let Some(timeout) = self.monitor.timeout else { return Poll::Pending };
         // The clock decides too, because a timer stays pending for a handler that uses up its task's budget in every poll.
         let left = timeout.saturating_sub(self.monitor.now().since(self.began));
-        let sleep = || Box::pin(self.monitor.ctx.dispatcher().timers.sleep(left));
-        if !left.is_zero() && self.timer.get_or_insert_with(sleep).as_mut().poll(cx).is_pending() {
-            return Poll::Pending;
+        if !left.is_zero() {
+            let timer = self.timer.get_or_insert_with(|| Box::pin(self.monitor.ctx.dispatcher().timers.sleep(left)));
+            if timer.as_mut().poll(cx).is_pending() {
+                return Poll::Pending;
+            }
         }
         let (_, calling) = self.end();
         Poll::Ready(self.time_out(timeout, calling))
@@ -220,7 +226,10 @@ pub(crate) fn with_sources(error: &(dyn Error + 'static)) -> String {
     for error in std::iter::successors(Some(error), |&error| error.source()).take(SOURCES_MAX) {
         let text = error.to_string();
         if !last.ends_with(&text) {
-            all.extend([if all.is_empty() { "" } else { ": " }, &text]);
+            if !all.is_empty() {
+                all.push_str(": ");
+            }
+            all.push_str(&text);
         }
         last = text;
     }

@@ -46,7 +46,8 @@ impl IdleTimer {
     pub(super) fn poll(&mut self, ctx: &ChildContext, to: &Target, cx: &mut Context<'_>) {
         while self.sleep.as_mut().poll(cx).is_ready() {
             let dispatcher = ctx.dispatcher();
-            let next = match dispatcher.with(|calls, now| calls.idle_at(to, self.timeout).map(|at| at.since(now))) {
+            let until_idle = dispatcher.with(|calls, now| calls.idle_at(to, self.timeout).map(|at| at.since(now)));
+            let next = match until_idle {
                 None => self.timeout.max(CHECK_MIN),
                 Some(Duration::ZERO) if ctx.postpones_idle_timeout() => self.timeout.max(REPORT_MAX),
                 Some(Duration::ZERO) => {

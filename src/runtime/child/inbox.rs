@@ -111,12 +111,13 @@ impl Inbox {
             // Boxed, because this future is part of every child that waits.
             self.reader = Box::pin(self.open()).await;
         }
+
         let Inbox { ctx, reader, turns, idle } = self;
         let mut stopping = pin!(ctx.stopping());
         while let Some(reader) = reader {
             let step = poll_fn(|cx| match reader.poll_take(ctx, turns, cx) {
                 Poll::Pending => {
-                    for idle in idle.iter_mut() {
+                    if let Some(idle) = idle {
                         idle.poll(ctx, &reader.to, cx);
                     }
                     stopping.as_mut().poll(cx).map(|()| Step::End)
@@ -181,7 +182,10 @@ impl InboxReader {
         if !is_current || !ctx.is_authorised() {
             return Poll::Ready(Step::End);
         }
-        ctx.store_use().inspect(|store| store.watch_mailbox(cx.waker()));
+        if let Some(store) = ctx.store_use() {
+            store.watch_mailbox(cx.waker());
+        }
+
         let dispatcher = ctx.dispatcher();
         dispatcher.with(|calls, now| {
             let since = turns.busy_since.take().unwrap_or(now);
@@ -195,7 +199,7 @@ impl InboxReader {
             } else if now.since(since) >= TIME_SLICE {
                 Poll::Ready(Step::Yield)
             } else {
-                let step = self.take(ctx, (calls, now), turns.prefers_message, cx);
+                let step = self.take(ctx, calls, now, turns.prefers_message, cx);
                 turns.busy_since = step.is_some().then_some(since);
                 turns.prefers_message = !matches!(step, Some(Step::Deliver(_)));
                 step.map_or(Poll::Pending, Poll::Ready)
@@ -207,26 +211,37 @@ impl InboxReader {
     fn take<C>(
         &self,
         ctx: &ChildContext,
-        (calls, now): (&mut Calls<C, Waker>, Time),
+        calls: &mut Calls<C, Waker>,
+        now: Time,
         prefers_message: bool,
         cx: &Context<'_>,
     ) -> Option<Step> {
         let call =
             |calls: &mut Calls<C, Waker>| calls.take(now, &self.to, self.run, || cx.waker().clone()).map(Step::Take);
         let Some(store) = ctx.store_use() else { return call(calls) };
-        store.work().inspect(|work| calls.note_work(now, &self.to, self.run, work.keeps_awake()));
+        if let Some(work) = store.work() {
+            calls.note_work(now, &self.to, self.run, work.keeps_awake());
+        }
+
         let step = store.with_mailbox(|mailbox| {
-            calls.check_mailbox(now, &self.to, self.run, mailbox).then_some(())?;
+            if !calls.check_mailbox(now, &self.to, self.run, mailbox) {
+                return None;
+            }
             if let Some(fetch) = store.begin_fetch(mailbox) {
                 ctx.send_event(ChildEvent::Commit(None, fetch));
             }
-            let mut message = || mailbox.take().map(|taken| Step::Deliver(Delivery::new(store, taken)));
+            let mut message = || {
+                let (generation, row) = mailbox.take()?;
+                Some(Step::Deliver(Delivery::new(store, generation, row)))
+            };
             if prefers_message { message().or_else(|| call(calls)) } else { call(calls).or_else(message) }
         });
-        if let Some(Some(Step::Deliver(_))) = &step {
+        // Without durable messages there is no mailbox.
+        let Some(step) = step else { return call(calls) };
+        if let Some(Step::Deliver(_)) = &step {
             calls.count_message(now, &self.to);
         }
-        step.unwrap_or_else(|| call(calls))
+        step
     }
 }
 
@@ -307,17 +322,23 @@ impl Received {
         decode: impl Fn(&[u8]) -> Result<T, String> + Sync,
     ) -> Option<(T, Delivery)> {
         let body = self.delivery.as_ref().filter(|delivery| delivery.name() == name)?.body();
-        let decoded = depth::decode_stored(bodies::without_prefix(body), || decode(body));
-        let request = decoded.map_err(|why| self.unreadable = Some(why)).ok()?;
-        Some((request, self.delivery.take()?))
+        match depth::decode_stored(bodies::without_prefix(body), || decode(body)) {
+            Ok(request) => Some((request, self.delivery.take()?)),
+            Err(why) => {
+                self.unreadable = Some(why);
+                None
+            }
+        }
     }
 
     /// Returns the name of the request, or an empty string if it was already read.
     pub fn name(&self) -> &str {
-        let name = self.taken.as_ref().map(|taken| taken.request.name.as_bytes());
-        name.and_then(|name| std::str::from_utf8(name).ok())
-            .or(self.delivery.as_ref().map(Delivery::name))
-            .unwrap_or_default()
+        if let Some(taken) = &self.taken
+            && let Ok(name) = std::str::from_utf8(taken.request.name.as_bytes())
+        {
+            return name;
+        }
+        self.delivery.as_ref().map_or("", Delivery::name)
     }
 
     /// Returns the names and values that the caller has [attached](crate::CallChild::metadata), in that order, or those that an actor has

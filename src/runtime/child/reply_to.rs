@@ -54,9 +54,9 @@ impl Answering {
     pub(super) async fn closed(&self) {
         consume_budget().await;
         let Some(back) = self.back else { return };
-        poll_fn(|cx| match self.ctx.dispatcher().with(|calls, _| calls.is_awaited(back, Some(cx.waker().clone()))) {
-            true => Poll::Pending,
-            false => Poll::Ready(()),
+        poll_fn(|cx| {
+            let is_awaited = self.ctx.dispatcher().with(|calls, _| calls.is_awaited(back, Some(cx.waker().clone())));
+            if is_awaited { Poll::Pending } else { Poll::Ready(()) }
         })
         .await;
     }

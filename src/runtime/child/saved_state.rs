@@ -28,13 +28,14 @@ impl EncodedState {
     /// # Errors
     /// [`LoadError::Deserialize`] if the state is not an `S`.
     pub fn decode<S: DeserializeOwned>(&self) -> Result<S, LoadError> {
-        let value = state_header::split(&self.0).1;
+        let (_, value) = state_header::split(&self.0);
         values::read(value).map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
     }
 
     /// Returns the version of the state's type. It is 0 unless [`with_version`](Self::with_version) has set another.
     pub fn version(&self) -> u32 {
-        state_header::split(&self.0).0
+        let (version, _) = state_header::split(&self.0);
+        version
     }
 
     /// Returns the state with this version. Once it is committed with a version above 0, only [`ChildContext::load_with`] loads it, which
@@ -55,7 +56,8 @@ impl EncodedState {
     }
 
     fn value(&self) -> Bytes {
-        self.0.slice_ref(state_header::split(&self.0).1)
+        let (_, value) = state_header::split(&self.0);
+        self.0.slice_ref(value)
     }
 }
 
@@ -82,6 +84,13 @@ impl fmt::Debug for EncodedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("EncodedState").field("len", &self.0.len()).finish()
     }
+}
+
+/// What the open commit of a mailbox adds to a save.
+pub(super) struct OpenCommit {
+    pub(super) generation: Generation,
+    pub(super) changes: Changes,
+    pub(super) state_change: StateChange,
 }
 
 impl ChildContext {
@@ -160,7 +169,8 @@ impl ChildContext {
         let Some(Completed::Load(result)) = store.request(send).await else {
             return Err(LoadError::Superseded);
         };
-        let state = result?.1.map(|bytes| read(&EncodedState(bytes))).transpose();
+        let (_, saved) = result?;
+        let state = saved.map(|bytes| read(&EncodedState(bytes))).transpose();
         store.note_load(read_as, state.is_ok());
         state
     }
@@ -201,7 +211,8 @@ impl ChildContext {
     /// # Ok(()) }
     /// ```
     pub fn encode<S: Serialize + ?Sized>(&self, state: &S) -> Result<EncodedState, SaveError> {
-        let read_as = self.store_use().ok_or(SaveError::NoStore)?.loaded_as().ok_or(SaveError::NotLoaded)?;
+        let store = self.store_use().ok_or(SaveError::NoStore)?;
+        let read_as = store.loaded_as().ok_or(SaveError::NotLoaded)?;
         state_codec::write(state, Some(read_as), SAVED_BYTES_MAX).map(EncodedState).map_err(|error| match error {
             StateError::TooLarge { len, max, .. } => SaveError::TooLarge { len, max },
             error => error.into(),
@@ -236,27 +247,29 @@ impl ChildContext {
         store.with_mailbox(|mailbox| mailbox.check_save()).unwrap_or(Ok(Generation::default()))
     }
 
-    /// `changes` are those of the mailbox's open commit. Without them, no state means a delete.
+    /// Without a `commit`, no state means a delete.
     pub(super) async fn replace_saved(
         &self,
         state: Option<Bytes>,
-        changes: Option<Box<(Generation, Changes, StateChange)>>,
+        commit: Option<Box<OpenCommit>>,
     ) -> Result<(), SaveError> {
         let store = self.store_use().ok_or(SaveError::NoStore)?;
         let mut may_be_saved = false;
         let send = || {
             let deletes = state.is_none();
             let may_fetch = !self.is_stopping();
-            let exchange = store.with_mailbox(|mailbox| match changes.map(|it| *it) {
-                Some((generation, changes, state)) => {
-                    mailbox.send_commit(generation, changes, state, may_fetch).map(Some)
+            let exchange = store.with_mailbox(|mailbox| match commit {
+                Some(commit) => {
+                    let OpenCommit { generation, changes, state_change } = *commit;
+                    mailbox.send_commit(generation, changes, state_change, may_fetch).map(Some)
                 }
                 None => Ok(mailbox.send_save(deletes, may_fetch)),
             });
-            self.send_event(match exchange.transpose()?.flatten() {
+            let event = match exchange.transpose()?.flatten() {
                 Some(exchange) => ChildEvent::Commit(state, exchange),
                 None => ChildEvent::Save(state),
-            });
+            };
+            self.send_event(event);
             may_be_saved = true;
             Ok(())
         };
@@ -320,6 +333,8 @@ impl ChildContext {
     /// }
     /// ```
     pub fn abort_process_on_overrun(&self) {
-        self.store_use().inspect(|store| store.abort_process_on_overrun());
+        if let Some(store) = self.store_use() {
+            store.abort_process_on_overrun();
+        }
     }
 }

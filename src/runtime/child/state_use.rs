@@ -35,8 +35,11 @@ impl StateUse {
     /// Records that the run has asked for its state. Returns whether this was the first time.
     pub(crate) fn note_reading(&mut self, read_as: &'static StateType, result: Reading) -> bool {
         self.read_as.get_or_insert(read_as);
-        !matches!(self.reading, Reading::Decoded)
-            && matches!(std::mem::replace(&mut self.reading, result), Reading::Never)
+        let is_first = matches!(self.reading, Reading::Never);
+        if !matches!(self.reading, Reading::Decoded) {
+            self.reading = result;
+        }
+        is_first
     }
 
     /// Stores a handed-over state, and returns the one that it replaces.

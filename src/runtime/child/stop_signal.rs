@@ -95,8 +95,12 @@ pub(crate) struct PendingWakes {
 
 impl PendingWakes {
     pub(crate) fn wake(self) {
-        self.wakers.into_iter().flatten().for_each(Waker::wake);
-        self.to_abort.inspect(AbortHandle::abort);
+        for waker in self.wakers.into_iter().flatten() {
+            waker.wake();
+        }
+        if let Some(task) = self.to_abort {
+            task.abort();
+        }
     }
 }
 
@@ -126,16 +130,17 @@ impl StopSignal {
         }
         // The notice is stored first, so a task that sees the level finds it.
         self.stop_level.fetch_max(stop_level as u8, Ordering::AcqRel);
-        PendingWakes {
-            wakers: std::mem::take(&mut inner.wakers),
-            to_abort: inner.task.take_if(|_| stop_level >= StopLevel::Abort),
-        }
+        let wakers = std::mem::take(&mut inner.wakers);
+        let to_abort = if stop_level >= StopLevel::Abort { inner.task.take() } else { None };
+        PendingWakes { wakers, to_abort }
     }
 
     /// Changes the deadline in the notice of a signal that was raised.
     pub(crate) fn set_abort_at(&self, abort_at: Option<Time>) {
         let mut inner = lock(&self.inner);
-        for notice in inner.extras.iter_mut().flat_map(|extras| &mut extras.notice) {
+        if let Some(extras) = &mut inner.extras
+            && let Some(notice) = &mut extras.notice
+        {
             notice.abort_at = abort_at;
         }
     }
@@ -154,9 +159,13 @@ impl StopSignal {
     /// Wakes all waiting futures without raising the signal, so that they check another condition.
     pub(crate) fn wake(&self) {
         // Each slot stays occupied, or a new future would take it while its owner still has the index.
-        let take = |waker: &mut Waker| std::mem::replace(waker, Waker::noop().clone());
-        let wakers: SmallVec<[Waker; 1]> = lock(&self.inner).wakers.iter_mut().flatten().map(take).collect();
-        wakers.into_iter().for_each(Waker::wake);
+        let mut wakers = SmallVec::<[Waker; 1]>::new();
+        for slot in lock(&self.inner).wakers.iter_mut().flatten() {
+            wakers.push(std::mem::replace(slot, Waker::noop().clone()));
+        }
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     /// Returns the reason and deadline, if the signal was raised.
@@ -208,7 +217,10 @@ impl StopSignal {
     }
 
     pub(crate) fn take_has_streams(&self) -> bool {
-        lock(&self.inner).extras.as_mut().is_some_and(|extras| std::mem::take(&mut extras.has_streams))
+        match &mut lock(&self.inner).extras {
+            Some(extras) => std::mem::take(&mut extras.has_streams),
+            None => false,
+        }
     }
 
     /// Closes the inbox, and returns its reader.
@@ -228,11 +240,13 @@ impl StopSignal {
     /// Marks the run as ended. Returns the reader of its inbox, or the requests that it has dropped unread since the inbox was closed.
     pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(ReplyAddress, Ended)>) {
         let mut inner = lock(&self.inner);
-        let inbox = inner.extras.as_mut().map(|extras| &mut extras.inbox);
-        let inbox = inbox.filter(|inbox| !matches!(inbox, InboxState::Ended { .. }));
-        match inbox.map(|inbox| std::mem::replace(inbox, InboxState::Ended { has_failed })) {
-            Some(InboxState::Open(reader)) => (Some(reader), Vec::new()),
-            Some(InboxState::Closed(unread)) => (None, unread),
+        let Some(extras) = &mut inner.extras else { return (None, Vec::new()) };
+        if matches!(extras.inbox, InboxState::Ended { .. }) {
+            return (None, Vec::new());
+        }
+        match std::mem::replace(&mut extras.inbox, InboxState::Ended { has_failed }) {
+            InboxState::Open(reader) => (Some(reader), Vec::new()),
+            InboxState::Closed(unread) => (None, unread),
             _ => (None, Vec::new()),
         }
     }
@@ -284,11 +298,14 @@ impl Future for Stopping<'_> {
             return pin!(consume_budget()).poll(cx);
         }
         let wakers = &mut inner.wakers;
-        let slot = self.slot.map(|slot| slot as usize).or_else(|| wakers.iter().position(Option::is_none));
-        let slot = slot.unwrap_or_else(|| {
+        let slot = if let Some(own) = self.slot {
+            own as usize
+        } else if let Some(free) = wakers.iter().position(Option::is_none) {
+            free
+        } else {
             wakers.push(None);
             wakers.len() - 1
-        });
+        };
         let old = wakers[slot].replace(waker);
         // Dropping a waker can run user code too.
         drop(inner);

@@ -123,7 +123,8 @@ impl StoreUse {
     }
 
     pub(crate) fn token(&self) -> Option<u64> {
-        Some(self.token.load(Ordering::Acquire)).filter(|token| *token != 0)
+        let token = self.token.load(Ordering::Acquire);
+        if token == 0 { None } else { Some(token) }
     }
 
     pub(crate) fn is_exclusive(&self) -> bool {
@@ -132,7 +133,7 @@ impl StoreUse {
 
     pub(crate) fn is_authorised(&self) -> bool {
         // The lease is read first, because a run is revoked before a lapsed lease is extended.
-        !self.is_exclusive || self.shared.lasts() && !self.is_revoked.load(Ordering::SeqCst)
+        !self.is_exclusive || (self.shared.lasts() && !self.is_revoked.load(Ordering::SeqCst))
     }
 
     /// Ends the authority of an exclusive run for good.
@@ -143,7 +144,7 @@ impl StoreUse {
     /// Executes code of the run, unless it is no longer authorised.
     pub(crate) fn execute<T>(&self, code: impl FnOnce() -> T) -> Option<T> {
         self.is_executing.store(true, Ordering::SeqCst);
-        let result = self.is_authorised().then(code);
+        let result = if self.is_authorised() { Some(code()) } else { None };
         self.is_executing.store(false, Ordering::SeqCst);
         result
     }
@@ -191,7 +192,8 @@ impl StoreUse {
 
     /// Uses the mailbox. Returns `None` if durable messages are off.
     pub(crate) fn with_mailbox<T>(&self, act: impl FnOnce(&mut Mailbox) -> T) -> Option<T> {
-        self.mailbox.as_ref().map(|mailbox| act(&mut lock(mailbox)))
+        let mailbox = self.mailbox.as_ref()?;
+        Some(act(&mut lock(mailbox)))
     }
 
     /// Asks for a wake-up after the next change of the mailbox. Call it before looking at that.
@@ -204,14 +206,21 @@ impl StoreUse {
     }
 
     pub(crate) fn wake_reader(&self) {
-        let reader = self.mailbox.as_ref().and_then(|_| lock(&self.inner).reader.take());
-        reader.into_iter().for_each(Waker::wake);
+        if self.mailbox.is_none() {
+            return;
+        }
+        let reader = lock(&self.inner).reader.take();
+        if let Some(reader) = reader {
+            reader.wake();
+        }
     }
 
     /// Returns a fetch that the caller must send, if the mailbox needs one and no other request is in progress.
     pub(crate) fn begin_fetch(&self, mailbox: &mut Mailbox) -> Option<Arc<Exchange>> {
         let turn = self.turn.try_acquire().ok()?;
-        mailbox.send_fetch().inspect(|_| turn.forget())
+        let fetch = mailbox.send_fetch()?;
+        turn.forget();
+        Some(fetch)
     }
 
     pub(crate) fn has_last_report(&self) -> bool {
@@ -221,7 +230,9 @@ impl StoreUse {
     /// Waits for the previous request. Returns one that the caller must send, if the mailbox of a run that stops needs it.
     pub(crate) async fn next_report(&self) -> Option<Arc<Exchange>> {
         let turn = self.turn.acquire().await.ok()?;
-        self.with_mailbox(Mailbox::send_fetch).flatten().inspect(|_| turn.forget())
+        let report = self.with_mailbox(Mailbox::send_fetch).flatten()?;
+        turn.forget();
+        Some(report)
     }
 
     /// Waits for the previous request, even one whose future was dropped, then calls `send` and waits for its result. Returns `None` if
@@ -233,7 +244,8 @@ impl StoreUse {
         // Checked after the sender is registered, so that `end` either finds it or is noticed here.
         if self.turn.is_closed() {
             return None;
-        } else if let Err(error) = send() {
+        }
+        if let Err(error) = send() {
             return Some(Completed::Save(Err(error)));
         }
         turn.forget();
@@ -249,13 +261,18 @@ impl StoreUse {
             }
             Completed::Load(Err(_)) => {}
             Completed::Save(result) => {
-                _ = self.with_mailbox(|it| it.handle_result(result.as_mut().ok().map(std::mem::take)))
+                self.with_mailbox(|mailbox| {
+                    let fetched = result.as_mut().ok().map(std::mem::take);
+                    mailbox.handle_result(fetched);
+                });
             }
         }
         let pending = lock(&self.inner).pending.take();
         move || {
             self.turn.add_permits(1);
-            pending.map(|pending| pending.send(completed));
+            if let Some(pending) = pending {
+                _ = pending.send(completed);
+            }
             self.wake_reader();
         }
     }
@@ -267,7 +284,10 @@ impl StoreUse {
     /// Registers a read, and returns its number, unless the run has ended.
     pub(super) fn begin_read(&self, reader: Reader) -> Option<u64> {
         let mut inner = lock(&self.inner);
-        let reads = (!self.turn.is_closed()).then(|| inner.reads.get_or_insert_default())?;
+        if self.turn.is_closed() {
+            return None;
+        }
+        let reads = inner.reads.get_or_insert_default();
         reads.last += 1;
         reads.open.insert(reads.last, reader);
         Some(reads.last)
@@ -283,7 +303,8 @@ impl StoreUse {
         self.turn.close();
         let pending = lock(&self.inner).pending.take();
         let reads = lock(&self.inner).reads.take();
-        drop((pending, reads));
+        drop(pending);
+        drop(reads);
         self.wake_reader();
     }
 }

@@ -101,17 +101,22 @@ impl<R: Request> StreamSender<R> {
     }
 
     fn write(&mut self, item: &R::Reply) -> Result<Bytes, SendItemError> {
-        self.answering.limited(request::write(item)).map_err(|why| {
-            self.end(Some(StreamError::Unsent(why.as_str().into())));
-            SendItemError::Unwritable(why.into())
-        })
+        match self.answering.limited(request::write(item)) {
+            Ok(body) => Ok(body),
+            Err(why) => {
+                self.end(Some(StreamError::Unsent(why.as_str().into())));
+                Err(SendItemError::Unwritable(why.into()))
+            }
+        }
     }
 }
 
 impl<R> StreamSender<R> {
     pub(super) fn open(answering: Answering) -> Self {
         let mut sender = StreamSender { answering, item: PhantomData };
-        if sender.answering.back.is_some_and(|back| !sender.answering.ctx.open_stream(back)) {
+        let Some(back) = sender.answering.back else { return sender };
+        let is_open = sender.answering.ctx.open_stream(back);
+        if !is_open {
             sender.end(Some(StreamError::Dropped));
         }
         sender
@@ -119,7 +124,10 @@ impl<R> StreamSender<R> {
 
     fn push(&self, body: &Bytes, waker: Option<&Waker>) -> Result<(), SendItemError> {
         let Answering { ctx, back } = &self.answering;
-        let back = back.filter(|_| ctx.is_authorised()).ok_or(SendItemError::Closed)?;
+        let back = back.ok_or(SendItemError::Closed)?;
+        if !ctx.is_authorised() {
+            return Err(SendItemError::Closed);
+        }
         match ctx.dispatcher().with(|calls, now| calls.send_item(now, back, body, waker)) {
             ItemResult::Sent => Ok(()),
             ItemResult::Full => Err(SendItemError::Full),

@@ -16,7 +16,8 @@ impl ChildContext {
     /// the whole outage if the run has work. It is cancel safe.
     pub(crate) async fn read_rows(&self, queries: Vec<Query>) -> Result<Vec<Found>, LoadError> {
         let (reader, result) = oneshot::channel();
-        let number = self.store_use().ok_or(LoadError::NoStore)?.begin_read(reader).ok_or(LoadError::Superseded)?;
+        let store = self.store_use().ok_or(LoadError::NoStore)?;
+        let number = store.begin_read(reader).ok_or(LoadError::Superseded)?;
         self.send_event(ChildEvent::Read(number, queries));
         result.await.unwrap_or(Err(LoadError::Superseded))
     }

@@ -139,9 +139,11 @@ impl Tasks {
         self.wake_batches.add(move |user| {
             let ctx = report.ctx.clone();
             if ctx.stop_level() < StopLevel::Abort {
-                ctx.signal().spawned(spawn(user, report, start.spec));
+                let task = spawn(user, report, start.spec);
+                ctx.signal().spawned(task);
             }
         });
+
         let deadline = now + self.services.start_timeout;
         self.deadlines.insert((deadline, start.run));
         self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
@@ -165,9 +167,12 @@ impl Tasks {
         let is_same = |start_info: &&Arc<StartInfo>| {
             start_info.reason == *reason && start_info.state_status == state_status && start_info.scope == *scope
         };
-        if let Some(start_info) = self.start_infos.iter().find(is_same).filter(|_| start.inherited.is_none()) {
+        if start.inherited.is_none()
+            && let Some(start_info) = self.start_infos.iter().find(is_same)
+        {
             return start_info.clone();
         }
+
         let start_info = Arc::new(self.new_start_info(scope, start));
         // Errors differ from child to child.
         if start.inherited.is_none() && !matches!(reason, StartReason::Restarted { .. }) {
@@ -182,7 +187,10 @@ impl Tasks {
 
     /// Checks that the arguments of a child decode. Decoding is user code, so it runs on the user's runtime.
     pub(crate) fn read(&self, run: RunId, runner: &Runner, spec: Arc<Spec>) {
-        let Some(read) = runner.read else { return drop(self.services.reports.send((run, ChildEvent::Readable))) };
+        let Some(read) = runner.read else {
+            let _ = self.services.reports.send((run, ChildEvent::Readable));
+            return;
+        };
         let services = self.services.clone();
         self.user.spawn(erased(async move {
             let result = catch_unwind(AssertUnwindSafe(|| read(&spec)));
@@ -206,6 +214,7 @@ impl Tasks {
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
         ctx.stop_messages(&reason, shutdown);
+
         let new_deadline = match shutdown {
             Shutdown::Brutal => {
                 ctx.signal().raise(StopLevel::Abort, StopNotice { reason, abort_at: Some(now) }).wake();
@@ -215,7 +224,8 @@ impl Tasks {
                 let abort_at = match shutdown {
                     Shutdown::Timeout(timeout) => Some(now + timeout),
                     // `init` keeps its own deadline even with `Shutdown::Infinity`.
-                    _ => deadline.filter(|_| starting),
+                    _ if starting => *deadline,
+                    _ => None,
                 };
                 let pending_wakes = ctx.signal().raise(StopLevel::Stop, StopNotice { reason, abort_at });
                 self.wake_batches.add(|_| pending_wakes.wake());
@@ -242,7 +252,9 @@ impl Tasks {
 
     /// Begins or cancels the grace period of a run.
     pub(crate) fn set_grace(&self, run: RunId, is_in_grace: bool) {
-        self.runs.get(run).inspect(|run| run.ctx.set_grace(is_in_grace));
+        if let Some(run) = self.runs.get(run) {
+            run.ctx.set_grace(is_in_grace);
+        }
     }
 
     /// Whether a report still holds. The grace period may have been cancelled since a run has reported the end of its work.
@@ -288,10 +300,16 @@ impl Tasks {
 
     /// Passes the result of a read to its run. The stop signal of one that is superseded comes first.
     pub(crate) fn complete_read(&mut self, run: RunId, number: u64, result: Result<Vec<Found>, LoadError>) {
-        let Some(reader) = self.runs.get(run).and_then(|run| run.ctx.store_use()?.take_read(number)) else { return };
-        match result {
-            Ok(_) => self.wake_batches.add(move |_| drop(reader.send(result))),
-            Err(_) => self.wake_batches.add_after_turn(move |_| drop(reader.send(result))),
+        let Some(store) = self.runs.get(run).and_then(|run| run.ctx.store_use()) else { return };
+        let Some(reader) = store.take_read(number) else { return };
+        let has_failed = result.is_err();
+        let wake_reader = move |_: &Handle| {
+            let _ = reader.send(result);
+        };
+        if has_failed {
+            self.wake_batches.add_after_turn(wake_reader);
+        } else {
+            self.wake_batches.add(wake_reader);
         }
     }
 
@@ -344,7 +362,9 @@ impl Tasks {
                 self.set_deadline(run, None);
                 let ended = self.runs.remove(run);
                 // The run may have ended just before its inbox was opened for it.
-                for ended in ended.iter().filter(|ended| ended.is_on_demand) {
+                if let Some(ended) = &ended
+                    && ended.is_on_demand
+                {
                     ended.ctx.end_inbox(false);
                 }
             }
@@ -356,7 +376,9 @@ impl Tasks {
         if let Some(old) = std::mem::replace(deadline, new) {
             self.deadlines.remove(&(old, run));
         }
-        self.deadlines.extend(new.map(|new| (new, run)));
+        if let Some(new) = new {
+            self.deadlines.insert((new, run));
+        }
     }
 
     /// Returns the children that block a thread, with a lower bound of the duration: after a second, and each time that doubles. Call it at
@@ -387,6 +409,7 @@ impl Tasks {
                 self.check_overrun(now, run);
                 continue;
             }
+
             let stop_level = if overdue.phase == Phase::Stopping { StopLevel::Abort } else { StopLevel::StartTimeout };
             line!(
                 SCOPE,
@@ -400,6 +423,7 @@ impl Tasks {
             let notice = StopNotice { reason: StopReason::StartTimeout, abort_at: Some(deadline) };
             overdue.ctx.signal().raise(stop_level, notice).wake();
         }
+
         if let Some(id) = not_stopped.first() {
             line!(
                 SCOPE,
@@ -414,7 +438,9 @@ impl Drop for Tasks {
     fn drop(&mut self) {
         for run in self.runs.values() {
             let notice = StopNotice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
-            run.ctx.store_use().inspect(|store| store.end());
+            if let Some(store) = run.ctx.store_use() {
+                store.end();
+            }
             run.ctx.signal().raise(StopLevel::Abort, notice).wake();
         }
     }
@@ -493,7 +519,9 @@ impl Report {
     }
 
     fn close_span_if_due(&mut self, cx: &mut Context<'_>) {
-        if self.span.as_mut().is_some_and(|span| span.is_due_to_close(&self.ctx, cx)) {
+        if let Some(open) = &mut self.span
+            && open.is_due_to_close(&self.ctx, cx)
+        {
             self.span = None;
             self.is_span_closed = true;
         }
@@ -532,6 +560,7 @@ impl Report {
         if let Some(error @ (LoadError::NewerVersion { .. } | LoadError::Migration { .. })) = load_error {
             return ChildEvent::Declined(shortened(&error.to_string()));
         }
+
         // A run that could not load had nothing to lose, and the store's status has the error.
         let has_not_loaded = matches!(load_error, Some(LoadError::Store(_)));
         let outcome = match ended {
@@ -546,7 +575,10 @@ impl Report {
             StopLevel::Stop | StopLevel::Abort => {
                 // The loads and saves of such a run fail, and it should return their errors.
                 let is_replaced = matches!(self.ctx.stop_reason(), Some(StopReason::Superseded { .. }));
-                if let Some(error) = outcome.error().filter(|_| !is_replaced && !has_not_loaded) {
+                if let Some(error) = outcome.error()
+                    && !is_replaced
+                    && !has_not_loaded
+                {
                     warn!(target: target::SCOPE, child = %Escaped(self.ctx.id()), error = %Escaped(&error), "child failed while it was stopping; see its error");
                 }
                 Outcome::Stopped
@@ -576,14 +608,14 @@ impl Drop for Report {
         });
         // A message that a restart has interrupted is reported as failed, or the next run would begin with it and hang again.
         let is_restart = !self.is_detached && self.ctx.stop_reason() == Some(StopReason::Restart);
-        match Handle::try_current().ok().filter(|_| is_restart && self.ctx.has_last_report()) {
-            Some(runtime) => {
+        match Handle::try_current() {
+            Ok(runtime) if is_restart && self.ctx.has_last_report() => {
                 self.ctx.end_inbox(true);
                 let mut report = Report::new(self.ctx.clone());
                 report.is_detached = true;
                 runtime.spawn(erased(async move { report.send_after_messages(event, true).await }));
             }
-            None => self.send(event, true),
+            _ => self.send(event, true),
         }
     }
 }

@@ -59,7 +59,8 @@ impl WakeBatches {
     /// Submits the jobs of this turn as a batch.
     pub(crate) fn end_turn(&mut self, now: Time) {
         self.done_at_once = 0;
-        if self.due.take_if(|due| *due <= now).is_some() {
+        if self.due.is_some_and(|due| due <= now) {
+            self.due = None;
             run_all(&self.offered, &self.user);
         }
         if self.gathered.is_empty() {

@@ -94,7 +94,9 @@ impl ChildContext {
 
     /// Lets this run have work, for which a move or a leave waits up to `period`. Call it once, before the first load.
     pub(crate) fn announce_grace(&self, period: Duration) {
-        self.store_use().inspect(|store| store.allow_work());
+        if let Some(store) = self.store_use() {
+            store.allow_work();
+        }
         self.send_event(ChildEvent::HasGrace(period));
     }
 
@@ -141,7 +143,9 @@ impl ChildContext {
 
     /// Begins or cancels the grace period.
     pub(super) fn set_grace(&self, is_in_grace: bool) {
-        self.work().inspect(|work| work.update(|counts| counts.is_in_grace = is_in_grace));
+        if let Some(work) = self.work() {
+            work.update(|counts| counts.is_in_grace = is_in_grace);
+        }
         self.report_if_work_has_ended();
     }
 
@@ -164,12 +168,14 @@ impl ChildContext {
 
 impl Drop for Awake {
     fn drop(&mut self) {
-        let is_last = |counts: &mut Counts| {
+        let is_last = self.0.change_counts(|counts| {
             counts.awake -= 1;
             counts.awake == 0
-        };
-        if self.0.change_counts(is_last) == Some(true) {
-            self.0.store_use().inspect(|store| store.wake_reader());
+        });
+        if is_last == Some(true)
+            && let Some(store) = self.0.store_use()
+        {
+            store.wake_reader();
         }
     }
 }
@@ -193,9 +199,15 @@ impl Working {
     }
 
     fn set_counted(&mut self, is_counted: bool) {
-        let before = usize::from(std::mem::replace(&mut self.is_counted, is_counted));
-        let change = |counts: &mut Counts| counts.working = counts.working + usize::from(is_counted) - before;
-        self.ctx.change_counts(change);
+        let was_counted = std::mem::replace(&mut self.is_counted, is_counted);
+        self.ctx.change_counts(|counts| {
+            if is_counted {
+                counts.working += 1;
+            }
+            if was_counted {
+                counts.working -= 1;
+            }
+        });
         self.ctx.report_if_work_has_ended();
     }
 }

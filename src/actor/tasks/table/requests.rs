@@ -113,13 +113,19 @@ impl TaskTable {
     /// Returns the effects of each task that it has changed.
     fn change(&mut self, ChangeTasks { name, change }: ChangeTasks) -> Vec<Effects> {
         let is_named = name.is_some();
-        let names = name.map_or_else(|| Vec::from_iter(self.entries.keys().cloned()), |name| vec![name]);
+        let names = match name {
+            Some(name) => vec![name],
+            None => Vec::from_iter(self.entries.keys().cloned()),
+        };
         let mut to_commit = Vec::new();
         for name in names {
-            to_commit.extend(match change {
+            let effects = match change {
                 TaskChange::Retry => self.retry(&name, is_named),
                 TaskChange::Cancel => self.cancel(&name),
-            });
+            };
+            if let Some(effects) = effects {
+                to_commit.push(effects);
+            }
         }
         to_commit
     }
@@ -128,9 +134,14 @@ impl TaskTable {
         let job = self.job_named(name)?;
         let head = job.progress().head.clone();
         let is_waiting = head.wait_at(self.owner.now()).is_some() && (head.attempts > 0 || ends_start_time);
-        if !is_waiting || !self.dequeue(&job) {
+        if !is_waiting {
             return None;
         }
+        let was_queued = self.dequeue(&job);
+        if !was_queued {
+            return None;
+        }
+
         job.progress().head.not_before = self.owner.now();
         job.show_wait();
         self.enqueue(job.clone());
@@ -162,8 +173,11 @@ impl TaskTable {
         entry.worker = None;
         self.entries.insert(name.clone(), entry);
         self.begin_finish(cancelled.clone());
+
         let mut rows = vec![cancelled.head_row()];
-        rows.extend(cancelled.outcome_row());
+        if let Some(outcome) = cancelled.outcome_row() {
+            rows.push(outcome);
+        }
         self.row_effects(&cancelled, rows)
     }
 

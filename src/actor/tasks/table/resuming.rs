@@ -33,16 +33,23 @@ impl Listing {
         Listing { ended: BTreeSet::new(), requests: Vec::new(), _reader: reader, _awake: awake }
     }
 
+    /// Aborts the read, and returns the requests that have waited for it.
+    fn into_requests(self) -> Vec<TaskRequest> {
+        self.requests
+    }
+
     pub(super) fn note_ended(&mut self, name: &Arc<str>) {
         self.ended.insert(name.clone());
     }
 }
 
-/// K4: counts a crash if the last run has left an attempt open.
+/// Counts a crash if the last run has left an attempt open (K4).
 fn count_crash(head: &mut Head) {
     if head.is_open {
         head.crashes = head.crashes.saturating_add(1);
-        head.lone_crashes = head.lone_crashes.saturating_add(head.is_alone.into());
+        if head.is_alone {
+            head.lone_crashes = head.lone_crashes.saturating_add(1);
+        }
     }
     head.is_open = false;
     head.is_alone = false;
@@ -55,7 +62,8 @@ fn decode_error(encoded: &[u8]) -> Outcome {
 impl TaskTable {
     /// Ends the listing of an actor that a handler deletes, which so has no stored tasks.
     pub(super) fn end_listing(&mut self, effects: &mut Effects) {
-        for request in self.listing.take().into_iter().flat_map(|listing| listing.requests) {
+        let Some(listing) = self.listing.take() else { return };
+        for request in listing.into_requests() {
             request.answer_without_tasks(effects);
         }
     }
@@ -68,7 +76,9 @@ impl TaskTable {
         for (name, task) in stored.into_iter().filter(|(name, _)| !listing.ended.contains(name)) {
             let rows = Part::ALL.map(|part| task.has(part));
             self.entries.insert(name, Entry { job: None, worker: None, rows });
-            tasks.extend(task.head().map(|head| (head, task)));
+            if let Some(head) = task.head() {
+                tasks.push((head, task));
+            }
         }
         tasks.sort_by_cached_key(|(stored, _)| Serial::of_id(&stored.head.id));
 
@@ -78,7 +88,9 @@ impl TaskTable {
         let mut to_commit = Vec::new();
         for (stored, task) in tasks {
             arrival = stored.head.created.max(arrival).min(latest);
-            to_commit.extend(self.resume(stored, &task, arrival));
+            if let Some(effects) = self.resume(stored, &task, arrival) {
+                to_commit.push(effects);
+            }
         }
         self.last_arrival = self.last_arrival.max(arrival);
         for request in listing.requests {
@@ -107,6 +119,7 @@ impl TaskTable {
             (None, Some(Value::Input(input))) => input,
             (None, _) => return None,
         };
+
         let has_crashed_alone = head.is_open && head.is_alone;
         count_crash(&mut head);
         let stored_hold = std::mem::take(&mut head.held_until);
@@ -117,6 +130,7 @@ impl TaskTable {
             Some(Value::Error(error)) => progress.outcome = Some(decode_error(&error)),
             Some(Value::Input(_)) | None => {}
         }
+
         let has_crashed_too_often = task_type.options.crashes_max.is_some_and(|max| head.lone_crashes >= max);
         let is_given_up = has_crashed_too_often && progress.outcome.is_none();
         if is_given_up {
@@ -126,8 +140,9 @@ impl TaskTable {
                 head.not_before = 0;
             }
         }
+
         let has_outcome = progress.outcome.is_some();
-        // K10: scans would find the task again and again, and no node would look ahead to it.
+        // Scans would find the task again and again, and no node would look ahead to it (K10).
         let must_be_deferred = !has_outcome && !is_deferred && head.not_before > now;
         progress.head = head.clone();
         let job = self.new_job(&name, task_type, input, progress);
@@ -136,6 +151,7 @@ impl TaskTable {
         } else {
             job.monitor.report_crashes(&head);
         }
+
         self.entries.get_mut(&name)?.job = Some(job.clone());
         if has_outcome {
             self.begin_finish(job);

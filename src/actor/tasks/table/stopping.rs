@@ -21,6 +21,7 @@ impl TaskTable {
         if !is_idle && !continues {
             return Vec::new();
         }
+
         let mut to_commit = Vec::new();
         for Entry { job, worker, .. } in std::mem::take(&mut self.entries).into_values() {
             drop(worker);
@@ -31,6 +32,7 @@ impl TaskTable {
                 job.monitor.outlast_run();
                 is_head_changed |= self.hold_for_rate(&job);
             }
+
             let mut effects = Effects::default();
             if let Some(row) = job.outcome_row() {
                 effects.put_task_row(row);
@@ -59,7 +61,7 @@ impl TaskTable {
         progress.stored_hold != until
     }
 
-    /// K10: has the node start the actor for its next task, if that is so near that the nodes may have looked past its time already.
+    /// Has the node start the actor for its next task, if that is so near that the nodes may have looked past its time already (K10).
     fn leave_start(&mut self, is_idle: bool) {
         let now = self.owner.now();
         let mut next = u64::MAX;
@@ -77,6 +79,7 @@ impl TaskTable {
                 next = next.min(time);
             }
         }
+
         if next <= now + micros(2 * LOOKAHEAD) {
             let start = Start { at: next, is_for_owner: false, misses: 0 };
             self.kind.timetable.add_start(self.owner.child.id().clone(), start);

@@ -45,9 +45,10 @@ impl Starter {
             // Nothing is due until the store's clock is known.
             let now = self.store.now().unwrap_or(0);
             timetable.fire_timers(now);
-            let next_times =
-                [timetable.next_timer(), self.fill(&mut on_time, now, false), self.fill(&mut late, now, true)];
-            let next = next_times.into_iter().flatten().min();
+            let next_timer = timetable.next_timer();
+            let next_on_time = self.fill(&mut on_time, now, false);
+            let next_late = self.fill(&mut late, now, true);
+            let next = [next_timer, next_on_time, next_late].into_iter().flatten().min();
             tokio::select! {
                 biased;
                 Some(_) = on_time.join_next() => {}

@@ -17,7 +17,7 @@ use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Outgoing, to_system_time};
 use crate::proto::store::rows::RowChanges;
 use crate::runtime::child::context::ChildContext;
-use crate::runtime::child::saved_state::EncodedState;
+use crate::runtime::child::saved_state::{EncodedState, OpenCommit};
 use crate::runtime::rpc::{ChildRef, Request};
 use crate::runtime::store::task_rows::{Row, RowKey};
 use crate::runtime::sync::BoxCall;
@@ -85,9 +85,8 @@ impl ChildContext {
     /// # }
     /// ```
     pub fn now(&self) -> SystemTime {
-        to_system_time(
-            self.store_use().and_then(|store| store.now()).unwrap_or_else(|| wall_ms().saturating_mul(1_000)),
-        )
+        let of_store = self.store_use().and_then(|store| store.now());
+        to_system_time(of_store.unwrap_or_else(|| wall_ms().saturating_mul(1_000)))
     }
 }
 
@@ -115,15 +114,19 @@ struct Parts {
 
 impl Parts {
     fn count(&mut self, bytes: usize) -> Result<(), MessageError> {
-        (self.count, self.bytes) = (self.count + 1, self.bytes + bytes);
-        (self.count <= COMMIT_MESSAGES_MAX && self.bytes <= COMMIT_BYTES_MAX).then_some(()).ok_or(MessageError::TooMany)
+        self.count += 1;
+        self.bytes += bytes;
+        if self.count > COMMIT_MESSAGES_MAX || self.bytes > COMMIT_BYTES_MAX {
+            return Err(MessageError::TooMany);
+        }
+        Ok(())
     }
 }
 
 impl Commit {
     fn new(ctx: &ChildContext, state: Result<Option<EncodedState>, SaveError>) -> Self {
         let parts = |generation| {
-            let state = state?.map(|it| it.0);
+            let state = state?.map(|EncodedState(bytes)| bytes);
             let state_change = if state.is_some() { StateChange::Save } else { StateChange::Delete };
             Ok(Parts { generation, state, state_change, ..Parts::default() })
         };
@@ -153,7 +156,9 @@ impl Commit {
     pub fn cancel_alarm(self, name: &str) -> Self {
         self.change(|parts, _| {
             parts.alarms.remove(name);
-            parts.changes.cancels.extend(checked(name).ok());
+            if let Ok(name) = checked(name) {
+                parts.changes.cancels.insert(name);
+            }
             Ok(parts.count(0)?)
         })
     }
@@ -162,8 +167,9 @@ impl Commit {
     #[doc(alias = "ack")]
     pub fn done(self, delivery: Delivery) -> Self {
         self.change(|parts, ctx| {
-            let id = ctx.store_use().and_then(|store| delivery.into_id(store, parts.generation));
-            parts.changes.done.insert(id.ok_or(SaveError::NotLoaded)?);
+            let store = ctx.store_use().ok_or(SaveError::NotLoaded)?;
+            let id = delivery.into_id(store, parts.generation).ok_or(SaveError::NotLoaded)?;
+            parts.changes.done.insert(id);
             Ok(())
         })
     }
@@ -198,27 +204,62 @@ impl Commit {
             let message = message()?;
             parts.count(message.size())?;
             let message = message.sent_by(&ctx.target())?;
-            parts.changes.cancels.extend(message.content.alarm.clone());
             match message.content.alarm.clone() {
-                Some(name) => _ = parts.alarms.insert(name, message),
+                Some(name) => {
+                    parts.changes.cancels.insert(name.clone());
+                    parts.alarms.insert(name, message);
+                }
                 None => parts.changes.sends.push(message),
             }
             Ok(())
         })
     }
 
-    /// A5: the commit is opened even if it has already failed.
+    /// The commit is opened even if it has already failed, so that no later save stores the state without its messages (A5).
     fn change(self, change: impl FnOnce(&mut Parts, &ChildContext) -> Result<(), SaveError>) -> Self {
         let Commit { ctx, is_open, parts } = self;
-        let opened = ctx.store_use().filter(|_| !is_open).map_or(Ok(()), |store| {
-            store.with_mailbox(Mailbox::open_commit).unwrap_or_else(|| {
-                store.forget_load();
-                Err(MessageError::Disabled.into())
-            })
+        let opened = if is_open { Ok(()) } else { open_commit(&ctx) };
+        let parts = parts.and_then(|mut parts| {
+            opened?;
+            change(&mut parts, &ctx)?;
+            Ok(parts)
         });
-        let parts = parts.and_then(|mut parts| opened.and_then(|()| change(&mut parts, &ctx)).map(|()| parts));
         Commit { ctx, is_open: true, parts }
     }
+}
+
+/// Makes the other saves of a run fail until its commit has succeeded, or it has loaded again.
+fn open_commit(ctx: &ChildContext) -> Result<(), SaveError> {
+    let Some(store) = ctx.store_use() else { return Ok(()) };
+    match store.with_mailbox(Mailbox::open_commit) {
+        Some(opened) => opened,
+        None => {
+            store.forget_load();
+            Err(MessageError::Disabled.into())
+        }
+    }
+}
+
+/// What an awaited commit writes.
+struct Save {
+    state: Option<Bytes>,
+    commit: Option<Box<OpenCommit>>,
+}
+
+/// Tells the mailbox that its open commit is awaited, if this is one. Returns `None` if there is nothing to write.
+fn begin_save(ctx: &ChildContext, is_open: bool, parts: Parts) -> Option<Save> {
+    let Parts { generation, state, state_change, mut changes, alarms, .. } = parts;
+    let store = match ctx.store_use() {
+        Some(store) if is_open => store,
+        _ if state_change == StateChange::Keep => return None,
+        _ => return Some(Save { state, commit: None }),
+    };
+    if state_change != StateChange::Delete {
+        changes.sends.extend(alarms.into_values());
+    }
+    store.with_mailbox(|mailbox| mailbox.await_commit(generation, &changes, state_change));
+    let commit = Box::new(OpenCommit { generation, changes, state_change });
+    Some(Save { state, commit: Some(commit) })
 }
 
 impl IntoFuture for Commit {
@@ -227,17 +268,10 @@ impl IntoFuture for Commit {
 
     fn into_future(self) -> Self::IntoFuture {
         let Commit { ctx, is_open, parts } = self;
-        let parts = parts.map(|Parts { generation, state, state_change, mut changes, alarms, .. }| {
-            let Some(store) = ctx.store_use().filter(|_| is_open) else {
-                return (state_change != StateChange::Keep).then_some((state, None));
-            };
-            changes.sends.extend(alarms.into_values().filter(|_| state_change != StateChange::Delete));
-            store.with_mailbox(|mailbox| mailbox.await_commit(generation, &changes, state_change));
-            Some((state, Some(Box::new((generation, changes, state_change)))))
-        });
+        let save = parts.map(|parts| begin_save(&ctx, is_open, parts));
         Box::pin(async move {
-            let Some((state, changes)) = parts? else { return Ok(()) };
-            ctx.replace_saved(state, changes).await
+            let Some(Save { state, commit }) = save? else { return Ok(()) };
+            ctx.replace_saved(state, commit).await
         })
     }
 }

@@ -28,7 +28,7 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    pub(in super::super) fn new(store: &Arc<StoreUse>, (generation, row): (Generation, MessageRow)) -> Self {
+    pub(in super::super) fn new(store: &Arc<StoreUse>, generation: Generation, row: MessageRow) -> Self {
         Delivery { store: Some(store.clone()), generation, row: Box::new(row) }
     }
 
@@ -93,7 +93,12 @@ impl Delivery {
 
     /// Returns the id to acknowledge, unless the delivery is void or belongs to another run.
     pub(super) fn into_id(mut self, store: &Arc<StoreUse>, generation: Generation) -> Option<MessageId> {
-        self.store.take_if(|own| Arc::ptr_eq(own, store) && self.generation == generation).map(|_| self.row.id)
+        let own = self.store.as_ref()?;
+        if !Arc::ptr_eq(own, store) || self.generation != generation {
+            return None;
+        }
+        self.store = None;
+        Some(self.row.id)
     }
 }
 

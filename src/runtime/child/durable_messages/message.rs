@@ -69,7 +69,8 @@ impl Message {
     /// # Errors
     /// [`MessageError`] unless the name has 1 to 255 bytes, or if the request is refused as by [`to`](Self::to).
     pub fn alarm<R: Request>(name: &str, due: SystemTime, request: R) -> Result<Message, MessageError> {
-        Ok(Message { to: None, spec: None, due: None, content: content(Some(checked(name)?), &request)? }.at(due))
+        let content = content(Some(checked(name)?), &request)?;
+        Ok(Message { to: None, spec: None, due: None, content }.at(due))
     }
 
     /// Adds metadata to a message that has none.
@@ -102,8 +103,11 @@ impl Message {
 
     pub(super) fn sent_by(self, sender: &Target) -> Result<Outgoing, MessageError> {
         let Message { to, spec, due, content } = self;
-        let to = Some(to.as_ref().unwrap_or(sender)).filter(|to| to.scope() == sender.scope());
-        let to = ChildKey::new(to.ok_or(MessageError::OtherScope)?.id().clone());
+        let to = to.as_ref().unwrap_or(sender);
+        if to.scope() != sender.scope() {
+            return Err(MessageError::OtherScope);
+        }
+        let to = ChildKey::new(to.id().clone());
         Ok(Outgoing { to, spec, due, deferred_until: None, content })
     }
 }
@@ -123,7 +127,10 @@ fn limited(body: Bytes) -> Result<Bytes, MessageError> {
 }
 
 pub(super) fn checked(name: &str) -> Result<Arc<str>, MessageError> {
-    (1..=NAME_BYTES_MAX).contains(&name.len()).then(|| name.into()).ok_or(MessageError::Name { len: name.len() })
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+        return Err(MessageError::Name { len: name.len() });
+    }
+    Ok(name.into())
 }
 
 impl fmt::Debug for Message {

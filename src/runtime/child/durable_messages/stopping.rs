@@ -16,7 +16,9 @@ impl ChildContext {
             _ if shutdown == Shutdown::Brutal => return,
             _ => Stop::Planned,
         };
-        self.store_use().and_then(|store| store.with_mailbox(|mailbox| mailbox.stop(stop)));
+        if let Some(store) = self.store_use() {
+            store.with_mailbox(|mailbox| mailbox.stop(stop));
+        }
         self.send_last_report();
     }
 

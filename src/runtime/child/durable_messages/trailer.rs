@@ -20,17 +20,26 @@ pub(super) fn append(request: &[u8], metadata: &Metadata) -> Bytes {
 }
 
 pub(super) fn read(body: &[u8]) -> Metadata {
-    let text = body.ends_with(END).then(|| {
-        let mut rest = body.strip_prefix(&EXTENDED).unwrap_or(body);
-        take_value(&mut rest)?;
-        std::str::from_utf8(rest.strip_suffix(END)?).ok()
-    });
     let mut metadata = Metadata::default();
-    let mut parts = text.flatten().unwrap_or_default().split_terminator('\0');
-    while let Some((name, value)) = parts.next().zip(parts.next())
-        && metadata.push(name, value).is_ok()
-    {}
+    let mut parts = text_of(body).unwrap_or_default().split_terminator('\0');
+    while let Some(name) = parts.next()
+        && let Some(value) = parts.next()
+    {
+        if metadata.push(name, value).is_err() {
+            break;
+        }
+    }
     metadata
+}
+
+/// Returns what is between the request and [`END`], or `None` if the body has no metadata.
+fn text_of(body: &[u8]) -> Option<&str> {
+    if !body.ends_with(END) {
+        return None;
+    }
+    let mut rest = body.strip_prefix(&EXTENDED).unwrap_or(body);
+    take_value(&mut rest)?;
+    std::str::from_utf8(rest.strip_suffix(END)?).ok()
 }
 
 #[cfg(test)]
