@@ -207,7 +207,8 @@ impl Admission {
     pub(crate) fn note_store_seeds(&mut self, scope: ScopeId, addrs: Vec<SocketAddr>) -> bool {
         self.is_unknown &= addrs.is_empty();
         let known = self.store_seeds.entry(scope).or_default();
-        let has_changed = std::mem::replace(known, addrs) != *known;
+        let has_changed = *known != addrs;
+        *known = addrs;
         if has_changed && self.has_settled {
             // Every node that ever joins is listed for a moment, so its visit must not be kept.
             let found: Vec<SocketAddr> = self.found().collect();
@@ -249,7 +250,9 @@ impl Admission {
         self.began = now;
         self.last_progress = now;
         for visit in self.visits.values_mut() {
-            visit.unheard_since = visit.unheard_since.map(|_| now);
+            if let Some(since) = &mut visit.unheard_since {
+                *since = now;
+            }
         }
     }
 
@@ -283,6 +286,7 @@ impl Admission {
         let is_free = |addr: &SocketAddr| self.visits.get(addr).is_none_or(|visit| !visit.is_open(now));
         let (mut new, mut others): (Vec<_>, Vec<_>) =
             addrs.into_iter().filter(is_free).partition(|addr| !self.visits.contains_key(addr));
+
         let mut chosen = Vec::new();
         for group in [&mut new, &mut others] {
             while chosen.len() < VISITS_MAX && !group.is_empty() {
@@ -296,11 +300,15 @@ impl Admission {
     /// Begins a visit on this connection. An address keeps its first number, so that late answers still count.
     pub(crate) fn begin(&mut self, now: Time, addr: SocketAddr, conn: ConnId, number: u64) {
         self.found.get_or_insert(now);
-        let Visit { number, reply, accepted, unheard_since, failed_joins, .. } =
-            self.visits.remove(&addr).unwrap_or_else(|| {
+        let previous = match self.visits.remove(&addr) {
+            Some(previous) => previous,
+            None => {
                 self.last_progress = now;
                 Visit { number, ..Visit::default() }
-            });
+            }
+        };
+
+        let Visit { number, reply, accepted, unheard_since, failed_joins, .. } = previous;
         let visit = Visit {
             conn: Some(conn),
             began: now,
@@ -323,9 +331,12 @@ impl Admission {
     pub(crate) fn note_reply(&mut self, now: Time, conn: ConnId, reply: SeedReply) -> bool {
         let Some(visit) = self.visits.values_mut().find(|visit| visit.conn == Some(conn)) else { return false };
         visit.conn = None;
-        if let SeedReply::Accepts { who, .. } = reply {
-            visit.accepted = visit.accepted.filter(|(before, _)| before.instance == who.instance).or(Some((who, now)));
+        if let SeedReply::Accepts { who, .. } = reply
+            && visit.accepted.is_none_or(|(before, _)| before.instance != who.instance)
+        {
+            visit.accepted = Some((who, now));
         }
+
         match reply {
             // The seed admits no node because it is not admitted itself. That must not keep this node waiting.
             SeedReply::Accepts { .. } if visit.failed_joins >= JOINS_MAX => {}
@@ -334,7 +345,10 @@ impl Admission {
                 self.missed_from = Some(now);
                 self.last_progress = now;
             }
-            SeedReply::Refuses { .. } => (visit.unheard_since, self.last_progress) = (None, now),
+            SeedReply::Refuses { .. } => {
+                visit.unheard_since = None;
+                self.last_progress = now;
+            }
             SeedReply::Nothing | SeedReply::Myself => visit.unheard_since = None,
         }
         visit.reply = reply;
@@ -378,6 +392,7 @@ impl Admission {
                 }
             }
         }
+
         if has_called && !is_reached {
             self.greeting.hear_call(now);
             self.note_reached(now);
@@ -411,6 +426,7 @@ impl Admission {
         let joins_unheard = rules.lacks(Rule::DatagramsBeforeJoin);
         let is_greeted = self.greeting.is_heard() || is_member || joins_unheard || rules.lacks(Rule::GreetedBeforeJoin);
         let mut has_to_present = false;
+
         for (&addr, visit) in self.visits.iter_mut() {
             let SeedReply::Accepts { is_settled, calls_back, .. } = visit.reply else { continue };
             if visit.is_open(now) || visit.is_joined {
@@ -427,20 +443,23 @@ impl Admission {
                     visit.failed_joins += 1;
                     steps.join.push(addr);
                 }
-            } else if let Some(question) = visit.to_ask() {
-                let may_ask = calls_back || is_greeted || self.greeting.may_ask(now, question.0);
+            } else if let Some((seed, number)) = visit.to_ask() {
+                let may_ask = calls_back || is_greeted || self.greeting.may_ask(now, seed);
                 if may_ask && visit.asked.is_none_or(|asked| now.since(asked) >= ASK_AGAIN) {
                     visit.asked = Some(now);
-                    steps.ask.push(question);
+                    steps.ask.push((seed, number));
                 }
             } else if calls_back && now.since(visit.began) >= CALL_WITHIN {
                 steps.visit.push(addr);
             }
         }
+
         if has_to_present {
             steps.present = self.greeting.present(now);
         }
-        steps.gone = if steps.join.is_empty() { None } else { self.greeting.take_gone() };
+        if !steps.join.is_empty() {
+            steps.gone = self.greeting.take_gone();
+        }
         steps
     }
 
@@ -465,6 +484,7 @@ impl Admission {
         if self.has_settled {
             return None;
         }
+
         let count = |is_one: fn(&SeedReply) -> bool| self.visits.values().filter(|visit| is_one(&visit.reply)).count();
         let accepts = count(|reply| matches!(reply, SeedReply::Accepts { is_settled: false, .. }));
         let refuse = count(|reply| matches!(reply, SeedReply::Refuses { is_settled: true, .. }));
@@ -472,6 +492,7 @@ impl Admission {
         if is_welcome || accepts > refuse {
             return None;
         }
+
         let refusals = self.visits.iter().filter_map(|(addr, visit)| match &visit.reply {
             SeedReply::Refuses { is_settled, reason } => Some((!is_settled, *addr, reason)),
             _ => None,
@@ -491,8 +512,11 @@ impl Admission {
     /// Returns an address of another node, if the seeds name other nodes only by addresses of the other IP version.
     fn unusable(&self, now: Time) -> Option<SocketAddr> {
         let is_complete = self.lookups.iter().all(Option::is_some) || now.since(self.began) >= LOOKING_MAX;
+        if !is_complete {
+            return None;
+        }
         let is_myself = |addr| self.visits.get(&addr).is_some_and(|visit| visit.reply == SeedReply::Myself);
-        self.ip_versions.only_unusable(self.lookups.iter().flatten(), is_myself).filter(|_| is_complete)
+        self.ip_versions.only_unusable(self.lookups.iter().flatten(), is_myself)
     }
 
     /// Whether every address of every seed has been tried, or the time for that is up.
@@ -524,6 +548,7 @@ impl Admission {
         if let Some(seed) = self.unheard(now) {
             return Standing::Unheard { seed };
         }
+
         let has_waited = self.settle_timeout.is_some_and(|timeout| now.since(self.last_progress) >= timeout);
         let is_missed = self.missed_from.is_some_and(|at| now.since(at) < MISSED_FOR);
         let is_hearing = is_missed || self.visits.values().any(|visit| visit.unheard_since.is_some());

@@ -110,6 +110,7 @@ impl Context {
         let mut rng = ChaCha8Rng::from_seed(params.seed);
         let mut swim_seed = [0; 32];
         rng.fill_bytes(&mut swim_seed);
+
         let limits = &config.limits;
         let codec = match config.security.keys() {
             None => Codec::plaintext(&config.cluster),
@@ -120,10 +121,12 @@ impl Context {
                 Codec::keyed(&config.cluster, keys, sender)
             }
         };
+
         let membership = Membership::new(me, config, params.rules, swim_seed, now);
+        let admission = Admission::new(now, config).advertising(params.addr, params.rules);
         Ok(Context {
             clock: Clock::new(now, params.wall_ms_at_zero),
-            members: Members::new(membership, Admission::new(now, config).advertising(params.addr, params.rules)),
+            members: Members::new(membership, admission),
             network: Network::new(codec, limits, params),
             config: config.clone(),
             name,
@@ -256,6 +259,7 @@ impl Context {
                 }
             }
         }
+
         let output = self.outputs.pop_front();
         if let Some(Output::Frame { bytes, .. }) = &output {
             self.stats.frames_sent += 1;
@@ -323,9 +327,10 @@ impl Context {
 
     pub(crate) fn reply(&mut self, request: RequestId, reply: Reply) {
         if request.is_subcommand() {
-            return self.subcommands.answer(request, reply);
+            self.subcommands.answer(request, reply);
+        } else {
+            self.outputs.push_back(Output::Reply { request, reply });
         }
-        self.outputs.push_back(Output::Reply { request, reply });
     }
 
     /// Counts a request to a store, and returns a number for it that this node has never used.
@@ -375,7 +380,9 @@ impl Context {
 
     /// Returns whether this has changed anything.
     pub(crate) fn set_drained(&mut self, is_drained: bool) -> bool {
-        std::mem::replace(&mut self.is_drained, is_drained) != is_drained
+        let has_changed = self.is_drained != is_drained;
+        self.is_drained = is_drained;
+        has_changed
     }
 
     /// Returns the stage up to which a leaving node drains its children.

@@ -177,7 +177,7 @@ pub enum Command {
         scope: ScopeId,
         /// The child.
         id: ChildId,
-        /// O8: whether its idempotency keys go with the state.
+        /// Whether its idempotency keys go with the state (O8).
         with_keys: bool,
     },
     /// Make the children of a set match this list exactly.
@@ -533,7 +533,7 @@ pub enum Output {
         /// The timeout of the call.
         timeout: Duration,
     },
-    /// A9: the estimate of the store's clock has changed.
+    /// The estimate of the store's clock has changed. Only that clock decides what is due (A9).
     StoreClock {
         /// The scope.
         scope: ScopeId,

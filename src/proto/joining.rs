@@ -33,7 +33,8 @@ impl Joiner {
     /// Asks for the seeds to be resolved. While the resolver does not answer, visits the addresses that it returned last.
     pub(crate) fn resolve_seeds(&mut self, cx: &mut Context) {
         cx.output(Output::ResolveSeeds);
-        if std::mem::replace(&mut self.awaits_lookup, true) && !cx.lacks(Rule::KnownSeedsAreVisited) {
+        let is_unanswered = std::mem::replace(&mut self.awaits_lookup, true);
+        if is_unanswered && !cx.lacks(Rule::KnownSeedsAreVisited) {
             self.visit_seeds(cx);
         }
     }
@@ -47,7 +48,8 @@ impl Joiner {
     /// Visits the nodes that have a session in the store of a scope and are not members.
     pub(crate) fn handle_store_seeds(&mut self, cx: &mut Context, scope: ScopeId, addrs: Vec<SocketAddr>) {
         let is_due = !addrs.is_empty() && cx.now() >= self.next_store_visit;
-        if cx.admission_mut().note_store_seeds(scope, addrs) || is_due {
+        let has_changed = cx.admission_mut().note_store_seeds(scope, addrs);
+        if has_changed || is_due {
             self.next_store_visit = cx.now() + STORE_VISIT_INTERVAL;
             self.visit_seeds(cx);
         }
@@ -64,6 +66,7 @@ impl Joiner {
         if !cx.admission().due().any(|addr| is_missing(&addr)) {
             return;
         }
+
         let now = cx.now();
         let missing = cx.admission().addrs().into_iter().filter(is_missing).collect();
         for addr in cx.admit_randomly(|admission, random| admission.choose(now, missing, random)) {
@@ -81,7 +84,8 @@ impl Joiner {
     }
 
     fn set_timer(&mut self, cx: &mut Context) {
-        if !std::mem::replace(&mut self.is_timer_set, true) {
+        if !self.is_timer_set {
+            self.is_timer_set = true;
             cx.set_timer(ASK_AGAIN, Wakeup::Membership, Timer::Visit);
         }
     }
@@ -99,10 +103,12 @@ impl Joiner {
         if cx.membership().has_left() {
             return;
         }
+
         let now = cx.now();
         let is_member = cx.size() > 1;
         let rules = cx.rules();
         let steps = cx.admission_mut().steps(now, is_member, rules);
+
         for (addr, number) in steps.ask {
             udp_check::ask(cx, addr, number);
         }
@@ -135,6 +141,7 @@ impl Joiner {
         // Nodes of 0.1.0 do not say whether they have settled. They count as settled, and do not call back.
         let is_settled = acceptance.is_settled.unwrap_or(true);
         let calls_back = acceptance.is_settled.is_some();
+
         let reply = if who.instance == me.instance {
             SeedReply::Myself
         } else if who.addr == me.addr {

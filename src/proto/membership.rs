@@ -31,13 +31,14 @@ mod tables;
 mod timeouts;
 
 use capacity::Capacity;
-use foca_config::{REMOVE_DOWN_AFTER, foca_config};
+use foca_config::{Conditions, REMOVE_DOWN_AFTER, foca_config};
 use foca_runtime::Collected;
 use health::Health;
 use isolation::Isolation;
 use probes::Probes;
 use reachability::Reachability;
 use renewals::Renewals;
+pub(crate) use set_hashes::SetHash;
 use set_hashes::SetHashes;
 
 /// How many of the newest members are listed with every answer. With fewer newcomers at once, no table has to be exchanged before a start.
@@ -157,8 +158,8 @@ pub(crate) struct Membership {
     next_seek: Option<Time>,
     renewals: Renewals,
     nudged: Option<Time>,
-    /// What foca is configured for: the cluster size as a power of two, and whether the node is overloaded.
-    adjusted_to: (u32, bool),
+    /// What foca is configured for.
+    adjusted_to: Conditions,
     has_left: bool,
 }
 
@@ -176,7 +177,7 @@ impl Membership {
         let mut rng = ChaCha8Rng::from_seed(seed);
         let mut foca_seed = [0; 32];
         rng.fill_bytes(&mut foca_seed);
-        let config = foca_config(profile, (0, false));
+        let config = foca_config(profile, Conditions::default());
         let mut membership = Membership {
             foca: Foca::new(me, config, ChaCha8Rng::from_seed(foca_seed), PostcardCodec),
             rng,
@@ -207,7 +208,7 @@ impl Membership {
             next_seek: None,
             renewals: Renewals::new(profile, rules),
             nudged: None,
-            adjusted_to: (0, false),
+            adjusted_to: Conditions::default(),
             has_left: false,
         };
         membership.seek_at(now);
@@ -231,7 +232,10 @@ impl Membership {
     /// Returns the current identity of the sender of a frame, which may have been queued before its sender took a new one. Frames come in
     /// order from one process, so it is still that instance. For datagrams that can't be known.
     pub(crate) fn newest_identity(&self, sender: Identity) -> Identity {
-        self.identity_of(sender.instance).filter(|current| current.bump > sender.bump).unwrap_or(sender)
+        match self.identity_of(sender.instance) {
+            Some(current) if current.bump > sender.bump => current,
+            _ => sender,
+        }
     }
 
     /// Whether an instance is active under this identity.
@@ -255,9 +259,9 @@ impl Membership {
         Members { active: self.hash(), gone: self.sets.gone(), recent }
     }
 
-    /// Whether this node knows every member of a set, as active or as gone. The set is given by the hashes of its active and its recently
-    /// gone members.
-    pub(crate) fn knows_all(&self, (active, gone): (u64, u64)) -> bool {
+    /// Whether this node knows every member of a set, as active or as gone.
+    pub(crate) fn knows_all(&self, set: SetHash) -> bool {
+        let SetHash { active, gone } = set;
         active == self.hash() || self.sets.covers(active) || self.sets.covers(active.wrapping_add(gone))
     }
 
@@ -352,8 +356,10 @@ impl Membership {
 
     /// Returns a random active member.
     pub(crate) fn pick(&mut self) -> Option<Identity> {
-        let count = self.active.len();
-        let chosen = (count > 0).then(|| self.rng.next_u64() % count as u64)?;
+        if self.active.is_empty() {
+            return None;
+        }
+        let chosen = self.rng.next_u64() % self.active.len() as u64;
         self.active.values().nth(chosen as usize).copied()
     }
 
@@ -380,22 +386,25 @@ impl Membership {
         if self.is_muted(now) {
             return;
         }
-        let parts = postcard::take_from_bytes::<foca::Header<Identity>>(packet).ok();
-        let Some((header, updates)) =
-            parts.filter(|(header, _)| encrypted_by.is_none_or(|by| by == header.src.instance))
-        else {
+        let Ok((header, updates)) = postcard::take_from_bytes::<foca::Header<Identity>>(packet) else {
             stats.swim_errors += 1;
             return;
         };
+        if encrypted_by.is_some_and(|sender| sender != header.src.instance) {
+            stats.swim_errors += 1;
+            return;
+        }
         if header.dst == self.me() && header.message != foca::Message::TurnUndead {
             self.renewals.note_accepted(now);
         }
+
         let head_len = packet.len() - updates.len();
         let room = self.room(now);
         if room == 0 && self.presence(header.src) == Presence::Unknown {
             stats.refused_newcomers += 1;
             return;
         }
+
         let (newcomers, death_reports) = self.read_updates(header.src.instance, updates);
         let mut filtered = std::mem::take(&mut self.filtered);
         let mut packet = packet;
@@ -408,10 +417,13 @@ impl Membership {
             stats.refused_newcomers += 1;
             packet = &packet[..head_len];
         }
+
         let known = self.known();
         self.announce_if_misaddressed(now, header.src, header.dst, stats);
         let is_answer = self.note_probe_answers(now, &header, stats);
-        stats.swim_errors += u64::from(self.foca.handle_data(packet, &mut self.collected).is_err());
+        if self.foca.handle_data(packet, &mut self.collected).is_err() {
+            stats.swim_errors += 1;
+        }
         if is_answer {
             self.end_probe(stats);
         }
@@ -463,6 +475,7 @@ impl Membership {
             self.timers.set(now + ALONE_INTERVAL, Wakeup::Swim, Tick::Swim(timer));
             return;
         }
+
         if let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = &timer
             && self.incarnation_of(*member_id) != Some((*incarnation, true))
             && !self.rules.lacks(Rule::SuspectTimerFilter)
@@ -475,6 +488,7 @@ impl Membership {
             }
             return;
         }
+
         if self.withholds_judgement(now) {
             let later = match &timer {
                 Timer::ProbeRandomMember(_) => Some(self.profile.probe_period()),
@@ -482,17 +496,20 @@ impl Membership {
                 _ => None,
             };
             if let Some(later) = later {
-                return self.timers.set(now + later, Wakeup::Swim, Tick::Swim(timer));
+                self.timers.set(now + later, Wakeup::Swim, Tick::Swim(timer));
+                return;
             }
         }
+
         let is_probe = matches!(timer, Timer::ProbeRandomMember(_));
         if matches!(timer, Timer::RemoveDown(_)) {
             self.sets.forget_sets();
         }
-        stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
-        if is_probe
-            && !self.collected.timers.iter().any(|(_, timer)| matches!(timer, Timer::ChangeSuspectToDown { .. }))
-        {
+        if self.foca.handle_timer(timer, &mut self.collected).is_err() {
+            stats.swim_errors += 1;
+        }
+        let is_suspicion = |timer: &Timer<Identity>| matches!(timer, Timer::ChangeSuspectToDown { .. });
+        if is_probe && !self.collected.timers.iter().any(|(_, timer)| is_suspicion(timer)) {
             self.health.improve();
         }
         self.after_call(now, stats);
@@ -501,8 +518,9 @@ impl Membership {
     /// Ends a probe that was answered directly, so that the node does not wake for the timer of the indirect probe.
     fn end_probe(&mut self, stats: &mut Stats) {
         let waits = |tick: &Tick| matches!(tick, Tick::Swim(Timer::SendIndirectProbe { .. }));
-        if let Some(Tick::Swim(timer)) = self.timers.take_first(waits) {
-            stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
+        let Some(Tick::Swim(timer)) = self.timers.take_first(waits) else { return };
+        if self.foca.handle_timer(timer, &mut self.collected).is_err() {
+            stats.swim_errors += 1;
         }
     }
 
@@ -511,6 +529,7 @@ impl Membership {
     pub(crate) fn handle_pause(&mut self, now: Time) {
         self.health.note_pause(now);
         self.isolation.restart(now);
+
         let mut kept = Timers::default();
         while let Some(tick) = self.timers.pop(Time::from_nanos(u64::MAX)) {
             match tick {
@@ -527,6 +546,7 @@ impl Membership {
                 Tick::Buddy => kept.set(now, Wakeup::Membership, Tick::Buddy),
             }
         }
+
         self.timers = kept;
         self.next_seek = None;
         self.seek_at(now);
@@ -535,14 +555,17 @@ impl Membership {
     /// Announces this node to a member.
     pub(crate) fn announce(&mut self, to: Identity, stats: &mut Stats) {
         stats.announces_retried += 1;
-        stats.swim_errors += u64::from(self.foca.announce(to, &mut self.collected).is_err());
+        if self.foca.announce(to, &mut self.collected).is_err() {
+            stats.swim_errors += 1;
+        }
     }
 
     /// Handles the Welcome of a seed: merges its table, supersedes an earlier instance at this address, and announces this node.
     pub(crate) fn handle_welcome(&mut self, now: Time, from: Identity, table: &[TableEntry], stats: &mut Stats) {
         let me = self.me();
-        let predecessor = table.iter().filter(|entry| entry.identity.addr == me.addr && entry.identity != me);
-        if let Some(last) = predecessor.map(|entry| entry.identity).max_by_key(|it| (it.bump, it.instance)) {
+        let predecessors =
+            table.iter().map(|entry| entry.identity).filter(|other| other.addr == me.addr && *other != me);
+        if let Some(last) = predecessors.max_by_key(|other| (other.bump, other.instance)) {
             self.overtake(last, stats);
         }
         // A joining node must learn of all members, even if they exceed the limit on newcomers per second.
@@ -568,7 +591,9 @@ impl Membership {
             return false;
         }
         self.apply(now, &[Member::down(who)], stats);
-        stats.swim_errors += u64::from(self.foca.gossip(&mut self.collected).is_err());
+        if self.foca.gossip(&mut self.collected).is_err() {
+            stats.swim_errors += 1;
+        }
         self.after_call(now, stats);
         true
     }
@@ -586,15 +611,18 @@ impl Membership {
         if self.is_muted(now) {
             return;
         }
-        stats.swim_errors +=
-            u64::from(self.foca.apply_many(updates.iter().cloned(), true, &mut self.collected).is_err());
+        if self.foca.apply_many(updates.iter().cloned(), true, &mut self.collected).is_err() {
+            stats.swim_errors += 1;
+        }
         self.after_call(now, stats);
     }
 
     /// Declares this node gone. From now on it sends nothing but that.
     pub(crate) fn leave(&mut self, now: Time, stats: &mut Stats) {
         self.has_left = true;
-        stats.swim_errors += u64::from(self.foca.leave_cluster(&mut self.collected).is_err());
+        if self.foca.leave_cluster(&mut self.collected).is_err() {
+            stats.swim_errors += 1;
+        }
         self.after_call(now, stats);
     }
 
@@ -621,9 +649,7 @@ impl Membership {
                 Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. } => {
                     self.stretched(after).max(after * self.health.factor())
                 }
-                Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
-                    let member = *member_id;
-                    let incarnation = *incarnation;
+                &Timer::ChangeSuspectToDown { member_id: member, incarnation, .. } => {
                     self.suspects.push_back(Suspect { member, incarnation, is_mine: true, should_notify: true });
                     self.stretched(after)
                 }
@@ -633,6 +659,7 @@ impl Membership {
             self.timers.set(now + after, Wakeup::Swim, Tick::Swim(timer));
         }
         self.collected.timers = timers;
+
         self.evict_down(now, stats);
         if let Some((member, number)) = self.collected.probed.take() {
             self.probes.sent(now, member, number, stats);
@@ -644,6 +671,7 @@ impl Membership {
         if std::mem::take(&mut self.collected.rejoined) {
             self.notice_renewal(now, stats);
         }
+
         if has_updates && let Some(timer) = self.idle_gossip.take() {
             self.timers.set(now + self.stretched(self.profile.gossip_interval()), Wakeup::Swim, Tick::Swim(timer));
         }
@@ -659,9 +687,12 @@ impl Membership {
         let me = self.me();
         let members = self.foca.iter_members().map(|member| *member.id());
         let present = tables::newest(members.filter(|id| id.instance != me.instance && touched.contains(&id.instance)));
+
         let mut has_lost_seed = false;
         for instance in touched {
-            if let Some(old) = self.active.get(instance).filter(|old| present.get(instance) != Some(old)).copied() {
+            if let Some(&old) = self.active.get(instance)
+                && present.get(instance) != Some(&old)
+            {
                 has_lost_seed |= self.is_seed(&old);
                 self.sets.went(now, &old);
                 self.recent.retain(|(_, recent)| recent.instance != *instance);
@@ -673,17 +704,21 @@ impl Membership {
                 }
             }
         }
+
         for (instance, new) in present {
             let change = match self.active.insert(instance, new) {
                 Some(old) if old == new => continue,
                 Some(_) => Change::Renamed(new),
-                None => Change::Up(new),
+                None => {
+                    stats.members_up += 1;
+                    Change::Up(new)
+                }
             };
-            stats.members_up += u64::from(matches!(change, Change::Up(_)));
             self.sets.came(&new);
             self.recent.push_back((now, new));
             self.changes.push_back(change);
         }
+
         while self.recent.len() > RECENT_MAX {
             self.recent.pop_front();
         }
@@ -709,8 +744,11 @@ impl Membership {
         self.seeks = 0;
         self.seek_at(now);
         let change = self.renewals.note(now);
-        stats.rejoins += u64::from(matches!(change, Change::Rejoined));
-        stats.address_conflicts += u64::from(matches!(change, Change::AddressConflict));
+        match change {
+            Change::Rejoined => stats.rejoins += 1,
+            Change::AddressConflict => stats.address_conflicts += 1,
+            _ => {}
+        }
         self.changes.push_back(change);
     }
 

@@ -160,7 +160,8 @@ impl Node {
         let was_paused = self.before_input(now);
         self.cx.count().datagrams_received += 1;
         self.cx.count().datagram_bytes_received += bytes.len() as u64;
-        if self.route_datagram(from, bytes) || was_paused {
+        let is_decrypted = self.route_datagram(from, bytes);
+        if is_decrypted || was_paused {
             self.after_input();
         }
     }
@@ -218,7 +219,8 @@ impl Node {
     pub fn command(&mut self, now: Time, request: RequestId, command: Command) {
         self.before_input(now);
         if self.cx.membership().has_left() {
-            return self.cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
+            self.cx.reply(request, Reply::Unavailable(Unavailable::NodeGone));
+            return;
         }
         self.route_command(request, command);
         self.after_input();
@@ -238,7 +240,8 @@ impl Node {
             }),
             Command::Leave { timeout } => {
                 self.leave.request(cx, request, timeout);
-                return self.advance_leave();
+                self.advance_leave();
+                return;
             }
             Command::Start { scope, .. }
             | Command::Update { scope, .. }
@@ -252,7 +255,10 @@ impl Node {
             | Command::SeekOrStart { scope, .. }
             | Command::Watch { scope, .. }
             | Command::WaitUntilRunning { scope, .. } => match scopes.get_mut(&scope) {
-                Some(scope) => return scope.api().command(cx, request, command),
+                Some(scope) => {
+                    scope.api().command(cx, request, command);
+                    return;
+                }
                 None => Reply::Unavailable(Unavailable::NodeGone),
             },
         };
@@ -279,8 +285,8 @@ impl Node {
         self.before_input(now);
         let cx = &mut self.cx;
         let has_sessions = matches!(result, Ok(store::Answer::Opened { .. } | store::Answer::Renewed(_)));
-        if let Some(mut durability) =
-            self.scopes.get_mut(&scope).and_then(Scope::durability).filter(|_| !cx.membership().has_left())
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability)
+            && !cx.membership().has_left()
         {
             durability.handle_result(cx, ticket, result);
             if has_sessions {
@@ -294,16 +300,16 @@ impl Node {
     /// Notes that a request to the store of a scope is [making progress](store::StoreRequest::timeout).
     pub fn handle_store_progress(&mut self, now: Time, scope: ScopeId, ticket: u64) {
         self.before_input(now);
-        self.in_scope(scope, |scope, cx| {
-            scope.durability().into_iter().for_each(|mut it| it.note_progress(cx, ticket))
-        });
+        if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
+            durability.note_progress(&self.cx, ticket);
+        }
         self.after_input();
     }
 
     /// Turns durable messages on in a scope with a store. Call it right after joining.
     ///
     /// Each of `starts` is a prefix of ids, and the spec with which messages start those children if their sender has given none.
-    pub fn use_messages(&mut self, scope: ScopeId, starts: Vec<(ChildId, std::sync::Arc<crate::spec::Spec>)>) {
+    pub fn use_messages(&mut self, scope: ScopeId, starts: Vec<(ChildId, Arc<Spec>)>) {
         if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
             durability.use_messages(starts);
         }
@@ -318,7 +324,7 @@ impl Node {
 
     /// Opts in to messages from outside for these kinds, and keeps their keys for `retention`. Call it after
     /// [`use_messages`](Self::use_messages).
-    pub fn accept_outside(&mut self, scope: ScopeId, kinds: Vec<AcceptedKind>, retention: std::time::Duration) {
+    pub fn accept_outside(&mut self, scope: ScopeId, kinds: Vec<AcceptedKind>, retention: Duration) {
         if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
             durability.accept_outside(kinds, retention);
         }
@@ -375,10 +381,13 @@ impl Node {
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout), and why.
     pub fn poll_timeout(&self) -> Option<(Time, Wakeup)> {
+        if self.cx.membership().has_left() {
+            return None;
+        }
         let withheld = self.cx.sites().is_withholding().then_some((self.cx.now(), Wakeup::Call));
         let earliest =
             [withheld, self.cx.next_timer(), self.cx.membership().poll_timeout(), self.silence.poll_timeout()];
-        if self.cx.membership().has_left() { None } else { earliest.into_iter().flatten().min() }
+        earliest.into_iter().flatten().min()
     }
 }
 
@@ -542,7 +551,10 @@ impl Node {
 
     /// Returns why a child is not running, as far as this node knows, or `None` if it is running.
     pub fn why_not_running(&self, scope: ScopeId, id: &ChildId) -> Result<Option<NotRunning>, Unknown> {
-        let scope = self.scopes.get(&scope).filter(|_| !self.cx.membership().has_left()).ok_or(Unknown::Scope)?;
+        if self.cx.membership().has_left() {
+            return Err(Unknown::Scope);
+        }
+        let scope = self.scopes.get(&scope).ok_or(Unknown::Scope)?;
         let key = ChildKey::new(id.clone());
         if scope.is_settled() && scope.table().live(&key).is_none() {
             return Err(Unknown::Child);
@@ -562,7 +574,8 @@ impl Node {
 
     /// Returns the kind of a child's run on this node.
     pub fn own_kind(&self, scope: ScopeId, id: &ChildId) -> Option<Kind> {
-        Some(self.scopes.get(&scope)?.table().run(&ChildKey::new(id.clone()))?.spec().kind.clone())
+        let run = self.scopes.get(&scope)?.table().run(&ChildKey::new(id.clone()))?;
+        Some(run.spec().kind.clone())
     }
 
     /// Returns the status of a scope's store, or `None` if it has none.
@@ -622,10 +635,12 @@ impl Node {
 
     /// Whether a node is this one or an active member, and is not known to be too old for the requests of operators.
     pub fn answers_operators(&self, node: InstanceId) -> bool {
+        if node == self.cx.me().instance {
+            return true;
+        }
+        let is_active = self.cx.membership().identity_of(node).is_some();
         let mut records = self.scopes.values().filter_map(|scope| scope.roster().get(node));
-        node == self.cx.me().instance
-            || self.cx.membership().identity_of(node).is_some()
-                && records.all(|member| member.capabilities.has(Capability::Admin))
+        is_active && records.all(|member| member.capabilities.has(Capability::Admin))
     }
 
     /// Returns one page of the children with their conditions.
@@ -640,7 +655,8 @@ impl Node {
 
     /// Returns the spec of a child as it is replicated.
     pub fn spec(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<Spec>> {
-        Some(self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?.value.spec.clone())
+        let record = self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?;
+        Some(record.value.spec.clone())
     }
 
     /// Whether it is up to this node to start a child that every node knows of: it [needs a call](Self::needs_call), and this is the

@@ -264,10 +264,11 @@ impl Codec {
         if datagram.len() > DATAGRAM_BYTES_MAX {
             return Err(Refused::Malformed);
         }
-        match self.is_encrypted(datagram)? {
-            true => Ok(Some(self.check_header(self.cluster, datagram)?.stamp())),
-            false => Ok(None),
+        if !self.is_encrypted(datagram)? {
+            return Ok(None);
         }
+        let sealed = self.check_header(self.cluster, datagram)?;
+        Ok(Some(sealed.stamp()))
     }
 
     /// Verifies and parses a packet for `binding`. An encrypted packet is decrypted into `scratch`.
@@ -304,10 +305,11 @@ impl Codec {
         binding: Binding,
         scratch: &'a mut Vec<u8>,
     ) -> Result<Packet<'a>, Refused> {
-        match self.is_encrypted(packet)? {
-            true => self.decrypt(&self.check_header(cluster, packet)?, binding, scratch),
-            false => open_plaintext(cluster, packet),
+        if !self.is_encrypted(packet)? {
+            return open_plaintext(cluster, packet);
         }
+        let sealed = self.check_header(cluster, packet)?;
+        self.decrypt(&sealed, binding, scratch)
     }
 
     /// Whether a packet is encrypted. Checks the version first, because other versions may have another layout.

@@ -105,7 +105,8 @@ pub fn order<'a, T>(key: KeyHash, candidates: impl Iterator<Item = (&'a Candidat
     let mut ranked: Vec<(Rank<'_>, T)> = Vec::new();
     for (candidate, value) in candidates {
         let rank = candidate.rank(key);
-        ranked.insert(ranked.partition_point(|(other, _)| other.order(&rank).is_le()), (rank, value));
+        let at = ranked.partition_point(|(other, _)| other.order(&rank).is_le());
+        ranked.insert(at, (rank, value));
     }
     ranked.into_iter().map(|(_, value)| value).collect()
 }

@@ -75,7 +75,9 @@ macro_rules! metrics_table {
 
             /// Returns the name and value of every counter.
             pub fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
-                self.figures().filter(|figure| figure.kind == FigureKind::Counter).map(|it| (it.name, it.value))
+                self.figures()
+                    .filter(|figure| figure.kind == FigureKind::Counter)
+                    .map(|figure| (figure.name, figure.value))
             }
 
             /// Adds the metrics of another node, instance or scope. For a gauge whose name ends in `_max`, keeps the greater value.
@@ -595,9 +597,15 @@ impl Stats {
     #[cfg(feature = "runtime")]
     pub(crate) fn note_wakeup(&mut self, late: Duration) {
         self.wakeups += 1;
-        self.wakeups_late_5ms += u64::from(late > Duration::from_millis(5));
-        self.wakeups_late_50ms += u64::from(late > Duration::from_millis(50));
-        self.wakeups_late_500ms += u64::from(late > Duration::from_millis(500));
+        if late > Duration::from_millis(5) {
+            self.wakeups_late_5ms += 1;
+        }
+        if late > Duration::from_millis(50) {
+            self.wakeups_late_50ms += 1;
+        }
+        if late > Duration::from_millis(500) {
+            self.wakeups_late_500ms += 1;
+        }
         self.wakeup_late_nanos = nanos(late);
         self.wakeup_late_nanos_max = self.wakeup_late_nanos_max.max(self.wakeup_late_nanos);
     }
@@ -617,7 +625,8 @@ mod tests {
     fn metrics_are_listed_by_name_and_summed() {
         let mut sum = Stats { rejoins: 1, streams_refused: u64::MAX, probe_rtt_nanos_max: 7, ..Stats::default() };
         sum.add(&Stats { rejoins: 2, streams_refused: 2, probe_rtt_nanos_max: 5, ..Stats::default() });
-        let listed: Vec<_> = sum.figures().filter(|figure| figure.value > 0).map(|it| (it.name, it.value)).collect();
+        let listed: Vec<_> =
+            sum.figures().filter(|figure| figure.value > 0).map(|figure| (figure.name, figure.value)).collect();
         assert_eq!(listed, [("rejoins", 3), ("streams_refused", u64::MAX), ("probe_rtt_nanos_max", 7)]);
         let rejoins = sum.figures().find(|figure| figure.name == "rejoins").expect("it is listed");
         assert_eq!(rejoins.kind, FigureKind::Counter);

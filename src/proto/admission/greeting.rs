@@ -64,7 +64,9 @@ impl Greeting {
     /// Notes that a seed has called back, which makes a greeting unnecessary.
     pub(crate) fn hear_call(&mut self, now: Time) {
         self.hear(now);
-        self.asked.take_if(|_| self.gone.is_none());
+        if self.gone.is_none() {
+            self.asked = None;
+        }
     }
 
     /// Notes that this node has reported its identity as down.
@@ -91,7 +93,9 @@ impl Greeting {
 
     /// Notes that a seed has answered a datagram.
     pub(crate) fn note_answer(&mut self, now: Time) {
-        self.asked = self.asked.map(|(seed, _)| (seed, now));
+        if let Some((_, since)) = &mut self.asked {
+            *since = now;
+        }
     }
 
     /// Chooses hosts among the members that a seed lists, which include the seed. `draw` returns a random number below a bound.
@@ -105,7 +109,8 @@ impl Greeting {
         others.retain(|member| member.addr != asked);
         self.hosts.clear();
         while self.hosts.len() < HOSTS_MAX && !others.is_empty() {
-            self.hosts.push(others.swap_remove(draw(others.len())));
+            let chosen = draw(others.len());
+            self.hosts.push(others.swap_remove(chosen));
         }
         if self.hosts.is_empty() {
             // That at least shows whether this node is reachable at its advertised address.

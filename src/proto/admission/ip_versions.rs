@@ -38,11 +38,13 @@ impl IpVersions {
         if !self.is_strict || usable.any(|addr| addr != self.own && !is_myself(addr)) {
             return None;
         }
+
         let unusable: OrdSet<SocketAddr> = addrs.filter(|addr| !self.is_usable(*addr)).collect();
         let is_local = |addr: &SocketAddr| {
             lookups.clone().any(|lookup| matches!(lookup, Lookup::FoundWithLocal { local, .. } if local.contains(addr)))
         };
         let (local, remote): (Vec<_>, Vec<_>) = unusable.into_iter().partition(is_local);
+
         // A node that is listed has one address of the other version. Any more belong to nodes on its host that have not started yet.
         let is_routable = |addr: &&SocketAddr| match addr {
             SocketAddr::V4(addr) => *addr.ip() != std::net::Ipv4Addr::LOCALHOST && !addr.ip().is_link_local(),

@@ -25,20 +25,21 @@ impl<C: Ord> LogThrottle<C> {
     pub(crate) fn note(&mut self, now: Time, cause: C) -> Option<u64> {
         if let Some((last, count)) = self.reported.get_mut(&cause) {
             *count += 1;
-            let is_due = now.since(*last) >= self.interval;
-            return is_due.then(|| {
-                *last = now;
-                std::mem::take(count)
-            });
+            if now.since(*last) < self.interval {
+                return None;
+            }
+            *last = now;
+            return Some(std::mem::take(count));
         }
+
         if self.reported.len() >= self.causes_max {
             self.reported.retain(|_, (last, _)| now.since(*last) < self.interval);
         }
-        let has_room = self.reported.len() < self.causes_max;
-        if has_room {
-            self.reported.insert(cause, (now, 0));
+        if self.reported.len() >= self.causes_max {
+            return None;
         }
-        has_room.then_some(1)
+        self.reported.insert(cause, (now, 0));
+        Some(1)
     }
 }
 

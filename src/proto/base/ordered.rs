@@ -113,6 +113,7 @@ impl<K, V> OrdMap<K, V> {
         if self.chunks.is_empty() {
             self.chunks = vec![Vec::new()];
         }
+
         let len = self.chunks[chunk].len();
         if len >= CHUNK_LEN + self.chunks.len() / CHUNKS_PER_STEP {
             // Only the last chunk is appended to. Keys that grow leave full chunks behind.
@@ -123,10 +124,11 @@ impl<K, V> OrdMap<K, V> {
             }
             self.chunks.insert(chunk + 1, rest);
             if index >= kept {
-                chunk = chunk + 1;
-                index = index - kept;
+                chunk += 1;
+                index -= kept;
             }
         }
+
         self.len += 1;
         self.chunks[chunk].insert(index, entry);
         &mut self.chunks[chunk][index].1
@@ -205,10 +207,12 @@ impl<K, V> OrdMap<K, V> {
 impl<K: Ord, V> OrdMap<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
-            Ok((chunk, index)) => return Some(mem::replace(&mut self.chunks[chunk][index].1, value)),
-            Err(position) => self.insert_at(position, (key, value)),
-        };
-        None
+            Ok((chunk, index)) => Some(mem::replace(&mut self.chunks[chunk][index].1, value)),
+            Err(position) => {
+                self.insert_at(position, (key, value));
+                None
+            }
+        }
     }
 
     pub(crate) fn entry(&mut self, key: K) -> Entry<'_, K, V> {
@@ -232,19 +236,23 @@ impl<K: Ord, V> OrdMap<K, V> {
             Ok((chunk, index)) => (chunk, index + usize::from(is_after)),
             Err(position) => position,
         };
+
         let start = match start {
             Bound::Included(key) => position(key, false),
             Bound::Excluded(key) => position(key, true),
             Bound::Unbounded => (0, 0),
         };
-        let end = start.max(match end {
+        let end = match end {
             Bound::Included(key) => position(key, true),
             Bound::Excluded(key) => position(key, false),
             Bound::Unbounded => (self.chunks.len() - 1, last.len()),
-        });
-        match &self.chunks[start.0..=end.0] {
-            [first, middle @ .., last] => Iter { first: &first[start.1..], middle, last: &last[..end.1] },
-            only => Iter { first: &only[0][start.1..end.1], middle: &[], last: &[] },
+        };
+
+        let (start_chunk, start_index) = start;
+        let (end_chunk, end_index) = start.max(end);
+        match &self.chunks[start_chunk..=end_chunk] {
+            [first, middle @ .., last] => Iter { first: &first[start_index..], middle, last: &last[..end_index] },
+            only => Iter { first: &only[0][start_index..end_index], middle: &[], last: &[] },
         }
     }
 }

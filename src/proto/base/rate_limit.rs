@@ -33,9 +33,11 @@ impl TokenBucket {
 
     /// Takes one token. Returns `false` if none is left.
     pub(crate) fn allows(&mut self, now: Time) -> bool {
-        let may = self.left(now) > 0;
-        self.take(usize::from(may));
-        may
+        if self.left(now) == 0 {
+            return false;
+        }
+        self.take(1);
+        true
     }
 
     /// Takes `count` tokens, or all that are left.

@@ -44,7 +44,9 @@ impl RoundTrip {
     pub(crate) fn retry(self, now: Time, attempt: u32, asking: Duration) -> Duration {
         let mean = self.at(now);
         let first = (mean * 4).max(RETRY_MIN) + asking;
-        first.saturating_mul(1 << attempt.saturating_sub(1).min(8)).min((mean * 3 / 2).max(RETRY_MAX))
+        let doublings = attempt.saturating_sub(1).min(8);
+        let longest = (mean * 3 / 2).max(RETRY_MAX);
+        first.saturating_mul(1 << doublings).min(longest)
     }
 }
 

@@ -35,8 +35,15 @@ impl<T> RunTable<T> {
     pub fn insert(&mut self, run: RunId, value: T) {
         let end = self.rows.len();
         let is_last = self.rows.last().is_none_or(|(last, _)| *last < run);
-        match if is_last { Err(end) } else { self.find(run) } {
-            Ok(row) => self.len += usize::from(self.rows[row].1.replace(value).is_none()),
+        let found = if is_last { Err(end) } else { self.find(run) };
+        match found {
+            Ok(row) => {
+                let (_, slot) = &mut self.rows[row];
+                if slot.is_none() {
+                    self.len += 1;
+                }
+                *slot = Some(value);
+            }
             Err(row) => {
                 self.rows.insert(row, (run, Some(value)));
                 self.len += 1;
@@ -46,7 +53,8 @@ impl<T> RunTable<T> {
 
     /// Returns the value for a run.
     pub fn get(&self, run: RunId) -> Option<&T> {
-        self.rows[self.find(run).ok()?].1.as_ref()
+        let row = self.find(run).ok()?;
+        self.rows[row].1.as_ref()
     }
 
     /// Returns the value for a run, mutably.

@@ -15,7 +15,8 @@ pub(crate) struct Silence(OrdMap<InstanceId, Time>);
 impl Silence {
     /// Records that a member is sent a request. Returns for how long it has been silent.
     pub(crate) fn note_sent(&mut self, now: Time, member: InstanceId) -> Duration {
-        now.since(*self.0.entry(member).or_insert(now))
+        let since = *self.0.entry(member).or_insert(now);
+        now.since(since)
     }
 
     /// Ends the silence of a member that has responded, or is down.

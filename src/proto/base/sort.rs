@@ -16,9 +16,11 @@ fn swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize, 
     sources.sort_by(|one, other| compare(*one, *other));
     for start in 0..len {
         let mut to = start;
-        while let from = std::mem::replace(&mut sources[to], to)
-            && from != start
-        {
+        loop {
+            let from = std::mem::replace(&mut sources[to], to);
+            if from == start {
+                break;
+            }
             swaps.push((to, from));
             to = from;
         }

@@ -98,8 +98,10 @@ impl StartBudget {
             None
         } else if self.retries_queued > 0 && self.has_retry_share(is_contested) {
             Some(Attempt::Retry)
+        } else if self.queued > 0 {
+            Some(Attempt::First)
         } else {
-            (self.queued > 0).then_some(Attempt::First)
+            None
         }
     }
 
@@ -159,8 +161,10 @@ impl StartBudget {
     fn oldest_in_the_way(&self) -> Option<(Time, RunId)> {
         if self.is_awaited() && !self.has_room() {
             self.starts.first().copied()
+        } else if self.retries_queued > 0 && !self.has_retry_share(false) {
+            self.retries.first().copied()
         } else {
-            self.retries.first().copied().filter(|_| self.retries_queued > 0 && !self.has_retry_share(false))
+            None
         }
     }
 

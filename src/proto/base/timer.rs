@@ -67,6 +67,11 @@ impl<T> Timers<T> {
 
     /// Removes the next timer that is due.
     pub(crate) fn pop(&mut self, now: Time) -> Option<T> {
-        Some(self.queue.first_entry().filter(|first| first.key().0 <= now)?.remove())
+        let first = self.queue.first_entry()?;
+        let (due, _, _) = *first.key();
+        if due > now {
+            return None;
+        }
+        Some(first.remove())
     }
 }

@@ -33,7 +33,11 @@ pub(crate) fn take_greeting(cx: &mut Context, packet: &Packet<'_>) -> bool {
         postcard::take_from_bytes(packet.messages),
         Ok((Message::Examine(_) | Message::Examined(..) | Message::Challenge(_) | Message::Proof(_), _))
     );
+    if is_answer {
+        return false;
+    }
+
+    let Some(sender) = packet.from.or_else(|| Membership::sender_of(packet.swim)) else { return false };
     let now = cx.now();
-    let sender = packet.from.or_else(|| Membership::sender_of(packet.swim));
-    !is_answer && sender.is_some_and(|sender| cx.admission_mut().take_greeting(now, sender))
+    cx.admission_mut().take_greeting(now, sender)
 }

@@ -58,6 +58,7 @@ impl PendingJoins {
             pending.ask(cx);
             return false;
         }
+
         let Request { from, sender, hello, .. } = &pending.request;
         if is_open && cx.should_report(Notice::RefusedHost(from.ip())) {
             line!(
@@ -72,7 +73,7 @@ impl PendingJoins {
 
     /// Removes and returns the request whose check `number` answers.
     pub(crate) fn take_answered(&mut self, number: u64) -> Option<Request> {
-        let conn = *self.by_conn.iter().find(|(_, pending)| pending.number == number)?.0;
+        let (&conn, _) = self.by_conn.iter().find(|(_, pending)| pending.number == number)?;
         self.by_conn.remove(&conn).map(|pending| pending.request)
     }
 }

@@ -171,8 +171,8 @@ impl Context {
 
     /// Whether a member has been silent for `confirm_timeout`, so that starts and commands go ahead without it.
     pub(crate) fn is_silent(&self, silence: &Silence, member: InstanceId) -> bool {
-        let lasted = silence.of(self.now(), member).zip(self.config.confirm_timeout);
-        lasted.is_some_and(|(lasted, timeout)| lasted >= self.patience(timeout))
+        let Some(lasted) = silence.of(self.now(), member) else { return false };
+        self.config.confirm_timeout.is_some_and(|timeout| lasted >= self.patience(timeout))
     }
 
     /// Returns how long to wait for an answer before retry number `attempt`. Members that are busy with a batch answer late, and asking
@@ -202,7 +202,8 @@ impl Context {
         &mut self,
         choose: impl FnOnce(&mut Admission, &mut dyn FnMut(usize) -> usize) -> T,
     ) -> T {
-        choose(&mut self.members.admission, &mut |bound| (self.rng.next_u64() % bound as u64) as usize)
+        let mut draw = |bound: usize| (self.rng.next_u64() % bound as u64) as usize;
+        choose(&mut self.members.admission, &mut draw)
     }
 
     /// Returns the join status that was last reported.

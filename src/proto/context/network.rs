@@ -239,7 +239,8 @@ impl Context {
     }
 
     fn set_sweep_timer(&mut self) {
-        if !std::mem::replace(&mut self.network.sweep_set, true) {
+        if !self.network.sweep_set {
+            self.network.sweep_set = true;
             self.set_timer(SWEEP_INTERVAL, Wakeup::Stream, Timer::Sweep);
         }
     }
@@ -265,7 +266,8 @@ impl Context {
         if members == 1 {
             return;
         }
-        if !self.network.gossip.add(scope, message, members, self.me().instance) {
+        let is_queued = self.network.gossip.add(scope, message, members, self.me().instance);
+        if !is_queued {
             self.stats.gossip_dropped += 1;
             if self.network.gossip.is_full() {
                 self.network.gossip_full = Some(self.now());

@@ -70,9 +70,13 @@ impl<K, V> Default for BucketMap<K, V> {
 
 impl<K: Clone, V: Clone> Clone for BucketMap<K, V> {
     fn clone(&self) -> Self {
-        let entries = self.entries.clone();
-        let buckets = self.buckets.clone();
-        BucketMap { entries, buckets, bits: self.bits, found: AtomicU32::new(0), missed: AtomicU32::new(0) }
+        BucketMap {
+            entries: self.entries.clone(),
+            buckets: self.buckets.clone(),
+            bits: self.bits,
+            found: AtomicU32::new(0),
+            missed: AtomicU32::new(0),
+        }
     }
 }
 
@@ -105,7 +109,8 @@ impl<K: Key, V> BucketMap<K, V> {
 
     /// Prefetches the bucket of a key. Prefetching many keys in a row overlaps their cache misses.
     pub fn warm(&self, key: &K) {
-        std::hint::black_box(self.buckets[split(key.position(), self.bits).0].0.spilled());
+        let (bucket, _) = split(key.position(), self.bits);
+        std::hint::black_box(self.buckets[bucket].0.spilled());
     }
 
     /// Whether the map contains a key.
@@ -138,7 +143,10 @@ impl<K: Key, V> BucketMap<K, V> {
 
     /// Returns the value for a key, inserting one if there is none.
     pub fn get_or_insert_with(&mut self, key: &K, value: impl FnOnce() -> V) -> &mut V {
-        let entry = self.find(key).unwrap_or_else(|| self.add(key.clone(), value()));
+        let entry = match self.find(key) {
+            Some(entry) => entry,
+            None => self.add(key.clone(), value()),
+        };
         &mut self.entries[entry].1
     }
 
@@ -147,8 +155,8 @@ impl<K: Key, V> BucketMap<K, V> {
         let entry = self.find(key)?;
         // The last entry takes its place. Both are located before any write, so that their cache misses overlap.
         let (bucket, place) = self.place_of(entry);
-        let last = self.place_of(self.entries.len() - 1);
-        self.buckets[last.0].0[last.1].entry = entry as u32;
+        let (last_bucket, last_place) = self.place_of(self.entries.len() - 1);
+        self.buckets[last_bucket].0[last_place].entry = entry as u32;
         self.buckets[bucket].0.remove(place);
         let (_, value) = self.entries.swap_remove(entry);
         self.shrink();
@@ -190,7 +198,8 @@ impl<K: Key, V> BucketMap<K, V> {
     }
 
     /// Iterates in order over the entries in a span of positions.
-    pub fn within(&self, (first, last): (u64, u64)) -> impl Iterator<Item = (&K, &V)> {
+    pub fn within(&self, span: (u64, u64)) -> impl Iterator<Item = (&K, &V)> {
+        let (first, last) = span;
         self.from(&K::first_at(first)).take_while(move |(key, _)| key.position() <= last)
     }
 
@@ -214,6 +223,7 @@ impl<K: Key, V> BucketMap<K, V> {
         if fragment != 0 && fragment == self.missed.load(Relaxed) {
             return None;
         }
+
         if self.entries.get(found).is_some_and(|(last, _)| last == key) {
             return Some(found);
         }
@@ -222,6 +232,7 @@ impl<K: Key, V> BucketMap<K, V> {
             self.found.store(next as u32, Relaxed);
             return Some(next);
         }
+
         let places = &self.buckets[bucket].0;
         if places.len() <= 2 * IN_PLACE && places.iter().all(|place| place.fragment != fragment) {
             self.missed.store(fragment, Relaxed);
@@ -256,6 +267,7 @@ impl<K: Key, V> BucketMap<K, V> {
         if self.bits < BITS_MAX && self.entries.len() >= LOAD_MAX << self.bits {
             self.rebuild(self.bits + STEP_BITS);
         }
+
         let (bucket, fragment) = split(key.position(), self.bits);
         let place = self.lower_bound(bucket, fragment, &key);
         let entry = self.entries.len();

@@ -135,16 +135,19 @@ pub struct StoreLabel {
     pub is_failing: bool,
 }
 
-/// The labels and bytes that a record must have left for the capabilities and the store of a member.
-pub(crate) const ROOM_FOR_STORE: (usize, usize) = (4, 192);
+/// The labels that a record must have left for the capabilities and the store of a member.
+pub(crate) const LABELS_FOR_STORE: usize = 4;
+/// The bytes that it must have left for them.
+pub(crate) const BYTES_FOR_STORE: usize = 192;
 
 impl MemberRecord {
-    /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with [`ROOM_FOR_STORE`].
-    pub(crate) fn set_store(&mut self, StoreLabel { id, has_lease, is_backfilling, is_failing }: StoreLabel) {
-        let flag = |is_set, flag| if is_set { flag } else { "" };
+    /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with room for [`LABELS_FOR_STORE`] and
+    /// [`BYTES_FOR_STORE`].
+    pub(crate) fn set_store(&mut self, store: StoreLabel) {
+        let StoreLabel { id, has_lease, is_backfilling, is_failing } = store;
         let lease = if has_lease { '+' } else { '-' };
-        let backfill = flag(is_backfilling, "b");
-        let failing = flag(is_failing, "f");
+        let backfill = if is_backfilling { "b" } else { "" };
+        let failing = if is_failing { "f" } else { "" };
         self.set_part(STORE, &format!("{id:016x}{lease}{backfill}{failing}"));
     }
 
@@ -178,8 +181,12 @@ impl MemberRecord {
     /// Returns the member's store.
     pub fn store(&self) -> Option<StoreLabel> {
         let (id, flags) = self.part(STORE)?.split_at_checked(16)?;
-        let [has_lease, is_backfilling, is_failing] = ['+', 'b', 'f'].map(|flag| flags.contains(flag));
-        Some(StoreLabel { id: u64::from_str_radix(id, 16).ok()?, has_lease, is_backfilling, is_failing })
+        Some(StoreLabel {
+            id: u64::from_str_radix(id, 16).ok()?,
+            has_lease: flags.contains('+'),
+            is_backfilling: flags.contains('b'),
+            is_failing: flags.contains('f'),
+        })
     }
 
     /// Publishes which of the member's kinds use the store, if there is room for that.
@@ -223,7 +230,8 @@ impl MemberRecord {
             positions.iter().skip(1).map(|at| format!("{at}:{}", positions[0])).collect::<Vec<_>>()
         };
         if types.len() > 1 {
-            self.set_part_if_room(TYPES, &types.iter().flat_map(pairs_of).collect::<Vec<_>>().join(";"));
+            let pairs: Vec<String> = types.iter().flat_map(pairs_of).collect();
+            self.set_part_if_room(TYPES, &pairs.join(";"));
         }
     }
 
@@ -233,7 +241,8 @@ impl MemberRecord {
         let mut types = Vec::from_iter(0..self.kinds.len());
         for pair in pairs.split_terminator(';') {
             let (at, first) = pair.split_once(':')?;
-            *types.get_mut(at.parse::<usize>().ok()?)? = first.parse().ok()?;
+            let at: usize = at.parse().ok()?;
+            *types.get_mut(at)? = first.parse().ok()?;
         }
         Some(types)
     }
@@ -250,12 +259,13 @@ impl MemberRecord {
         if let Some((_, features)) = self.labels.iter_mut().find(|(label, _)| label == FEATURES) {
             let (parts, bits) = features.rsplit_once(',').unwrap_or(("", features));
             let others = parts.split_terminator(',').filter(|part| !part.starts_with(name));
-            *features = format!("{}{name}{value},{bits:0>7}", String::from_iter(others.flat_map(|part| [part, ","])));
+            let others: String = others.flat_map(|part| [part, ","]).collect();
+            *features = format!("{others}{name}{value},{bits:0>7}");
         }
     }
 
     fn set_part_if_room(&mut self, name: &str, value: &str) {
-        let needed = self.part(name).map_or(name.len() + value.len() + SPARE_BYTES, |_| 0);
+        let needed = if self.part(name).is_some() { 0 } else { name.len() + value.len() + SPARE_BYTES };
         if record_bytes(&self.version, &self.kinds, &self.labels) + needed <= RECORD_BYTES_MAX {
             self.set_part(name, value);
         }
@@ -275,13 +285,18 @@ impl MemberRecord {
     /// members treat the node like 0.1.0.
     pub fn add_capabilities(&mut self, mut capabilities: Capabilities, list: u64) -> bool {
         let wanted = capabilities;
-        if capabilities.has(Capability::FollowedLists) && list != 0 && !self.add_reserved(LIST, &format!("{list:016x}"))
-        {
-            capabilities = capabilities.without(Capability::FollowedLists);
+        if capabilities.has(Capability::FollowedLists) && list != 0 {
+            let is_added = self.add_reserved(LIST, &format!("{list:016x}"));
+            if !is_added {
+                capabilities = capabilities.without(Capability::FollowedLists);
+            }
         }
-        for (_, value) in Capability::LABELLED.into_iter().filter(|(capability, _)| capabilities.has(*capability)) {
-            self.add_reserved(CAN, value);
+        for (capability, value) in Capability::LABELLED {
+            if capabilities.has(capability) {
+                self.add_reserved(CAN, value);
+            }
         }
+
         // The later capabilities build on those of 0.1.1.
         let later = capabilities.0 >> Capability::LABELLED.len();
         if later != 0 && self.capabilities() == Capabilities::V0_1_1 {
@@ -292,13 +307,17 @@ impl MemberRecord {
 
     /// Returns the member's capabilities.
     pub fn capabilities(&self) -> Capabilities {
-        let has_label = |value: &str| self.labels.iter().any(|label| label.0 == CAN && label.1 == value);
-        let labelled = Capability::LABELLED.into_iter().filter(|(_, value)| has_label(value));
         // A later version may have more bits than fit here. The last digits hold the known ones.
         let digits = self.label(FEATURES).and_then(|value| value.get(value.len().saturating_sub(7)..));
         let later = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
-        let later = later << Capability::LABELLED.len();
-        Capabilities(labelled.fold(later, |all, (capability, _)| all | 1 << capability as u8)).and(Capabilities::ALL)
+
+        let mut bits = later << Capability::LABELLED.len();
+        for (capability, label) in Capability::LABELLED {
+            if self.labels.iter().any(|(name, value)| name == CAN && value == label) {
+                bits |= 1 << capability as u8;
+            }
+        }
+        Capabilities(bits).and(Capabilities::ALL)
     }
 
     /// Returns the hash of the member's start-up children, or 0 if it has none.
@@ -309,7 +328,10 @@ impl MemberRecord {
     /// Sets the member whose place this one has taken. An empty name means that it is waiting for a place. Returns whether the label fit.
     pub fn set_place(&mut self, place: Option<&str>) -> bool {
         self.labels.retain(|(name, _)| name != PLACE);
-        place.is_none_or(|place| self.add_reserved(PLACE, place))
+        match place {
+            Some(place) => self.add_reserved(PLACE, place),
+            None => true,
+        }
     }
 
     /// Returns the value that [`set_place`](Self::set_place) has set.

@@ -93,12 +93,14 @@ impl Comparison {
     pub fn take(&mut self, step: SeenStep, room: usize) -> Option<SeenStep> {
         self.asked.clear();
         self.peer_has_more = step.more;
+
         for (level, index, sums) in &step.nodes {
             if usize::from(*level) >= DEPTH_MAX || !trie::is_node(*level, *index) {
                 return None;
             }
             self.compare((*level, *index), sums);
         }
+
         for (level, index, listed) in step.told {
             let is_below = |writer| trie::index_at(level.into(), position(writer)) == index as usize;
             if !trie::is_node(level, index) || !listed.iter().all(|(writer, _)| is_below(*writer)) {
@@ -110,15 +112,17 @@ impl Comparison {
             }
             self.pending.push_back(Pending::Corrected((level, index)));
         }
+
         for (writer, ranges) in step.corrected {
             self.theirs.set(writer, ranges);
         }
         if self.pending.len() > PENDING_MAX || self.theirs.len() > WRITERS_MAX {
             return None;
         }
+
         let answer = self.next_step(room);
         if self.is_complete() {
-            for writer in self.forgotten.iter() {
+            for writer in &self.forgotten {
                 self.theirs.forget(*writer);
             }
         }
@@ -202,7 +206,9 @@ impl Comparison {
             step.nodes.push((level, index, sums));
             return 8 + 8 * sums.present();
         }
-        let listed: Listing = self.mine.within(level, index).into_iter().map(truncated).collect();
+
+        let mine = self.mine.within(level, index);
+        let listed: Listing = mine.into_iter().map(|(writer, ranges)| (writer, ranges.truncated())).collect();
         let bytes = 8 + listed.iter().map(weight).sum::<usize>();
         step.told.push((level, index, listed));
         bytes
@@ -211,25 +217,26 @@ impl Comparison {
     fn push_corrections(&mut self, (level, index): TrieNode, step: &mut SeenStep) -> usize {
         let writers = self.mine.count(level, index) + self.theirs.count(level, index);
         if writers > CORRECTED_MAX && usize::from(level) < DEPTH_MAX {
-            let below =
-                (0..ARITY as u32).rev().map(|branch| Pending::Corrected((level + 1, index * ARITY as u32 + branch)));
-            for pending in below {
-                self.pending.push_front(pending);
+            for branch in (0..ARITY as u32).rev() {
+                let below = (level + 1, index * ARITY as u32 + branch);
+                self.pending.push_front(Pending::Corrected(below));
             }
             return 0;
         }
-        let mine = self.mine.within(level, index);
-        let theirs = self.theirs.within(level, index);
-        let other = mine.into_iter().filter(|(writer, ranges)| self.theirs.of(*writer) != Some(ranges)).map(truncated);
-        let unknown = theirs.into_iter().filter(|(writer, _)| self.mine.of(*writer).is_none());
+
         let first = step.corrected.len();
-        step.corrected.extend(other.chain(unknown.map(|(writer, _)| (writer, Ranges::default()))));
+        for (writer, ranges) in self.mine.within(level, index) {
+            if self.theirs.of(writer) != Some(ranges) {
+                step.corrected.push((writer, ranges.truncated()));
+            }
+        }
+        for (writer, _) in self.theirs.within(level, index) {
+            if self.mine.of(writer).is_none() {
+                step.corrected.push((writer, Ranges::default()));
+            }
+        }
         step.corrected[first..].iter().map(weight).sum()
     }
-}
-
-fn truncated((writer, ranges): (InstanceId, &Ranges)) -> (InstanceId, Ranges) {
-    (writer, ranges.truncated())
 }
 
 /// Returns the approximate encoded size of one writer.

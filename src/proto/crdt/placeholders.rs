@@ -57,7 +57,7 @@ impl EntryName {
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (plain, named) = bytes.split_first_chunk::<8>()?;
         let named = u64::from_be_bytes(named.try_into().ok()?);
-        Some(EntryName { plain: u64::from_be_bytes(*plain), named: Some(named).filter(|named| *named != 0) })
+        Some(EntryName { plain: u64::from_be_bytes(*plain), named: (named != 0).then_some(named) })
     }
 }
 

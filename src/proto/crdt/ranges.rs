@@ -22,7 +22,7 @@ pub struct Ranges {
     sum: u64,
 }
 
-fn range_hash((first, last): (u64, u64)) -> u64 {
+fn range_hash(first: u64, last: u64) -> u64 {
     mix(mix(first).wrapping_add(last))
 }
 
@@ -35,16 +35,19 @@ impl Ranges {
     /// Adds `n`. Returns whether it was new.
     pub fn insert(&mut self, n: u64) -> bool {
         // Fast path: the writer's next number.
-        if let Some(range) = self.highest().filter(|(_, last)| last.checked_add(1) == Some(n)) {
-            self.extend(range, n);
+        if let Some((first, end)) = self.highest()
+            && end.checked_add(1) == Some(n)
+        {
+            self.extend(first, end, n);
             return true;
         }
         // Fast path: the first gap is filled from below.
-        if let (Some(head), Some((&second, _))) = (self.head, self.rest.first_key_value())
-            && head.1 + 1 == n
+        if let Some((first, end)) = self.head
+            && let Some((&second, _)) = self.rest.first_key_value()
+            && end + 1 == n
             && n + 1 < second
         {
-            self.extend(head, n);
+            self.extend(first, end, n);
             return true;
         }
         self.insert_range(n, n)
@@ -52,7 +55,11 @@ impl Ranges {
 
     /// Adds all numbers of `other`. Returns whether any was new.
     pub fn union(&mut self, other: &Ranges) -> bool {
-        other.iter().fold(false, |grew, (first, last)| self.insert_range(first, last) | grew)
+        let mut has_grown = false;
+        for (first, last) in other.iter() {
+            has_grown |= self.insert_range(first, last);
+        }
+        has_grown
     }
 
     /// Adds the numbers from `first` to `last`, which must not be less than `first`. Returns whether any was new.
@@ -61,6 +68,7 @@ impl Ranges {
         if before.is_some_and(|(_, end)| end >= last) {
             return false;
         }
+
         let follows = |(_, end): &(u64, u64)| end.checked_add(1).is_none_or(|next| next >= first);
         let grown = before.filter(follows);
         let mut reaches = last;
@@ -70,19 +78,23 @@ impl Ranges {
             self.take(start);
             reaches = reaches.max(end);
         }
+
         match grown {
-            Some(range) => self.extend(range, reaches),
+            Some((start, end)) => self.extend(start, end, reaches),
             None => self.put(first, reaches),
         }
         true
     }
 
-    /// Extends a range to `last`, which must be before the next range.
-    fn extend(&mut self, (first, end): (u64, u64), last: u64) {
-        self.sum = self.sum.wrapping_sub(range_hash((first, end))).wrapping_add(range_hash((first, last)));
-        match &mut self.head {
-            Some(head) if head.0 == first => head.1 = last,
-            _ => self.rest.get_mut(&first).into_iter().for_each(|end| *end = last),
+    /// Extends the range `first..=end` to `last`, which must be before the next range.
+    fn extend(&mut self, first: u64, end: u64, last: u64) {
+        self.sum = self.sum.wrapping_sub(range_hash(first, end)).wrapping_add(range_hash(first, last));
+        if let Some((start, end)) = &mut self.head
+            && *start == first
+        {
+            *end = last;
+        } else if let Some(end) = self.rest.get_mut(&first) {
+            *end = last;
         }
     }
 
@@ -107,23 +119,27 @@ impl Ranges {
     }
 
     fn take(&mut self, first: u64) {
-        let taken = match self.head {
-            Some(head) if head.0 == first => {
+        let last = match self.head {
+            Some((start, last)) if start == first => {
                 self.head = self.rest.pop_first();
-                Some(head)
+                Some(last)
             }
-            _ => self.rest.remove(&first).map(|last| (first, last)),
+            _ => self.rest.remove(&first),
         };
-        self.sum = self.sum.wrapping_sub(taken.map_or(0, range_hash));
+        if let Some(last) = last {
+            self.sum = self.sum.wrapping_sub(range_hash(first, last));
+        }
     }
 
     fn put(&mut self, first: u64, last: u64) {
-        self.sum = self.sum.wrapping_add(range_hash((first, last)));
+        self.sum = self.sum.wrapping_add(range_hash(first, last));
         let higher = match self.head {
-            Some(head) if head.0 <= first => Some((first, last)),
+            Some((start, _)) if start <= first => Some((first, last)),
             _ => self.head.replace((first, last)),
         };
-        self.rest.extend(higher);
+        if let Some((first, last)) = higher {
+            self.rest.insert(first, last);
+        }
     }
 
     /// Iterates over the ranges in order.
@@ -175,23 +191,23 @@ impl Serialize for Ranges {
     /// Writes each range as its distance from the previous one and its length minus one. Each usually takes one byte.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut from = 0;
-        let steps = self.iter().map(|(first, last)| {
-            let step = (first - from, last - first);
+        let mut steps = Vec::with_capacity(self.len());
+        for (first, last) in self.iter() {
+            steps.push((first - from, last - first));
             from = last.saturating_add(GAP_MIN);
-            step
-        });
-        serializer.collect_seq(steps.collect::<Vec<_>>())
+        }
+        serializer.collect_seq(steps)
     }
 }
 
 impl<'de> Deserialize<'de> for Ranges {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let overflow = || D::Error::custom("ranges beyond the last number");
         let mut ranges = Ranges::default();
         let mut from = Some(0u64);
         for (skipped, more) in Vec::<(u64, u64)>::deserialize(deserializer)? {
-            let first = from.and_then(|from| from.checked_add(skipped));
-            let range = first.and_then(|first| Some((first, first.checked_add(more)?)));
-            let (first, last) = range.ok_or_else(|| D::Error::custom("ranges beyond the last number"))?;
+            let first = from.and_then(|from| from.checked_add(skipped)).ok_or_else(overflow)?;
+            let last = first.checked_add(more).ok_or_else(overflow)?;
             ranges.put(first, last);
             from = last.checked_add(GAP_MIN);
         }
@@ -250,7 +266,7 @@ mod tests {
             assert!(postcard::from_bytes::<Ranges>(&bytes).is_err(), "{bad:?}");
         }
         let mut honest = Ranges::default();
-        for &n in [9, 1, 2, 5, u64::MAX, 4].iter() {
+        for n in [9, 1, 2, 5, u64::MAX, 4] {
             assert!(honest.insert(n));
         }
         assert_eq!(honest.iter().collect::<Vec<_>>(), [(1, 2), (4, 5), (9, 9), (u64::MAX, u64::MAX)]);

@@ -118,7 +118,7 @@ impl OwnedKey {
 
     /// Returns the child, if this is the key of a claim.
     pub fn child(&self) -> Option<&ChildKey> {
-        Some(&self.child).filter(|child| !child.id.as_bytes().is_empty())
+        if self.child.id.as_bytes().is_empty() { None } else { Some(&self.child) }
     }
 }
 

@@ -235,12 +235,12 @@ impl<K: Key, V: Value> Replica<K, V> {
         Dot { writer: self.me, n: self.next }
     }
 
-    /// R7: whether a dot claims to be a write of this instance that it never made.
+    /// Whether a dot claims to be a write of this instance that it never made (R7).
     pub fn is_forged(&self, dot: Dot) -> bool {
         dot.writer == self.me && dot.n >= self.next
     }
 
-    /// R1, R1': writes a new record, replacing any existing one.
+    /// Writes a new record, replacing any existing one (R1, R1').
     pub fn write<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         self.top += 1;
         // With a lower clock, this record could lose to a removed version on another node, and both would be lost.
@@ -253,7 +253,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.write_own(store, key, 0, value)
     }
 
-    /// R1'': rewrites a record in another encoding. It keeps its logical clock, so that a concurrent update wins.
+    /// Rewrites a record in another encoding. It keeps its logical clock, so that a concurrent update wins (R1'').
     pub fn write_again<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         let birth = store.get(&key).map_or(self.top, |held| held.birth);
         self.write_own(store, key, birth, value)
@@ -286,15 +286,17 @@ impl<K: Key, V: Value> Replica<K, V> {
     ) -> &'a Record<V> {
         let replaced = store.get(&key).map(|old| old.dot);
         // A node that receives only the new record must learn that the old version has ended, or a late copy would bring it back.
-        let over = replaced.filter(|_| !self.rules.lacks(Rule::OverReplaced));
+        let over = if self.rules.lacks(Rule::OverReplaced) { None } else { replaced };
         let record = Record { dot, birth, over, value };
         let Some(replaced) = replaced else { return self.insert(store, key, record) };
-        self.trie
-            .add(key.position(), record_hash(key.position(), dot).wrapping_sub(record_hash(key.position(), replaced)));
+
+        let added = record_hash(key.position(), dot);
+        let removed = record_hash(key.position(), replaced);
+        self.trie.add(key.position(), added.wrapping_sub(removed));
         store.put(key, record)
     }
 
-    /// R2: removes a record. Its dot stays seen.
+    /// Removes a record. Its dot stays seen (R2).
     pub fn remove(&mut self, store: &mut impl RecordStore<K, V>, key: &K) -> Option<Record<V>> {
         let record = store.remove(key)?;
         self.trie.remove(key.position(), record_hash(key.position(), record.dot));
@@ -302,7 +304,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         Some(record)
     }
 
-    /// R3: merges a record from another node.
+    /// Merges a record from another node (R3).
     pub fn put(&mut self, store: &mut impl RecordStore<K, V>, key: K, record: Record<V>) -> Merge<V> {
         if self.is_left_to_pull(record.dot) {
             return Merge::Ignored;
@@ -318,7 +320,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         (is_unclear || pull.seen.theirs().contains(dot)) && !self.rules.lacks(Rule::IgnoreWhilePulling)
     }
 
-    /// R4: applies a removal from another node. The removal is remembered even if the record never arrived here.
+    /// Applies a removal from another node. The removal is remembered even if the record never arrived here (R4).
     pub fn delete(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot, birth: u64) -> Option<Record<V>> {
         if !self.rules.lacks(Rule::RememberUnheld) || store.get(key).is_some() {
             self.seen.insert(dot);
@@ -327,12 +329,13 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.remove_if(store, key, dot)
     }
 
-    /// R4 for a key with a single writer, whose serial numbers order all its records. Also removes an earlier record, because the writer
-    /// may have replaced it without telling anyone.
+    /// Like [`delete`](Self::delete), for a key with a single writer, whose serial numbers order all its records. Also removes an earlier
+    /// record, because the writer may have replaced it without telling anyone.
     pub fn delete_until(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot) -> Option<Record<V>> {
-        let held = store.get(key).map(|record| record.dot);
-        let earlier = held.filter(|held| held.writer == dot.writer && held.n < dot.n);
-        let removed = earlier.and_then(|held| self.remove_if(store, key, held));
+        let removed = match store.get(key).map(|record| record.dot) {
+            Some(held) if held.writer == dot.writer && held.n < dot.n => self.remove_if(store, key, held),
+            _ => None,
+        };
         self.delete(store, key, dot, 0).or(removed)
     }
 
@@ -341,11 +344,13 @@ impl<K: Key, V: Value> Replica<K, V> {
             self.seen.insert(over);
         }
         self.note_top(record.birth);
+
         let is_below_maximum =
             self.rules.lacks(Rule::SeenAsRanges) && record.dot.n <= self.seen.last(record.dot.writer);
         // A dot that was seen before is never stored again, or a delayed copy of a start would undo its termination.
-        let is_known = !self.seen.insert(record.dot) && !self.rules.lacks(Rule::RemovedStaysRemoved);
-        let is_known = is_known || is_below_maximum;
+        let is_new = self.seen.insert(record.dot);
+        let is_known = (!is_new && !self.rules.lacks(Rule::RemovedStaysRemoved)) || is_below_maximum;
+
         let Some(held) = store.get_mut(&key) else {
             if is_known {
                 return Merge::Known;
@@ -353,7 +358,9 @@ impl<K: Key, V: Value> Replica<K, V> {
             self.insert(store, key, record);
             return Merge::Won(None);
         };
-        match (is_known, record.over == Some(held.dot)) {
+
+        let replaces_held = record.over == Some(held.dot);
+        match (is_known, replaces_held) {
             (true, false) => Merge::Known,
             (true, true) => Merge::Won(self.remove(store, &key)),
             (false, false) if is_preferred(held, &record, self.rules) => Merge::Lost,
@@ -389,6 +396,17 @@ impl<K: Key, V: Value> Replica<K, V> {
         if store.get(key)?.dot == dot { self.remove(store, key) } else { None }
     }
 
+    /// Removes the records with these keys, and returns them.
+    fn remove_all(&mut self, store: &mut impl RecordStore<K, V>, keys: Vec<K>) -> Vec<(K, Record<V>)> {
+        let mut removed = Vec::new();
+        for key in keys {
+            if let Some(record) = self.remove(store, &key) {
+                removed.push((key, record));
+            }
+        }
+        removed
+    }
+
     /// Drops the records and seen dots of the writers that match the predicate. Returns the dropped records.
     pub fn forget_writers(
         &mut self,
@@ -396,7 +414,8 @@ impl<K: Key, V: Value> Replica<K, V> {
         gone: impl Fn(InstanceId) -> bool,
     ) -> Vec<(K, Record<V>)> {
         let keys = store.written_by(&gone);
-        let dropped = keys.into_iter().filter_map(|key| self.remove(store, &key).map(|record| (key, record))).collect();
+        let dropped = self.remove_all(store, keys);
+
         // An open pull may know a writer that this replica does not know yet.
         if let Some(pull) = &mut self.pull {
             let known = [self.seen.writers(), pull.seen.theirs().writers()].concat();
@@ -410,7 +429,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         dropped
     }
 
-    /// Forgets the seen dots of these writers, which R6 forbids. Only for the mutant of that rule.
+    /// Forgets the seen dots of these writers. Only a mutant does that, because nodes could not agree on which dots to forget (R6).
     pub fn prune(&mut self, writers: &[InstanceId]) {
         for &writer in writers {
             self.seen.forget(writer);
@@ -432,7 +451,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         sums
     }
 
-    /// R5, step 3: lists a span, with the full records for the dots that `theirs` does not cover. The listing and the returned span end
+    /// Lists a span, with the full records for the dots that `theirs` does not cover (R5, step 3). The listing and the returned span end
     /// early when `weigh` returns `false`.
     pub fn list(
         &self,
@@ -445,10 +464,11 @@ impl<K: Key, V: Value> Replica<K, V> {
             Span { positions: (*positions.start(), *positions.end()), listed: vec![], bodies: vec![] };
         let mut enough = false;
         for (key, record) in store.within(span.positions) {
-            if let Some((last, ..)) =
-                span.listed.last().filter(|(last, ..)| enough && last.position() != key.position())
+            if enough
+                && let Some((last, ..)) = span.listed.last()
+                && last.position() != key.position()
             {
-                span.positions.1 = last.position();
+                span.positions = (*positions.start(), last.position());
                 break;
             }
             let lacks = !theirs(record.dot);
@@ -466,8 +486,8 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.pull = Some(OpenPull { seen, top: None });
     }
 
-    /// R5, step 1: notes that the peer has taken its snapshot. From now on, direct puts are ignored if the peer has seen their dots, or may
-    /// have.
+    /// Notes that the peer has taken its snapshot (R5, step 1). From now on, direct puts are ignored if the peer has seen their dots, or
+    /// may have.
     pub fn open_pull(&mut self, top: u64) {
         if let Some(pull) = &mut self.pull {
             pull.top = Some(top);
@@ -489,7 +509,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.pull.as_mut().map(|pull| &mut pull.seen)
     }
 
-    /// R5, step 4: applies the peer's listing of a span. Returns the dropped records, and the changed keys with the records that were
+    /// Applies the peer's listing of a span (R5, step 4). Returns the dropped records, and the changed keys with the records that were
     /// displaced. Returns `None` if the peer left out a needed record, in which case the pull must be aborted.
     #[allow(clippy::type_complexity, reason = "two lists, each used once")]
     pub fn take_span(
@@ -506,25 +526,29 @@ impl<K: Key, V: Value> Replica<K, V> {
         if !is_whole {
             return None;
         }
+
         let listed: OrdSet<(&K, Dot)> = span.listed.iter().map(|(key, dot, _)| (key, *dot)).collect();
-        // There are no tombstones, so a dot that the peer has seen but does not list is the only sign of a missed removal.
-        let gone: Vec<K> = store
-            .within(span.positions)
-            .filter(|(key, record)| !listed.contains(&(key, record.dot)) && pull.seen.theirs().contains(record.dot))
-            .filter(|_| !self.rules.lacks(Rule::ExchangeRemoves))
-            .map(|(key, _)| key)
-            .collect();
-        let dropped = gone.into_iter().filter_map(|key| self.remove(store, &key).map(|record| (key, record))).collect();
+        let is_removed = |key: &K, dot: Dot| {
+            // There are no tombstones, so a dot that the peer has seen but does not list is the only sign of a missed removal.
+            !listed.contains(&(key, dot))
+                && pull.seen.theirs().contains(dot)
+                && !self.rules.lacks(Rule::ExchangeRemoves)
+        };
+        let held = store.within(span.positions);
+        let gone: Vec<K> = held.filter(|(key, record)| is_removed(key, record.dot)).map(|(key, _)| key).collect();
+        let dropped = self.remove_all(store, gone);
+
+        let (first, last) = span.positions;
         let mut changed = Vec::new();
         for (key, record) in span.bodies {
-            let inside = (span.positions.0..=span.positions.1).contains(&key.position());
-            if inside
-                && !self.is_forged(record.dot)
-                && let Merge::Won(displaced) = self.merge(store, key.clone(), record)
-            {
+            if !(first..=last).contains(&key.position()) || self.is_forged(record.dot) {
+                continue;
+            }
+            if let Merge::Won(displaced) = self.merge(store, key.clone(), record) {
                 changed.push((key, displaced));
             }
         }
+
         for (key, dot, note) in span.listed {
             if let Some(held) = store.get_mut(&key).filter(|held| held.dot == dot) {
                 held.value.absorb(note);
@@ -536,13 +560,13 @@ impl<K: Key, V: Value> Replica<K, V> {
     /// Notes that the peer has forgotten these writers since its snapshot, so their records must not be treated as removed.
     pub fn forget_in_pull(&mut self, gone: &[InstanceId]) {
         if let Some(pull) = &mut self.pull {
-            for &writer in gone.iter() {
+            for &writer in gone {
                 pull.seen.forget(writer);
             }
         }
     }
 
-    /// R5, step 5: completes the pull, and adopts the dots that the peer had seen.
+    /// Completes the pull, and adopts the dots that the peer had seen (R5, step 5).
     pub fn finish_pull(&mut self) {
         if let Some(pull) = self.pull.take() {
             self.seen.union(pull.seen.theirs());
@@ -552,7 +576,8 @@ impl<K: Key, V: Value> Replica<K, V> {
         }
     }
 
-    /// Adopts the seen dots of a replica whose records have all been merged. This instance's own are left out, as R7 requires.
+    /// Adopts the seen dots of a replica whose records have all been merged. This instance's own are left out, because only it knows what
+    /// it has written (R7).
     pub(crate) fn adopt_seen(&mut self, mut seen: Seen) {
         seen.forget(self.me);
         self.seen.union(&seen);

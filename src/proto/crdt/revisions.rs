@@ -26,10 +26,13 @@ impl Desired {
 impl Record<Desired> {
     /// Returns the revision that the record stores, if any.
     pub fn revision(&self) -> Option<Revision> {
-        let args: &[u8; BYTES] = self.value.spec.args.as_ref().try_into().ok().filter(|_| self.is_ended())?;
+        let args: &[u8; BYTES] = self.value.spec.args.as_ref().try_into().ok()?;
+        if !self.is_ended() || args[0] != REVISION {
+            return None;
+        }
         let number = u64::from_be_bytes(*args[1..].first_chunk()?);
         let digest = u64::from_be_bytes(*args.last_chunk()?);
-        (args[0] == REVISION).then_some(Revision { number, digest })
+        Some(Revision { number, digest })
     }
 }
 

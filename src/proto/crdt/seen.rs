@@ -89,13 +89,16 @@ impl Node {
                 self.writers = writers - count + node.writers;
             }
             Below::Leaf(entries) => {
-                let found = entries.binary_search_by_key(&writer, |entry| entry.writer);
-                let at = found.unwrap_or_else(|at| {
-                    // There are many leaves, and new writers are rare.
-                    entries.reserve_exact(1);
-                    entries.insert(at, Entry { writer, ranges: Ranges::default() });
-                    at
-                });
+                let at = match entries.binary_search_by_key(&writer, |entry| entry.writer) {
+                    Ok(at) => at,
+                    Err(at) => {
+                        // There are many leaves, and new writers are rare.
+                        entries.reserve_exact(1);
+                        entries.insert(at, Entry { writer, ranges: Ranges::default() });
+                        at
+                    }
+                };
+
                 let ranges = &mut entries[at].ranges;
                 let before = ranges.hash(writer);
                 change(ranges);
@@ -126,7 +129,7 @@ impl Node {
                         entries.push(entry);
                     }
                 }
-                for node in nodes.iter_mut() {
+                for node in &mut nodes {
                     node.reshape(level + 1);
                 }
                 self.below = Below::Inner(Box::new(nodes.map(Arc::new)));
@@ -134,7 +137,8 @@ impl Node {
             Below::Inner(_) if self.writers < LEAF_AGAIN => {
                 let mut entries: Vec<Entry> = Vec::with_capacity(self.writers);
                 self.visit(&mut |entry| {
-                    entries.insert(entries.partition_point(|other| other.writer < entry.writer), entry.clone())
+                    let at = entries.partition_point(|other| other.writer < entry.writer);
+                    entries.insert(at, entry.clone());
                 });
                 self.below = Below::Leaf(entries);
             }
@@ -144,8 +148,16 @@ impl Node {
 
     fn visit<'a>(&'a self, see: &mut impl FnMut(&'a Entry)) {
         match &self.below {
-            Below::Leaf(entries) => entries.iter().for_each(see),
-            Below::Inner(nodes) => nodes.iter().for_each(|node| node.visit(see)),
+            Below::Leaf(entries) => {
+                for entry in entries {
+                    see(entry);
+                }
+            }
+            Below::Inner(nodes) => {
+                for node in nodes.iter() {
+                    node.visit(see);
+                }
+            }
         }
     }
 
@@ -155,7 +167,10 @@ impl Node {
             return;
         }
         if let (Below::Inner(mine), Below::Inner(others)) = (&self.below, &other.below) {
-            return mine.iter().zip(others.iter()).for_each(|(mine, other)| mine.differing(level + 1, other, found));
+            for (mine, other) in mine.iter().zip(others.iter()) {
+                mine.differing(level + 1, other, found);
+            }
+            return;
         }
         other.visit(&mut |entry| {
             if self.find(level, entry.writer).is_none_or(|mine| mine.ranges != entry.ranges) {
@@ -180,7 +195,9 @@ impl Seen {
     pub fn insert(&mut self, dot: Dot) -> bool {
         let is_new = !self.contains(dot);
         if is_new {
-            self.change(dot.writer, |ranges| _ = ranges.insert(dot.n));
+            self.change(dot.writer, |ranges| {
+                ranges.insert(dot.n);
+            });
         }
         is_new
     }
@@ -190,7 +207,9 @@ impl Seen {
         let mut differing = Vec::new();
         self.root.differing(0, &other.root, &mut differing);
         for entry in differing {
-            self.change(entry.writer, |mine| _ = mine.union(&entry.ranges));
+            self.change(entry.writer, |mine| {
+                mine.union(&entry.ranges);
+            });
         }
     }
 

@@ -49,7 +49,11 @@ impl CrashDetector {
         if cx.membership().has_left() || !cx.membership().is_active(suspect) {
             return None;
         }
-        let number = self.number_of(suspect).or_else(|| self.begin(cx, suspect, asker.is_some()))?;
+
+        let number = match self.number_of(suspect) {
+            Some(number) => number,
+            None => self.begin(cx, suspect, asker.is_some())?,
+        };
         let check = self.checks.get_mut(&number)?;
         match asker {
             Some(asker) => check.add_asker(asker),
@@ -70,8 +74,10 @@ impl CrashDetector {
             cx.count().refused_limit += 1;
             return None;
         }
+
         cx.count().looks += 1;
-        let mut check = Check::new(suspect, cx.now(), interval, cx.config().profile.suspicion_min() * 2 / 3);
+        let duration_max = cx.config().profile.suspicion_min() * 2 / 3;
+        let mut check = Check::new(suspect, cx.now(), interval, duration_max);
         dial(cx, &mut check);
         self.checks.insert(number, check);
         cx.send_datagram(suspect.addr, &Message::Probe(number));
@@ -85,7 +91,9 @@ impl CrashDetector {
         let on_request = self.checks.values().filter(|check| !check.accuses).count();
         let may_be_asked = on_request < ASKED_MAX && self.asked.len() < ASKED_PER_SECOND_MAX;
         let has_room = self.checks.len() < CHECKS_MAX && (!is_asked || may_be_asked);
-        self.asked.extend((has_room && is_asked).then_some(now));
+        if has_room && is_asked {
+            self.asked.push_back(now);
+        }
         has_room
     }
 
@@ -128,6 +136,7 @@ impl CrashDetector {
             // After this time, the silence detector is just as fast.
             check.expire_refusal(now, cx.config().profile.suspicion_min());
         }
+
         if check.needs_probe() {
             cx.send_datagram(check.suspect.addr, &Message::Probe(number));
         }
@@ -151,8 +160,10 @@ impl CrashDetector {
 
     /// Notes any datagram from a member. If it is being checked, the network may have healed since the last probe.
     pub(crate) fn note_datagram(&mut self, cx: &Context, from: Identity) {
-        let number = self.number_of(from).filter(|_| !cx.lacks(Rule::WhoSpeaksIsProbed));
-        if let Some(check) = number.and_then(|number| self.checks.get_mut(&number)) {
+        if let Some(number) = self.number_of(from)
+            && !cx.lacks(Rule::WhoSpeaksIsProbed)
+            && let Some(check) = self.checks.get_mut(&number)
+        {
             check.note_datagram(cx.now());
         }
     }
@@ -162,19 +173,28 @@ impl CrashDetector {
     pub(crate) fn handle_probe(&mut self, cx: &mut Context, from: Identity, number: u64) -> Crashed {
         cx.send_datagram(from.addr, &Message::Echo(number));
         // If both ends of a closed connection check each other, the probe proves that its sender outlived the connection.
-        let own = self.number_of(from).filter(|_| !cx.lacks(Rule::WhoLooksLives))?;
+        let own = self.number_of(from)?;
+        if cx.lacks(Rule::WhoLooksLives) {
+            return None;
+        }
         self.checks.get_mut(&own)?.answered();
         self.evaluate(cx, own)
     }
 
     /// Records an echo if it comes from the member under that check. The caller then [evaluates](Self::evaluate) the check.
     pub(crate) fn note_echo_of_suspect(&mut self, from: Identity, number: u64) -> bool {
-        self.checks.get_mut(&number).filter(|check| check.suspect.addr == from.addr).map(Check::answered).is_some()
+        let Some(check) = self.checks.get_mut(&number) else { return false };
+        let is_from_suspect = check.suspect.addr == from.addr;
+        if is_from_suspect {
+            check.answered();
+        }
+        is_from_suspect
     }
 
     /// Records an echo if it comes from a witness of that check: the witness is alive, and its report may be on its way.
     pub(crate) fn note_echo_of_witness(&mut self, from: Identity, number: u64) -> bool {
-        self.checks.get_mut(&number).is_some_and(|check| check.note_slow_witness(from))
+        let Some(check) = self.checks.get_mut(&number) else { return false };
+        check.note_slow_witness(from)
     }
 
     /// Handles a request to be a witness.
@@ -209,11 +229,13 @@ impl CrashDetector {
         // The check may have begun in a larger cluster, with a shorter timeout.
         let decides_alone = is_pair(cx) && check.timeout() >= cx.config().profile.probe_rtt();
         let verdict = check.conclusion(decides_alone, most_are_alive, cx.rules());
+
         if let Some(is_gone) = check.observation(cx.rules()) {
             for (asker, request) in check.take_askers() {
                 cx.send_datagram(asker.addr, &Message::Looked(request, is_gone));
             }
         }
+
         match verdict {
             Conclusion::Open => return None,
             Conclusion::Alive => cx.count().looks_alive += 1,
@@ -249,7 +271,9 @@ impl CrashDetector {
     fn end_if(&mut self, cx: &mut Context, is_over: impl Fn(&Context, &Check) -> bool) {
         self.checks.retain(|_, check| {
             let is_over = is_over(cx, check);
-            cx.output_all(check.conn.filter(|_| is_over).map(|conn| Output::Close { conn }));
+            if is_over && let Some(conn) = check.conn {
+                cx.output(Output::Close { conn });
+            }
             !is_over
         });
     }
@@ -268,7 +292,9 @@ pub(super) fn probe_timeout(cx: &Context) -> Duration {
     }
     let usual = (probe_rtt / 10).max(TIMEOUT_MIN);
     let (shortest, longest) = cx.links().watch_round_trips();
-    usual.max(shortest * 4).max((longest * 2).min(usual * 4)).min(probe_rtt)
+    let for_shortest = shortest * 4;
+    let for_longest = (longest * 2).min(usual * 4);
+    usual.max(for_shortest).max(for_longest).min(probe_rtt)
 }
 
 fn is_pair(cx: &Context) -> bool {

@@ -37,8 +37,8 @@ impl DeathVerifier {
         cx.count().obituaries += 1;
         let number = cx.random();
         let timeout = probe_timeout(cx) / PROBES;
-        let mut report =
-            DeathReport::new(member, number, cx.now(), timeout, cx.config().profile.question_period() * LATE_AFTER);
+        let late_after = cx.config().profile.question_period() * LATE_AFTER;
+        let mut report = DeathReport::new(member, number, cx.now(), timeout, late_after);
         report.was_suspected = cx.membership().incarnation_of(member).is_some_and(|(_, is_suspect)| is_suspect);
         probe(cx, &report);
         self.reports.insert(report);
@@ -49,7 +49,9 @@ impl DeathVerifier {
     fn dial_next(&mut self, cx: &mut Context) {
         while self.reports.may_dial() {
             let conn = cx.connections().next_conn();
-            cx.output_all(self.reports.dial(conn).map(|member| Output::Connect { conn, to: member.addr }));
+            if let Some(member) = self.reports.dial(conn) {
+                cx.output(Output::Connect { conn, to: member.addr });
+            }
         }
     }
 
@@ -62,6 +64,7 @@ impl DeathVerifier {
             probe(cx, report);
             return false;
         }
+
         if report.refused {
             cx.note_crashed(instance);
         }
@@ -106,7 +109,9 @@ impl DeathVerifier {
     }
 
     fn end(&mut self, cx: &mut Context, instance: InstanceId) {
-        cx.output_all(self.reports.remove(instance).map(|conn| Output::Close { conn }));
+        if let Some(conn) = self.reports.remove(instance) {
+            cx.output(Output::Close { conn });
+        }
     }
 }
 

@@ -54,6 +54,7 @@ impl SilenceDetector {
             self.suspicions.not_before = now + period;
             return;
         }
+
         for instance in self.suspicions.take_overdue(now) {
             let Some(member) = cx.membership().identity_of(instance) else { continue };
             if self.suspicions.get(instance).is_none() {
@@ -75,7 +76,8 @@ impl SilenceDetector {
 
     /// Handles the answer to a probe. Probes are sent only until the member is suspected.
     pub(crate) fn handle_echo(&mut self, cx: &Context, from: Identity, number: u64) {
-        if self.suspicions.get(from.instance).is_some_and(|it| it.suspected_at.is_none() && it.number == number) {
+        let Some(suspicion) = self.suspicions.get(from.instance) else { return };
+        if suspicion.suspected_at.is_none() && suspicion.number == number {
             self.suspicions.remove(from.instance);
             self.suspicions.expect_again(from.instance, cx.now());
         }
@@ -91,9 +93,8 @@ impl SilenceDetector {
         if cx.membership().withholds_judgement(cx.now()) {
             suspicion.restart();
         }
-        let member = suspicion.member;
-        let number = suspicion.number;
-        let suspected_at = suspicion.suspected_at;
+
+        let Suspicion { member, number, suspected_at, .. } = *suspicion;
         if is_late {
             note_late_timer(cx);
         }
@@ -126,7 +127,8 @@ impl SilenceDetector {
     /// Takes the next step for a member that only this node misses so far.
     fn probe_or_accuse(&mut self, cx: &mut Context, member: Identity, number: u64) {
         let health = cx.membership_mut().health().factor();
-        let is_suspicious = self.suspicions.get(member.instance).is_some_and(|it| it.is_suspicious(health));
+        let is_suspicious =
+            self.suspicions.get(member.instance).is_some_and(|suspicion| suspicion.is_suspicious(health));
         match cx.membership().incarnation_of(member) {
             Some((incarnation, _)) if is_suspicious => {
                 cx.count().silences_suspected += 1;
@@ -134,7 +136,9 @@ impl SilenceDetector {
                 self.accuse(cx, member, incarnation);
             }
             Some(_) => cx.send_datagram(member.addr, &Message::Probe(number)),
-            None => drop(self.suspicions.remove(member.instance)),
+            None => {
+                self.suspicions.remove(member.instance);
+            }
         }
     }
 
@@ -155,7 +159,10 @@ impl SilenceDetector {
         }
         if is_mine {
             self.accuse(cx, member, incarnation);
-        } else if self.join_jury(cx, member, incarnation).is_none() && should_notify {
+            return;
+        }
+        let is_juror = self.join_jury(cx, member, incarnation).is_some();
+        if !is_juror && should_notify {
             notify_suspect(cx, member, incarnation);
         }
     }
@@ -167,6 +174,7 @@ impl SilenceDetector {
             self.suspicions.remove(member.instance);
             return None;
         }
+
         if self.suspicions.get(member.instance).is_none() {
             self.begin(cx, member);
         }
@@ -182,18 +190,22 @@ impl SilenceDetector {
     /// Handles the report of a member that `who` does not answer it.
     pub(crate) fn handle_silent(&mut self, cx: &mut Context, from: Identity, who: Identity, incarnation: u16) {
         if who == cx.me() {
-            return refute(cx, from, who, incarnation);
+            refute(cx, from, who, incarnation);
+            return;
         }
-        match cx.membership().incarnation_of(who) {
-            Some((known, _)) if known > incarnation => cx.send_datagram(from.addr, &Message::Lives(who, known)),
-            Some(_) if cx.update_members(|members, now, stats| members.suspect(now, who, incarnation, stats)) => {
-                if let Some(suspicion) = self.join_jury(cx, who, incarnation)
-                    && suspicion.suspected_at == Some(incarnation)
-                {
-                    suspicion.confirm(from.instance);
-                }
-            }
-            _ => {}
+        let Some((known, _)) = cx.membership().incarnation_of(who) else { return };
+        if known > incarnation {
+            cx.send_datagram(from.addr, &Message::Lives(who, known));
+            return;
+        }
+
+        let is_suspected = cx.update_members(|members, now, stats| members.suspect(now, who, incarnation, stats));
+        if !is_suspected {
+            return;
+        }
+        let Some(suspicion) = self.join_jury(cx, who, incarnation) else { return };
+        if suspicion.suspected_at == Some(incarnation) {
+            suspicion.confirm(from.instance);
         }
     }
 
@@ -211,13 +223,16 @@ impl SilenceDetector {
         if known == Some((suspected_at, true)) {
             return false;
         }
+
         if suspicion.is_mine && known.is_some() {
             cx.count().accusations_refuted += 1;
             cx.membership_mut().health().note_wrong_accusation(member.instance);
         }
         self.suspicions.remove(member.instance);
         match known {
-            Some((incarnation, true)) => _ = self.join_jury(cx, member, incarnation),
+            Some((incarnation, true)) => {
+                self.join_jury(cx, member, incarnation);
+            }
             _ => self.suspicions.expect_again(member.instance, cx.now()),
         }
         true
@@ -265,7 +280,8 @@ fn has_expired(cx: &Context, suspicion: &Suspicion) -> bool {
     // An unconfirmed suspicion lasts longer, because the fault may be that this node can't receive.
     let max =
         if cx.lacks(Rule::SilenceIsConfirmed) { profile.suspicion_min() } else { cx.membership().suspicion_max() };
-    suspicion.is_over(profile, max, cx.membership().active().len().saturating_sub(1))
+    let others = cx.membership().active().len().saturating_sub(1);
+    suspicion.is_over(profile, max, others)
 }
 
 fn note_late_timer(cx: &mut Context) {

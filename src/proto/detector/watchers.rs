@@ -60,9 +60,11 @@ impl Watchers {
 
     /// Dials the watchers that are missing, and disconnects those that are no longer chosen.
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
-        if self.next_choice.take_if(|at| *at <= cx.now()).is_none() {
+        if self.next_choice.is_none_or(|at| at > cx.now()) {
             return;
         }
+        self.next_choice = None;
+
         self.chosen = watchers_of(cx.me().instance, cx.membership());
         let open: Vec<_> = cx.links().watches().collect();
         for &(conn, peer) in &open {
@@ -70,8 +72,10 @@ impl Watchers {
                 unwatch(cx, conn);
             }
         }
-        for &watcher in self.chosen.iter().filter(|watcher| !open.iter().any(|(_, peer)| *peer == watcher.instance)) {
-            cx.connections().dial(watcher.addr, Some(watcher.instance), Purpose::Watch);
+        for watcher in &self.chosen {
+            if !open.iter().any(|(_, peer)| *peer == watcher.instance) {
+                cx.connections().dial(watcher.addr, Some(watcher.instance), Purpose::Watch);
+            }
         }
         cx.schedule_sweep();
     }
@@ -86,30 +90,34 @@ impl Watchers {
 
     /// Closes a watch connection whose other end has no room, is the wrong instance, or is done with it.
     pub(crate) fn abandon(&mut self, cx: &mut Context, conn: ConnId) {
-        if cx.connections().close(conn).is_some_and(|ended| ended.was_dialled) {
+        let Some(ended) = cx.connections().close(conn) else { return };
+        if ended.was_dialled {
             self.choose_later(cx);
         }
     }
 
     /// Schedules the replacement of a closed connection. That is up to the end that dialled it.
     pub(crate) fn handle_closed(&mut self, cx: &mut Context, ended: Ended) {
+        if !ended.was_dialled {
+            return;
+        }
         let was_stable = ended.was_open && cx.now().since(ended.used) >= STABLE_AFTER;
-        match ended.was_dialled {
-            true if was_stable => self.choose_soon(cx),
-            true => self.choose_later(cx),
-            false => {}
+        if was_stable {
+            self.choose_soon(cx);
+        } else {
+            self.choose_later(cx);
         }
     }
 
     /// Sends a heartbeat to the next watcher, round robin.
     pub(crate) fn send_heartbeat(&self, cx: &mut Context) {
         cx.set_timer(heartbeat_period(cx), Wakeup::Membership, Timer::Heartbeat);
-        if !cx.membership().is_muted(cx.now())
-            && let Some(turn) = (cx.stats().pulses_sent as usize).checked_rem(self.chosen.len())
-        {
-            cx.count().pulses_sent += 1;
-            cx.send_datagram(self.chosen[turn].addr, &self.heartbeat(cx));
+        if cx.membership().is_muted(cx.now()) || self.chosen.is_empty() {
+            return;
         }
+        let turn = cx.stats().pulses_sent as usize % self.chosen.len();
+        cx.count().pulses_sent += 1;
+        cx.send_datagram(self.chosen[turn].addr, &self.heartbeat(cx));
     }
 
     /// Starts over after this node has taken a new identity.
@@ -126,7 +134,8 @@ impl Watchers {
 
     /// Returns a heartbeat, which tells its receiver when to expect the next one.
     fn heartbeat(&self, cx: &Context) -> Message {
-        Message::Heartbeat((heartbeat_period(cx) * self.chosen.len() as u32).as_millis() as u32)
+        let next_within = heartbeat_period(cx) * self.chosen.len() as u32;
+        Message::Heartbeat(next_within.as_millis() as u32)
     }
 }
 
@@ -151,13 +160,12 @@ pub(super) fn first_by_rendezvous(
     count: usize,
     among: impl Iterator<Item = Identity>,
 ) -> Vec<Identity> {
-    let score = |member: InstanceId| fmix64(fmix64(of.get()) ^ member.get().rotate_left(32));
     let mut best: Vec<(u64, Identity)> = Vec::with_capacity(count + 1);
     for member in among.filter(|member| member.instance != of) {
-        let place = (score(member.instance), member);
-        let at = best.partition_point(|other| (other.0, other.1.instance) > (place.0, place.1.instance));
+        let score = fmix64(fmix64(of.get()) ^ member.instance.get().rotate_left(32));
+        let at = best.partition_point(|(other_score, other)| (*other_score, other.instance) > (score, member.instance));
         if at < count {
-            best.insert(at, place);
+            best.insert(at, (score, member));
             best.truncate(count);
         }
     }

@@ -81,7 +81,9 @@ impl Auth {
             self.senders.forget_all_but(|instance| cx.membership().active().contains_key(&instance));
         }
         let has_room = self.senders.admit(stamp);
-        cx.count().refused_limit += u64::from(!has_room);
+        if !has_room {
+            cx.count().refused_limit += 1;
+        }
         has_room
     }
 
@@ -129,16 +131,20 @@ fn is_member(cx: &Context, stamp: Stamp) -> bool {
 
 /// Whether a datagram comes from the address that its sender advertises, or `check_source` is off.
 pub(crate) fn has_valid_source(cx: &Context, from: SocketAddr, packet: &Packet<'_>) -> bool {
-    let sender = || packet.from.or_else(|| Membership::sender_of(packet.swim));
+    if !cx.config().check_source {
+        return true;
+    }
+    let Some(sender) = packet.from.or_else(|| Membership::sender_of(packet.swim)) else { return true };
     let canonical = |addr: SocketAddr| (addr.ip().to_canonical(), addr.port());
-    !cx.config().check_source || sender().is_none_or(|sender| canonical(sender.addr) == canonical(from))
+    canonical(sender.addr) == canonical(from)
 }
 
 /// Proves that this node is alive. A replayed challenge is answered too, but that proves nothing, because each number is used once.
 pub(crate) fn answer_challenge(cx: &mut Context, from: SocketAddr, number: u64) {
-    match cx.codec().is_keyed() {
-        true => cx.send_datagram(from, &Message::Proof(number)),
-        false => cx.count().refused_malformed += 1,
+    if cx.codec().is_keyed() {
+        cx.send_datagram(from, &Message::Proof(number));
+    } else {
+        cx.count().refused_malformed += 1;
     }
 }
 
@@ -151,6 +157,7 @@ pub(crate) fn set_keyring(cx: &mut Context, keys: &[Key]) -> Result<(), SetKeyri
     if !(1..=KEYS_MAX).contains(&count) {
         return Err(SetKeyringError::KeyCount { count });
     }
+
     let previous = cx.codec_mut().set_keys(keys);
     // A caller sends requests right after its handshake. They would end in doubt if the handshake lost its key.
     if !cx.lacks(Rule::HandshakesKeepTheirKeys) {

@@ -20,8 +20,10 @@ impl Hello {
     pub(crate) fn misfit(&self, cluster: &str) -> Option<Refusal> {
         if self.cluster != cluster {
             Some(Refusal::Cluster(cluster.to_owned()))
+        } else if self.placement != placement::fingerprint() {
+            Some(Refusal::Placement)
         } else {
-            (self.placement != placement::fingerprint()).then_some(Refusal::Placement)
+            None
         }
     }
 }
@@ -118,6 +120,7 @@ pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
     let cluster = cx.config().cluster.clone();
     let name = cx.name().to_string();
     let reports_settled = !cx.lacks(Rule::DatagramsBeforeJoin);
+
     let hello = |purpose, stats: &mut Stats| {
         let hello = Hello { cluster, placement: placement::fingerprint(), name, purpose, nonce };
         stats.encode(&mut frame, &Message::Hello(hello));
@@ -156,6 +159,14 @@ pub(crate) struct Acceptance {
     pub(crate) table: Vec<TableEntry>,
 }
 
+/// The first frame from the other end of a connection.
+struct FirstFrame {
+    sender: Identity,
+    message: Message,
+    /// The message that may follow. Nodes of 0.1.0 neither send nor read one.
+    extra: Option<Message>,
+}
+
 /// Reads the handshake frames of one connection.
 pub(crate) struct Handshake<'a> {
     pub(crate) cx: &'a mut Context,
@@ -172,12 +183,12 @@ impl Handshake<'_> {
         let Handshake { ref mut cx, ref mut auth, conn, from } = *self;
         let refused = match first {
             // Only the host can be compared, because connections come from another port.
-            Ok((sender, Message::Hello(_), _))
+            Ok(FirstFrame { sender, message: Message::Hello(_), .. })
                 if cx.config().check_source && sender.addr.ip().to_canonical() != from.ip().to_canonical() =>
             {
                 Refused::Source
             }
-            Ok((sender, Message::Hello(hello), extra)) => {
+            Ok(FirstFrame { sender, message: Message::Hello(hello), extra }) => {
                 let is_visit = hello.purpose == Purpose::Examine && !cx.lacks(Rule::DatagramsBeforeJoin);
                 let call_back = match extra {
                     Some(Message::CallBack(number)) if is_visit => Some(number),
@@ -188,6 +199,7 @@ impl Handshake<'_> {
             Ok(_) => Refused::Malformed,
             Err(refused) => refused,
         };
+
         auth.refuse(cx, from, refused);
         auth.refused_hosts.note_unreadable(cx.now(), from.ip(), refused);
         if let Some(hint) = RefusalHint::about(refused, has_settled) {
@@ -201,25 +213,31 @@ impl Handshake<'_> {
         if let Some(hint) = RefusalHint::from_frame(bytes) {
             return Response::Refused { reason: hint.explain(), is_settled: hint.is_settled };
         }
-        match self.read_first(bytes) {
-            Ok((sender, Message::Welcome(_), _)) if !purpose.carries_messages() && meant != Some(sender.instance) => {
-                Response::Declined
+        let FirstFrame { sender, message, extra } = match self.read_first(bytes) {
+            Ok(first) => first,
+            Err(refused) => {
+                self.auth.refuse(self.cx, self.from, refused);
+                return Response::Useless;
             }
-            Ok((seed, Message::Welcome(Welcome { table, .. }), extra)) if purpose == Purpose::Examine => {
+        };
+
+        match message {
+            Message::Welcome(_) if !purpose.carries_messages() && meant != Some(sender.instance) => Response::Declined,
+            Message::Welcome(Welcome { table, .. }) if purpose == Purpose::Examine => {
                 // A node lists at least itself. An empty table comes from a diagnostic tool that listens in its place.
                 if table.is_empty() {
                     return Response::Useless;
                 }
                 let stamp = self.cx.links().heard(self.conn);
-                Response::Visited(Acceptance { seed, stamp, is_settled: settled(extra), table })
+                Response::Visited(Acceptance { seed: sender, stamp, is_settled: settled(extra), table })
             }
-            Ok((sender, Message::Welcome(welcome), extra)) => self.complete(sender, purpose, &welcome, extra),
-            Ok((_, Message::Refuse(_), _)) if !purpose.carries_messages() => Response::Declined,
-            Ok((_, Message::Refuse(refusal), extra)) => {
+            Message::Welcome(welcome) => self.complete(sender, purpose, &welcome, extra),
+            Message::Refuse(_) if !purpose.carries_messages() => Response::Declined,
+            Message::Refuse(refusal) => {
                 Response::Refused { reason: refusal.explain(&self.cx.config().cluster), is_settled: settled(extra) }
             }
-            invalid => {
-                self.auth.refuse(self.cx, self.from, invalid.err().unwrap_or(Refused::Malformed));
+            _ => {
+                self.auth.refuse(self.cx, self.from, Refused::Malformed);
                 Response::Useless
             }
         }
@@ -232,6 +250,7 @@ impl Handshake<'_> {
             self.auth.trust(cx, stamp);
         }
         cx.connections().greeted(conn, sender.instance, purpose);
+
         if cx.codec().is_keyed() || purpose == Purpose::Calls {
             let mut proof = cx.frame();
             if purpose == Purpose::Calls {
@@ -239,8 +258,9 @@ impl Handshake<'_> {
             }
             cx.connections().prove(conn, welcome.nonce, proof);
         }
+
         if purpose == Purpose::Calls {
-            self.begin_calls(sender.instance, Message::capabilities(extra), purpose, (None, 0));
+            self.begin_calls(sender.instance, Message::capabilities(extra), purpose, None, 0);
         } else if sender.addr == cx.me().addr {
             return Response::Useless;
         } else if purpose == Purpose::Join {
@@ -266,16 +286,20 @@ impl Handshake<'_> {
         let cx = &mut *self.cx;
         let conn = self.conn;
         // Clients are not remembered: they come and go, and send no datagrams.
-        if let Some(stamp) = packet.stamp.filter(|_| purpose == Purpose::Calls && removed.is_none()) {
+        if purpose == Purpose::Calls
+            && removed.is_none()
+            && let Some(stamp) = packet.stamp
+        {
             self.auth.trust(cx, stamp);
         }
         if !cx.links().has_room_for_caller(purpose) {
             cx.count().streams_refused += 1;
             return false;
         }
+
         cx.connections().greeted(conn, sender.instance, purpose);
         let capabilities = Message::capabilities(postcard::from_bytes(packet.messages).ok());
-        self.begin_calls(sender.instance, capabilities, purpose, (removed, packet.key));
+        self.begin_calls(sender.instance, capabilities, purpose, removed, packet.key);
         if removed.is_some() {
             self.cx.connections().close_unkeyed();
         }
@@ -288,21 +312,23 @@ impl Handshake<'_> {
         peer: InstanceId,
         capabilities: Capabilities,
         purpose: Purpose,
-        (ring, key): (Option<&Codec>, usize),
+        ring: Option<&Codec>,
+        key: usize,
     ) {
         let cx = &mut *self.cx;
         let conn = self.conn;
-        let keys = cx.links().nonces(conn).and_then(|nonces| ring.unwrap_or(cx.codec()).call_keys(key, nonces));
+        let ring = ring.unwrap_or(cx.codec());
+        let keys = cx.links().nonces(conn).and_then(|nonces| ring.call_keys(key, nonces));
         cx.links_mut().note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let ciphers = Ciphers::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
         let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };
         cx.output(Output::Calls { conn, peer, capabilities, ciphers, client_of });
     }
 
-    /// Returns the sender of a first frame, its message, and the extra message that may follow. Nodes of 0.1.0 neither send nor read one.
+    /// Decrypts and decodes the first frame from the other end.
     ///
     /// Frames of another cluster are read too, so that their sender gets a reason instead of silence.
-    fn read_first(&mut self, bytes: &[u8]) -> Result<(Identity, Message, Option<Message>), Refused> {
+    fn read_first(&mut self, bytes: &[u8]) -> Result<FirstFrame, Refused> {
         let cx = &mut *self.cx;
         let conn = self.conn;
         let binding = cx.links().binding(conn);
@@ -314,10 +340,12 @@ impl Handshake<'_> {
             }
             packet => packet,
         }?;
+
         let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).map_err(|_| Refused::Malformed)?;
         cx.count().note_received(message.topic(), packet.messages.len());
         cx.links_mut().note_first_frame(conn, packet.stamp);
-        Ok((packet.from.ok_or(Refused::Malformed)?, message, postcard::from_bytes(after).ok()))
+        let sender = packet.from.ok_or(Refused::Malformed)?;
+        Ok(FirstFrame { sender, message, extra: postcard::from_bytes(after).ok() })
     }
 }
 

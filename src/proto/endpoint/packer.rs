@@ -41,10 +41,12 @@ impl Packer {
             }
             cx.transmit(to.addr, &self.packet);
         }
+
         while let Some(batch) = cx.outbox().pop() {
             self.send_batch(cx, scopes, &batch);
             cx.outbox().recycle(batch);
         }
+
         let now = cx.now();
         while let Some(batch) = cx.questions_mut().pop(now) {
             self.send_batch(cx, scopes, &batch);
@@ -104,6 +106,7 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
     let mut writer = Writer::new(batch.to.instance);
     let is_single = cx.fires(Site::SingleBatch);
     packet.clear();
+
     for (item, bytes) in batch.items() {
         cx.count().note_sent(item.topic, item.messages, bytes.len());
         let end = packet.len();
@@ -118,6 +121,7 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
             writer.finish(cx.count());
             cx.transmit(batch.to.addr, packet);
         }
+
         cx.begin_packet(packet);
         writer.write(cx, scopes, packet, &item, bytes);
         if packet.len() > OPEN_BYTES_MAX {
@@ -126,6 +130,7 @@ fn send_datagrams(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch, p
             cx.send_frame(batch.to, std::mem::take(packet));
         }
     }
+
     if !packet.is_empty() {
         writer.finish(cx.count());
         cx.transmit(batch.to.addr, packet);
@@ -136,6 +141,7 @@ fn send_frames(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch) {
     let mut frame = Vec::new();
     let mut writer = Writer::new(batch.to.instance);
     let bytes_max = if cx.fires(Site::SingleBatch) { 0 } else { FRAME_BYTES_TARGET };
+
     for (item, bytes) in batch.items() {
         cx.count().note_sent(item.topic, item.messages, bytes.len());
         if frame.len() + bytes.len() > bytes_max && !frame.is_empty() {
@@ -148,6 +154,7 @@ fn send_frames(cx: &mut Context, scopes: &impl ScopeHeaders, batch: &Batch) {
         }
         writer.write(cx, scopes, &mut frame, &item, bytes);
     }
+
     if !frame.is_empty() {
         writer.finish(cx.count());
         cx.send_frame(batch.to, frame);

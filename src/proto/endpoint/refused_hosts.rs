@@ -26,6 +26,12 @@ struct Attempts {
     count: u32,
 }
 
+impl Attempts {
+    fn are_persistent(&self, now: Time) -> bool {
+        self.count >= ATTEMPTS_MIN && self.last.since(self.first) >= SPAN_MIN && now.since(self.last) < FORGET_AFTER
+    }
+}
+
 /// The attempts of each host, by the reason of their refusal.
 #[derive(Debug, Default)]
 pub(crate) struct RefusedHosts(OrdMap<(IpAddr, &'static str), Attempts>);
@@ -61,20 +67,19 @@ impl RefusedHosts {
     }
 
     fn note(&mut self, now: Time, ip: IpAddr, reason: &'static str) {
-        self.0.retain(|_, it| now.since(it.last) < FORGET_AFTER);
+        self.0.retain(|_, attempts| now.since(attempts.last) < FORGET_AFTER);
         let key = (ip.to_canonical(), reason);
         if self.0.len() < HOSTS_MAX || self.0.contains_key(&key) {
             let attempts = self.0.entry(key).or_insert(Attempts { first: now, last: now, count: 0 });
-            (attempts.last, attempts.count) = (now, attempts.count.saturating_add(1));
+            attempts.last = now;
+            attempts.count = attempts.count.saturating_add(1);
         }
     }
 
     /// Returns the hosts that keep trying, with the reason and the time of their first attempt.
     pub(crate) fn persistent(&self, now: Time) -> impl Iterator<Item = (IpAddr, &'static str, Time)> {
-        let keeps_trying = move |it: &Attempts| {
-            it.count >= ATTEMPTS_MIN && it.last.since(it.first) >= SPAN_MIN && now.since(it.last) < FORGET_AFTER
-        };
-        self.0.iter().filter(move |(_, it)| keeps_trying(it)).map(|((ip, reason), it)| (*ip, *reason, it.first))
+        let persistent = self.0.iter().filter(move |(_, attempts)| attempts.are_persistent(now));
+        persistent.map(|((ip, reason), attempts)| (*ip, *reason, attempts.first))
     }
 }
 

@@ -34,6 +34,7 @@ impl UdpResponder {
         let room = answer.len() + question.from.map_or(0, sender_bytes) + question.messages.len();
         encode_sender(&mut answer, cx.me());
         encode(&mut answer, &Message::Examined(number, cx.wall_ms()));
+
         if answer.len() > room {
             cx.count().refused_malformed += 1;
         } else if !self.answers.allows(cx.now()) {

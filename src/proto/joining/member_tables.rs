@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::context::Context;
+use crate::proto::membership::SetHash;
 use crate::proto::wire::{Answer, Message, TableEntry};
 use crate::proto::{Identity, ScopeId, Time};
 
@@ -16,15 +17,20 @@ const TABLES_PER_SECOND_MAX: usize = 64;
 /// The limit on deferred answers. Further ones are dropped, and asked for again by the next attempt.
 const DEFERRED_MAX: usize = 65_536;
 
-/// The hashes of a set of members: of the active ones, and of those that went down recently.
-type SetHash = (u64, u64);
-
 /// The members that the sender of a packet knows.
 #[derive(Clone, Copy)]
 pub(crate) struct MemberSet {
     pub(crate) hash: SetHash,
     /// Whether this node knows all of them.
     pub(crate) is_known: bool,
+}
+
+/// An answer that waits until this node knows all members that its sender knows.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Deferred {
+    pub(crate) from: Identity,
+    pub(crate) scope: ScopeId,
+    pub(crate) answer: Answer,
 }
 
 /// Requests tables, and holds the deferred answers. They are grouped by member set, so one table can release many.
@@ -38,7 +44,7 @@ pub(crate) struct MemberTables {
 #[derive(Debug)]
 struct Waiting {
     latest: Time,
-    answers: Vec<(Identity, ScopeId, Answer)>,
+    answers: Vec<Deferred>,
 }
 
 impl MemberTables {
@@ -48,7 +54,7 @@ impl MemberTables {
 
     /// Compares the members that `from` knows with those of this node, and exchanges tables if they differ.
     pub(crate) fn compare(&mut self, cx: &mut Context, from: Identity, hash: SetHash) -> MemberSet {
-        if hash.0 != cx.membership().hash() {
+        if hash.active != cx.membership().hash() {
             self.exchange(cx, from);
         }
         MemberSet { hash, is_known: cx.membership().knows_all(hash) }
@@ -57,13 +63,15 @@ impl MemberTables {
     /// Holds an answer until all members of the set are known.
     pub(crate) fn defer(&mut self, cx: &mut Context, from: Identity, set: SetHash, scope: ScopeId, answer: Answer) {
         cx.count().frees_deferred += 1;
-        let has_room = self.add(cx.now(), cx.config().profile.ask_ttl(), set, (from, scope, answer));
-        cx.count().refused_limit += u64::from(!has_room);
+        let has_room = self.add(cx.now(), cx.config().profile.ask_ttl(), set, Deferred { from, scope, answer });
+        if !has_room {
+            cx.count().refused_limit += 1;
+        }
         self.exchange(cx, from);
     }
 
     /// Removes and returns the answers whose member sets are known by now.
-    pub(crate) fn take_ready(&mut self, cx: &Context) -> Vec<(Identity, ScopeId, Answer)> {
+    pub(crate) fn take_ready(&mut self, cx: &Context) -> Vec<Deferred> {
         self.drop_expired(cx.now(), cx.config().profile.ask_ttl());
         self.take_if(|set, _| cx.membership().knows_all(*set))
     }
@@ -71,7 +79,8 @@ impl MemberTables {
     fn exchange(&mut self, cx: &mut Context, with: Identity) {
         let now = cx.now();
         let peer = cx.peer(with.instance);
-        if peer.table_asked.is_none_or(|asked| now.since(asked) >= TABLE_INTERVAL) && self.requests.allows(now) {
+        let is_due = peer.table_asked.is_none_or(|asked| now.since(asked) >= TABLE_INTERVAL);
+        if is_due && self.requests.allows(now) {
             peer.table_asked = Some(now);
             cx.send(with, &Message::Table(cx.membership().table()));
             cx.send(with, &Message::TableRequest);
@@ -79,7 +88,7 @@ impl MemberTables {
     }
 
     /// Returns whether there was room.
-    fn add(&mut self, now: Time, ttl: Duration, set: SetHash, answer: (Identity, ScopeId, Answer)) -> bool {
+    fn add(&mut self, now: Time, ttl: Duration, set: SetHash, answer: Deferred) -> bool {
         if self.count >= DEFERRED_MAX {
             self.drop_expired(now, ttl);
         }
@@ -95,10 +104,10 @@ impl MemberTables {
 
     /// Drops the answers that are too old to permit a start.
     fn drop_expired(&mut self, now: Time, ttl: Duration) {
-        drop(self.take_if(|_, waiting| now.since(waiting.latest) >= ttl));
+        self.take_if(|_, waiting| now.since(waiting.latest) >= ttl);
     }
 
-    fn take_if(&mut self, mut is_taken: impl FnMut(&SetHash, &Waiting) -> bool) -> Vec<(Identity, ScopeId, Answer)> {
+    fn take_if(&mut self, mut is_taken: impl FnMut(&SetHash, &Waiting) -> bool) -> Vec<Deferred> {
         let mut taken = Vec::new();
         self.by_set.retain(|set, waiting| {
             let is_kept = !is_taken(set, waiting);
@@ -140,14 +149,18 @@ mod tests {
 
     const TTL: Duration = Duration::from_secs(1);
 
-    fn free(from: u64) -> (Identity, ScopeId, Answer) {
+    fn hash(active: u64, gone: u64) -> SetHash {
+        SetHash { active, gone }
+    }
+
+    fn free(from: u64) -> Deferred {
         let identity = member(from);
         let key = key(0);
         let asked = dot(from, 1);
         let verdict = Verdict::Free;
         let fate = Fate::Fine;
         let answer = Answer { key, to: identity.instance, round: 1, attempt: 1, verdict, asked, fate, run: 0 };
-        (identity, ScopeId::of("scope"), answer)
+        Deferred { from: identity, scope: ScopeId::of("scope"), answer }
     }
 
     /// Goal: one table releases all answers that wait for the same member set, and no others. Method: answers of three members, two of
@@ -155,10 +168,10 @@ mod tests {
     #[test]
     fn answers_wait_by_the_set_that_their_senders_know() {
         let mut deferred = MemberTables::new(Time::ZERO);
-        for (from, set) in [(2, (7, 0)), (3, (8, 1)), (4, (7, 0))] {
+        for (from, set) in [(2, hash(7, 0)), (3, hash(8, 1)), (4, hash(7, 0))] {
             assert!(deferred.add(Time::ZERO, TTL, set, free(from)));
         }
-        let freed = deferred.take_if(|set, _| *set == (7, 0));
+        let freed = deferred.take_if(|set, _| *set == hash(7, 0));
         assert_eq!(freed, [free(2), free(4)]);
         assert_eq!(deferred.take_if(|_, _| true), [free(3)]);
         assert_eq!(deferred.count, 0);
@@ -169,9 +182,9 @@ mod tests {
     #[test]
     fn answers_that_wait_are_bounded_and_old_ones_make_room() {
         let mut deferred = MemberTables::new(Time::ZERO);
-        assert!((0..DEFERRED_MAX).all(|set| deferred.add(Time::ZERO, TTL, (set as u64 % 4, 0), free(2))));
-        assert!(!deferred.add(Time::ZERO, TTL, (9, 0), free(2)));
-        assert!(deferred.add(Time::ZERO + TTL, TTL, (9, 0), free(2)));
+        assert!((0..DEFERRED_MAX).all(|set| deferred.add(Time::ZERO, TTL, hash(set as u64 % 4, 0), free(2))));
+        assert!(!deferred.add(Time::ZERO, TTL, hash(9, 0), free(2)));
+        assert!(deferred.add(Time::ZERO + TTL, TTL, hash(9, 0), free(2)));
         assert_eq!(deferred.count, 1);
     }
 }

@@ -30,8 +30,11 @@ impl Membership {
     pub(super) fn overtake(&mut self, other: Identity, stats: &mut Stats) {
         if self.rules.lacks(Rule::RestartsRaiseNoAlarm) {
             self.rise_above(other.bump, stats);
-        } else if other.win_addr_conflict(&self.me()) && self.rise_above(other.bump, stats) {
-            self.renewals.note_cause(true);
+        } else if other.win_addr_conflict(&self.me()) {
+            let has_risen = self.rise_above(other.bump, stats);
+            if has_risen {
+                self.renewals.note_cause(true);
+            }
         }
     }
 
@@ -40,8 +43,11 @@ impl Membership {
         let me = self.me();
         let Some(bump) = bump.checked_add(1).filter(|bump| *bump > me.bump) else { return false };
         let changed = self.foca.change_identity(Identity { bump, ..me }, &mut self.collected).is_ok();
-        stats.swim_errors += u64::from(!changed);
-        self.collected.rejoined |= changed;
+        if changed {
+            self.collected.rejoined = true;
+        } else {
+            stats.swim_errors += 1;
+        }
         changed
     }
 

@@ -75,7 +75,9 @@ impl Membership {
         while self.known() > self.capacity.max {
             let Some(Tick::Swim(timer)) = self.timers.take_first(removes_down) else { break };
             self.sets.forget_sets();
-            stats.swim_errors += u64::from(self.foca.handle_timer(timer, &mut self.collected).is_err());
+            if self.foca.handle_timer(timer, &mut self.collected).is_err() {
+                stats.swim_errors += 1;
+            }
         }
         if self.known() < before && self.capacity.should_warn(now, false) {
             let members_max = self.capacity.max;

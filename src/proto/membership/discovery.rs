@@ -42,11 +42,13 @@ impl Membership {
         if self.has_left {
             return;
         }
+
         let is_alone = self.active.is_empty();
         let has_seed = self.active.values().any(|member| self.is_at_seed(member));
         let is_cut_off = is_alone || !(self.seeds.is_empty() || has_seed);
         // In a large cluster, only about sixteen members resolve the seeds.
         self.wants_seeds = is_alone || self.rng.next_u64() % self.active.len() as u64 <= 16;
+
         if is_alone {
             let me = self.me();
             let known: Vec<_> =
@@ -61,13 +63,15 @@ impl Membership {
                 self.announce(member, stats);
             }
         }
+
         self.seeks = self.seeks.saturating_add(1);
         let pause = match (is_cut_off, self.seeks) {
             (_, ..=4) => self.alone_interval / 4,
             (true, _) | (_, ..=8) => self.alone_interval,
             (false, _) => SEEDS_INTERVAL,
         };
-        let pause = if is_alone { pause } else { self.stretched(pause) }.max(SEEK_INTERVAL_MIN);
+        let pause = if is_alone { pause } else { self.stretched(pause) };
+        let pause = pause.max(SEEK_INTERVAL_MIN);
         if self.rules.lacks(Rule::KeepSeeking) && self.seeks > 1 {
             return;
         }

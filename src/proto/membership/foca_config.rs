@@ -11,14 +11,23 @@ use crate::proto::packet::SWIM_BYTES_MAX;
 /// Down members must be remembered for longer than any packet or partition can plausibly last.
 pub(super) const REMOVE_DOWN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
+/// The conditions that foca's parameters depend on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Conditions {
+    /// The cluster has about `2^class` members.
+    pub(super) class: u32,
+    /// Whether this node is overloaded.
+    pub(super) is_strained: bool,
+}
+
 /// Returns the longest suspicion. It grows with the logarithm of the cluster size; up to 10 members it is the profile's.
 pub(super) fn suspicion_max(profile: Profile, class: u32) -> Duration {
     profile.suspect_to_down_after().mul_f64(f64::max(1.0, f64::from(class) * std::f64::consts::LOG10_2))
 }
 
-/// Returns foca's parameters for a profile and a cluster of about `2^class` members. Under overload the fanout shrinks, because gossip
-/// takes time that answers need.
-pub(super) fn foca_config(profile: Profile, (class, is_strained): (u32, bool)) -> foca::Config {
+/// Returns foca's parameters. Under overload the fanout shrinks, because gossip takes time that answers need.
+pub(super) fn foca_config(profile: Profile, conditions: Conditions) -> foca::Config {
+    let Conditions { class, is_strained } = conditions;
     let size = 1u64 << class;
     let members = |count| NonZeroUsize::new(count).unwrap_or(NonZeroUsize::MIN);
     let fanout = if is_strained { 1 } else { 3 };

@@ -47,7 +47,8 @@ impl Health {
 
     /// Notes that this node has accused a live member. If it is the same one again, that member is the likelier cause.
     pub(crate) fn note_wrong_accusation(&mut self, of: InstanceId) {
-        if self.falsely_accused.replace(of) != Some(of) {
+        if self.falsely_accused != Some(of) {
+            self.falsely_accused = Some(of);
             self.worsen();
         }
     }
@@ -55,7 +56,9 @@ impl Health {
     /// Notes a sign of good health: a probe was answered in time.
     pub(crate) fn improve(&mut self) {
         self.mistakes = self.mistakes.saturating_sub(1);
-        self.falsely_accused = self.falsely_accused.filter(|_| self.mistakes > 0);
+        if self.mistakes == 0 {
+            self.falsely_accused = None;
+        }
     }
 
     /// Returns the factor by which this node waits longer before it accuses a member.

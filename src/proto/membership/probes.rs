@@ -13,16 +13,38 @@ use crate::status::Blocked;
 /// Unanswered probes that are remembered: enough for answers that take several probe periods.
 const UNANSWERED_MAX: usize = 8;
 
+/// A probe that this node has sent.
+#[derive(Clone, Copy, Debug)]
+struct Probe {
+    member: Identity,
+    number: u8,
+    sent: Time,
+}
+
+impl Probe {
+    fn is_answered_by(&self, member: Identity, number: u8) -> bool {
+        self.member == member && self.number == number
+    }
+}
+
+/// The answer to a probe.
+#[derive(Clone, Copy, Debug)]
+struct Answer {
+    from: InstanceId,
+    arrived: Time,
+    round_trip: Duration,
+}
+
 /// The probes in flight, and the round trips of earlier ones.
 #[derive(Debug)]
 pub(crate) struct Probes {
-    last: Option<(Identity, u8, Time)>,
+    last: Option<Probe>,
     /// Earlier probes without an answer, the latest last.
-    unanswered: VecDeque<(Identity, u8, Time)>,
+    unanswered: VecDeque<Probe>,
     /// The member that answered the last probe only indirectly.
     indirect: Option<(Identity, u8)>,
-    /// The last answer: its sender, its time of arrival, and its round trip.
-    answer: Option<(InstanceId, Time, Duration)>,
+    /// The last answer.
+    answer: Option<Answer>,
     rtt: Duration,
     rtt_max: Duration,
 }
@@ -39,7 +61,10 @@ impl Probes {
     /// Notes that a member was probed with this number.
     pub(crate) fn sent(&mut self, now: Time, member: Identity, number: u8, stats: &mut Stats) {
         stats.probes_sent += 1;
-        self.unanswered.extend(self.last.replace((member, number, now)));
+        if let Some(earlier) = self.last {
+            self.unanswered.push_back(earlier);
+        }
+        self.last = Some(Probe { member, number, sent: now });
         if self.unanswered.len() > UNANSWERED_MAX {
             self.unanswered.pop_front();
         }
@@ -48,8 +73,8 @@ impl Probes {
     /// Returns the round trip of an answer that arrives now, even if it is too late.
     fn took(&self, now: Time, member: Identity, number: u8) -> Option<Duration> {
         let all = self.unanswered.iter().chain(&self.last);
-        let sent = all.rev().find(|(probed, sent, _)| *probed == member && *sent == number);
-        sent.map(|(_, _, sent)| now.since(*sent))
+        let probe = all.rev().find(|probe| probe.is_answered_by(member, number))?;
+        Some(now.since(probe.sent))
     }
 
     /// Returns the general delay that an answer with this round trip shows, or `None` if it shows none.
@@ -58,21 +83,19 @@ impl Probes {
     /// far as the previous answer shares it. That answer must have arrived before this probe was sent, and from another member if there is
     /// one.
     fn confirmed(&mut self, now: Time, member: InstanceId, took: Duration, is_pair: bool) -> Option<Duration> {
-        let earlier = self.answer.replace((member, now, took));
-        let (other, came, before) = earlier?;
-        if now.since(came) < took {
-            self.answer = Some((other, came, before.min(took)));
+        let earlier = self.answer.replace(Answer { from: member, arrived: now, round_trip: took })?;
+        let shared = earlier.round_trip.min(took);
+        if now.since(earlier.arrived) < took {
+            self.answer = Some(Answer { round_trip: shared, ..earlier });
             return None;
         }
-        (other != member || is_pair).then_some(before.min(took))
+        (earlier.from != member || is_pair).then_some(shared)
     }
 
     /// Notes an answer. Returns whether it is the first answer to the last probe. No other counts, because numbers repeat.
     pub(crate) fn answered(&mut self, now: Time, member: Identity, number: u8, stats: &mut Stats) -> bool {
-        let Some((_, _, sent)) = self.last.take_if(|(probed, last, _)| *probed == member && *last == number) else {
-            return false;
-        };
-        let rtt = now.since(sent);
+        let Some(probe) = self.last.take_if(|probe| probe.is_answered_by(member, number)) else { return false };
+        let rtt = now.since(probe.sent);
         stats.probes_answered += 1;
         self.rtt = if self.rtt.is_zero() { rtt } else { (self.rtt * 7 + rtt) / 8 };
         self.rtt_max = self.rtt_max.max(rtt);
@@ -81,8 +104,12 @@ impl Probes {
 
     /// Notes an indirect answer to a probe. Returns `true` once if that probe still lacks a direct answer.
     fn answered_indirectly(&mut self, member: Identity, number: u8) -> bool {
-        let is_open = matches!(self.last, Some((probed, last, _)) if probed == member && last == number);
-        is_open && self.indirect.replace((member, number)) != Some((member, number))
+        let is_open = self.last.is_some_and(|probe| probe.is_answered_by(member, number));
+        if !is_open || self.indirect == Some((member, number)) {
+            return false;
+        }
+        self.indirect = Some((member, number));
+        true
     }
 
     /// Fills in the gauges.
@@ -100,13 +127,16 @@ impl Membership {
             Message::Ack(number) => {
                 let mut took = self.probes.took(now, header.src, number);
                 // One late member may have been paused. Taking that for overload would slow down the detection of its next pause.
-                if !self.rules.lacks(Rule::OneLateMemberIsNoOverload) {
+                if !self.rules.lacks(Rule::OneLateMemberIsNoOverload)
+                    && let Some(round_trip) = took
+                {
                     let is_pair = self.active.len() == 1;
-                    took = took.and_then(|took| self.probes.confirmed(now, header.src.instance, took, is_pair));
+                    took = self.probes.confirmed(now, header.src.instance, round_trip, is_pair);
                 }
                 if let Some(took) = took {
                     self.health.note_lateness(now, now - took / 2);
                 }
+
                 let is_answer = self.probes.answered(now, header.src, number, stats);
                 if is_answer {
                     self.reachability.answered(header.src.instance);
@@ -114,9 +144,12 @@ impl Membership {
                 is_answer
             }
             Message::ForwardedAck { origin, probe_number } => {
-                if self.probes.answered_indirectly(origin, probe_number) && self.is_active(origin) {
-                    let blocked = self.reachability.answered_indirectly(origin.instance);
-                    self.unreached.extend(blocked.map(|blocked| (origin, blocked)));
+                let is_only_indirect = self.probes.answered_indirectly(origin, probe_number);
+                if !is_only_indirect || !self.is_active(origin) {
+                    return false;
+                }
+                if let Some(blocked) = self.reachability.answered_indirectly(origin.instance) {
+                    self.unreached.push_back((origin, blocked));
                 }
                 false
             }

@@ -31,7 +31,10 @@ struct Trouble {
 impl Reachability {
     /// Notes a direct answer to a probe: datagrams pass both ways.
     pub(super) fn answered(&mut self, who: InstanceId) {
-        self.end(who, |trouble| (trouble.indirect_only, trouble.is_heard) = (0, false));
+        self.end(who, |trouble| {
+            trouble.indirect_only = 0;
+            trouble.is_heard = false;
+        });
     }
 
     /// Notes a datagram from a member.
@@ -51,7 +54,10 @@ impl Reachability {
 
     /// Notes that a connection to a member was open.
     pub(crate) fn opened(&mut self, who: InstanceId) {
-        self.end(who, |trouble| (trouble.unopened, trouble.unopened_since) = (0, None));
+        self.end(who, |trouble| {
+            trouble.unopened = 0;
+            trouble.unopened_since = None;
+        });
     }
 
     /// Notes that a connection to a member failed. Returns what is blocked, if that keeps happening.
@@ -91,7 +97,9 @@ mod tests {
             let mut reachability = Reachability::default();
             for _ in 1..INDIRECT_ONLY_MAX {
                 assert_eq!(reachability.answered_indirectly(WHO), None);
-                is_heard.then(|| reachability.heard(WHO));
+                if is_heard {
+                    reachability.heard(WHO);
+                }
             }
             assert_eq!(reachability.answered_indirectly(WHO), Some(blocked));
             reachability.answered(WHO);

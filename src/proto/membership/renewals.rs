@@ -54,10 +54,12 @@ impl Renewals {
         // a member that was declared down, but sooner than that can have happened.
         let may_be_down = self.accepted.is_some_and(|accepted| now.since(accepted) >= self.suspicion_min);
         let is_for_predecessor = std::mem::take(&mut self.is_for_predecessor);
+
         self.recent.push_back(now);
         while self.recent.front().is_some_and(|first| now.since(*first) > WINDOW) {
             self.recent.pop_front();
         }
+
         if self.recent.len() > RENEWALS_MAX {
             self.recent.clear();
             let is_same = self.muted_until.is_some_and(|until| now.since(until) < PAUSE.max);

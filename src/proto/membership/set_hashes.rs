@@ -19,6 +19,15 @@ const GONE_MAX: usize = 1_024;
 /// The number of remembered sets (2 kB). In a cluster of a thousand, the set can change that often within a second or two.
 const SETS_MAX: usize = 256;
 
+/// The hashes that identify a set of members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SetHash {
+    /// The hash of the active members.
+    pub(crate) active: u64,
+    /// What the recently gone members add to it.
+    pub(crate) gone: u64,
+}
+
 /// The hashes of the current and of earlier member sets. A hash is a sum over the members, so each change updates it in constant time.
 #[derive(Debug, Default)]
 pub(super) struct SetHashes {
@@ -57,9 +66,10 @@ impl SetHashes {
 
     /// Drops the members that are no longer recently gone.
     pub(super) fn forget_gone(&mut self, now: Time) {
-        let is_over = |(since, _): &(Time, Identity), count| now.since(*since) >= GONE_FOR || count > GONE_MAX;
-        while self.gone.front().is_some_and(|gone| is_over(gone, self.gone.len())) {
-            let (_, who) = self.gone.pop_front().expect("there is one");
+        while let Some(&(since, who)) = self.gone.front()
+            && (now.since(since) >= GONE_FOR || self.gone.len() > GONE_MAX)
+        {
+            self.gone.pop_front();
             self.gone_sum = self.gone_sum.wrapping_sub(identity_hash(&who));
         }
     }

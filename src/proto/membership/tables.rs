@@ -10,6 +10,16 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::wire::{TableEntry, TableState};
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 
+/// What the table of another member changes here.
+#[derive(Debug, PartialEq)]
+struct TableChanges {
+    updates: Vec<Member<Identity>>,
+    /// The number of unknown members, including those for which there is no room.
+    newcomers: usize,
+    /// Whether no live member was left out.
+    is_complete: bool,
+}
+
 impl Membership {
     /// Returns this node's table. It includes down members, which the receiver applies only if it has them as active.
     pub(crate) fn table(&self) -> Vec<TableEntry> {
@@ -42,8 +52,10 @@ impl Membership {
         room: usize,
         stats: &mut Stats,
     ) {
-        let (updates, newcomers, is_complete) = self.updates_from(from, table, room);
-        stats.refused_newcomers += u64::from(newcomers > room);
+        let TableChanges { updates, newcomers, is_complete } = self.updates_from(from, table, room);
+        if newcomers > room {
+            stats.refused_newcomers += 1;
+        }
         self.capacity.newcomers.take(newcomers.min(room));
         self.apply(now, &updates, stats);
         if is_complete && !self.is_muted(now) {
@@ -51,18 +63,13 @@ impl Membership {
         }
     }
 
-    /// Returns the entries of a table that change something here, with at most `room` unknown members, the number of all unknown ones,
-    /// and whether no live member was left out. Filtering first is cheaper: tables are almost always nearly equal, and foca searches
-    /// linearly for each entry.
-    fn updates_from(
-        &mut self,
-        from: InstanceId,
-        table: &[TableEntry],
-        room: usize,
-    ) -> (Vec<Member<Identity>>, usize, bool) {
+    /// Returns the entries of a table that change something here, with at most `room` unknown members. Filtering first is cheaper: tables
+    /// are almost always nearly equal, and foca searches linearly for each entry.
+    fn updates_from(&mut self, from: InstanceId, table: &[TableEntry], room: usize) -> TableChanges {
         let me = self.me();
         let held: OrdMap<SocketAddr, &Member<Identity>> =
             self.foca.iter_membership_state().map(|member| (member.id().addr, member)).collect();
+
         let mut updates = Vec::new();
         let mut newcomers = 0;
         let mut is_complete = true;
@@ -72,6 +79,7 @@ impl Membership {
             if held == Some(&reported) {
                 continue;
             }
+
             let is_active = self.is_active(entry.identity);
             let is_down = entry.state == TableState::Down;
             if held.is_some()
@@ -82,6 +90,7 @@ impl Membership {
                 is_complete &= is_down;
                 continue;
             }
+
             let is_update = match entry.state {
                 TableState::Down => is_active,
                 // Only this node sets its own incarnation, but it must refute a suspicion.
@@ -89,19 +98,22 @@ impl Membership {
                 TableState::Alive | TableState::Suspect => entry.identity.addr != me.addr,
             };
             let is_new = is_update && entry.identity != me && !is_active && is_unknown_beside(&entry.identity, held);
-            newcomers += usize::from(is_new);
+            if is_new {
+                newcomers += 1;
+            }
             if is_update && (is_active || entry.identity == me || is_new && newcomers <= room) {
                 updates.push(reported);
             }
         }
-        (updates, newcomers, is_complete && newcomers <= room)
+        TableChanges { updates, newcomers, is_complete: is_complete && newcomers <= room }
     }
 
     /// Adds a node that the member `from` has named, unless it would displace another.
     pub(crate) fn add_named(&mut self, now: Time, from: InstanceId, identity: Identity, stats: &mut Stats) {
-        match self.reported_dead(from, &identity, false) {
-            Some(member) => _ = self.death_reports.insert(member),
-            None => _ = self.ensure_active(now, identity, stats),
+        if let Some(member) = self.reported_dead(from, &identity, false) {
+            self.death_reports.insert(member);
+        } else {
+            self.ensure_active(now, identity, stats);
         }
     }
 
@@ -135,8 +147,9 @@ impl Membership {
             return None;
         }
         match self.active.get(&who.instance) {
-            Some(active) => Some(*active).filter(|active| is_down && active == who),
-            None => self.active.values().copied().find(|it| it.addr == who.addr && who.win_addr_conflict(it)),
+            Some(active) if is_down && active == who => Some(*active),
+            Some(_) => None,
+            None => self.active.values().copied().find(|other| other.addr == who.addr && who.win_addr_conflict(other)),
         }
     }
 
@@ -149,8 +162,8 @@ impl Membership {
             if let Some(member) = self.reported_dead(from, update.id(), is_down) {
                 death_reports += 1;
                 self.death_reports.insert(member);
-            } else if !is_down {
-                newcomers += usize::from(!self.active.contains_key(&update.id().instance));
+            } else if !is_down && !self.active.contains_key(&update.id().instance) {
+                newcomers += 1;
             }
         }
         (newcomers, death_reports)
@@ -197,15 +210,19 @@ pub(super) fn newest(identities: impl Iterator<Item = Identity>) -> OrdMap<Insta
     let mut newest = OrdMap::new();
     for identity in identities {
         let known = newest.entry(identity.instance).or_insert(identity);
-        *known = if known.bump < identity.bump { identity } else { *known };
+        if known.bump < identity.bump {
+            *known = identity;
+        }
     }
     newest
 }
 
 /// Returns the updates of a SWIM packet, each with its bytes. A datagram holds about 60 at most.
 fn each(updates: &[u8]) -> impl Iterator<Item = (Member<Identity>, &[u8])> + Clone {
-    let (count, mut rest) =
-        updates.split_first_chunk().map_or((0, updates), |(count, rest)| (u16::from_be_bytes(*count), rest));
+    let (count, mut rest) = match updates.split_first_chunk() {
+        Some((count, rest)) => (u16::from_be_bytes(*count), rest),
+        None => (0, updates),
+    };
     (0..count).map_while(move |_| {
         let (update, after) = postcard::take_from_bytes(rest).ok()?;
         let bytes = &rest[..rest.len() - after.len()];
@@ -219,6 +236,7 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::proto::Rules;
+    use crate::proto::membership::SetHash;
     use crate::proto::testing::member;
 
     fn entry(number: u64, state: TableState) -> TableEntry {
@@ -229,8 +247,8 @@ mod tests {
         Membership::new(member(1), &Config::default(), Rules::default(), [0; 32], Time::ZERO)
     }
 
-    fn set(table: &[TableEntry]) -> (u64, u64) {
-        (hash_of(table), 0)
+    fn set(table: &[TableEntry]) -> SetHash {
+        SetHash { active: hash_of(table), gone: 0 }
     }
 
     /// Goal: only the changes in a table reach foca. Method: a table of a hundred, then the same with one suspect, one death and one
@@ -242,11 +260,12 @@ mod tests {
         let mut table: Vec<TableEntry> = (2..102).map(|number| entry(number, TableState::Alive)).collect();
         membership.merge_table(Time::ZERO, InstanceId::new(2), &table, &mut stats);
         assert_eq!(membership.active().len(), 100);
-        assert_eq!(membership.updates_from(InstanceId::new(2), &table, 9), (Vec::new(), 0, true));
+        let nothing = TableChanges { updates: Vec::new(), newcomers: 0, is_complete: true };
+        assert_eq!(membership.updates_from(InstanceId::new(2), &table, 9), nothing);
         table[10].state = TableState::Suspect;
         table[20].state = TableState::Down;
         table.push(entry(200, TableState::Alive));
-        let (updates, newcomers, _) = membership.updates_from(table[20].identity.instance, &table, 9);
+        let TableChanges { updates, newcomers, .. } = membership.updates_from(table[20].identity.instance, &table, 9);
         let expected = [table[10], table[20], table[100]].map(|entry| entry.identity);
         assert_eq!((updates.iter().map(|member| *member.id()).collect::<Vec<_>>(), newcomers), (expected.to_vec(), 1));
     }

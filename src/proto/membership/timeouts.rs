@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::foca_config::{foca_config, suspicion_max};
+use super::foca_config::{Conditions, foca_config, suspicion_max};
 use super::{Health, Membership};
 use crate::proto::Rule;
 
@@ -26,14 +26,20 @@ impl Membership {
 
     /// Returns the duration of a suspicion that no other member confirms.
     pub(crate) fn suspicion_max(&self) -> Duration {
-        suspicion_max(self.profile, self.adjusted_to.0)
+        suspicion_max(self.profile, self.adjusted_to.class)
     }
 
     /// Reconfigures foca when the cluster size crosses a power of two, or overload begins or ends.
     pub(super) fn adjust(&mut self) {
-        let adjusted = ((self.active.len() + 1).next_power_of_two().ilog2(), self.stretch() >= STRAINED_FROM);
-        if adjusted != self.adjusted_to && self.foca.set_config(foca_config(self.profile, adjusted)).is_ok() {
-            self.adjusted_to = adjusted;
+        let conditions = Conditions {
+            class: (self.active.len() + 1).next_power_of_two().ilog2(),
+            is_strained: self.stretch() >= STRAINED_FROM,
+        };
+        if conditions == self.adjusted_to {
+            return;
+        }
+        if self.foca.set_config(foca_config(self.profile, conditions)).is_ok() {
+            self.adjusted_to = conditions;
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::proto::packet::Refused;
 use crate::proto::scope::Scope;
 use crate::proto::transport::links::Ended;
 use crate::proto::wire::{Purpose, Refusal};
-use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, Time, Wakeup};
+use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId, Time, Wakeup};
 use crate::status::{Event, RefusalReason};
 
 /// An input that is this late may follow a jump of the clock. It is the margin of the shortest lease, and so less than a pause that
@@ -38,6 +38,7 @@ impl Node {
         if self.deaths.take_reports(&mut self.cx, &mut self.silence) {
             self.apply_membership();
         }
+
         let cx = &mut self.cx;
         for scope in self.scopes.values_mut() {
             scope.reconcile_dirty(cx);
@@ -60,11 +61,13 @@ impl Node {
         if now <= self.cx.now() {
             return false;
         }
+
         let downtime = now.since(self.cx.now());
         let mut lateness = downtime;
         let pause_min = pauses::pause_min(&self.cx);
         if lateness >= CLOCK_JUMP_MIN {
-            lateness = lateness.min(now.since(self.poll_timeout().map_or(now, |(due, _)| due)));
+            let due = self.poll_timeout().map_or(now, |(due, _)| due);
+            lateness = lateness.min(now.since(due));
         }
         // The clock may have jumped. Counting that time could expire the session of a node whose lease is still valid.
         if lateness >= CLOCK_JUMP_MIN && !self.cx.lacks(Rule::ExpirySkipsPauses) {
@@ -72,11 +75,13 @@ impl Node {
                 scope.skip_in_leases(lateness);
             }
         }
+
         let cx = &mut self.cx;
         cx.advance_to(now);
         if lateness < pause_min || cx.membership().has_left() {
             return false;
         }
+
         cx.count().pauses += 1;
         line!(NODE, [lateness], warn!(?lateness, "this process stood still; check the load of its host"));
         // Earlier observations are stale, and no member had a chance to be heard.
@@ -142,6 +147,7 @@ impl Node {
             self.apply_change(change, &mut down);
         }
         self.members_down(&mut down);
+
         if has_changed {
             self.inbox().deliver_deferred();
             self.crashes.forget_inactive(&mut self.cx);
@@ -153,6 +159,7 @@ impl Node {
             self.deaths.forget_inactive(&mut self.cx);
             self.watchers.choose_soon(&mut self.cx);
         }
+
         let cx = &mut self.cx;
         if self.known_as != cx.me() {
             self.known_as = cx.me();
@@ -220,6 +227,7 @@ impl Node {
         if down.is_empty() {
             return;
         }
+
         let cx = &mut self.cx;
         cx.gossip_mut().clear_seen();
         for &member in down.iter() {
@@ -232,6 +240,7 @@ impl Node {
             }
             cx.connections().close_gone(member);
         }
+
         for scope in self.scopes.values_mut() {
             scope.members_down(cx, down);
         }
@@ -254,7 +263,8 @@ impl Node {
     /// Applies the result of a crash check. SWIM spreads it like any other death. If the member is alive after all, it learns of that and
     /// rejoins.
     pub(super) fn declare_crashed(&mut self, crashed: Option<Identity>) {
-        let (cx, Some(member)) = (&mut self.cx, crashed) else { return };
+        let Some(member) = crashed else { return };
+        let cx = &mut self.cx;
         if cx.update_members(|members, now, stats| members.declare_down(now, member, stats)) {
             cx.count().crashes_declared += 1;
             cx.note_crashed(member.instance);
@@ -289,13 +299,17 @@ impl Node {
             }
             return Some(refusal);
         }
+
         match hello.purpose {
             Purpose::Client(scope) => {
-                // A client that only asks which scopes there are names none.
-                let any = || self.scopes.values().next().filter(|_| scope == crate::proto::ScopeId::none());
+                let scope = match self.scopes.get(&scope) {
+                    // A client that only asks which scopes there are names none.
+                    None if scope == ScopeId::none() => self.scopes.values().next(),
+                    found => found,
+                };
                 // A client has nowhere else to go while all members leave.
                 let is_needed = |scope: &Scope| cx.is_lingering() && !scope.roster().has_staying_other();
-                let refusal = match self.scopes.get(&scope).or_else(any) {
+                let refusal = match scope {
                     None => Refusal::Scope,
                     Some(scope) if !scope.is_settled() || cx.is_draining() && !is_needed(scope) => Refusal::NotReady,
                     Some(_) if !cx.links().has_room_for_caller(hello.purpose) => Refusal::Full,
@@ -305,7 +319,10 @@ impl Node {
                 Some(refusal)
             }
             Purpose::Calls => self.leave.refuses_callers(cx).then_some(Refusal::NotReady),
-            Purpose::Watch if !cx.codec().is_keyed() => (!self.accept_watch(request.sender)).then_some(Refusal::Full),
+            Purpose::Watch if !cx.codec().is_keyed() => {
+                let is_accepted = self.accept_watch(request.sender);
+                if is_accepted { None } else { Some(Refusal::Full) }
+            }
             _ if request.wants_membership() => {
                 let holder = scopes::name_holder(cx, &self.scopes, &hello.name, request.sender)?;
                 Some(Refusal::Name(hello.name.clone(), holder))
@@ -324,7 +341,9 @@ impl Node {
             cx.connections().close_watches_from(watched.instance);
         }
         let is_accepted = is_member && cx.links().has_room_to_watch();
-        cx.count().watches_refused += u64::from(!is_accepted);
+        if !is_accepted {
+            cx.count().watches_refused += 1;
+        }
         is_accepted
     }
 
@@ -369,13 +388,18 @@ impl Node {
             unreachable::note_dialled(cx, &self.scopes, ended);
         }
         if ended.purpose != Purpose::Watch {
-            return self.scopes.values_mut().for_each(|scope| scope.connection_lost(cx, ended.peer));
+            for scope in self.scopes.values_mut() {
+                scope.connection_lost(cx, ended.peer);
+            }
+            return;
         }
+
         if ended.was_open {
             cx.count().watches_lost += 1;
-            let crashed =
-                cx.membership().identity_of(ended.peer).and_then(|member| self.crashes.check(cx, member, None));
-            self.declare_crashed(crashed);
+            if let Some(member) = cx.membership().identity_of(ended.peer) {
+                let crashed = self.crashes.check(cx, member, None);
+                self.declare_crashed(crashed);
+            }
         }
         self.watchers.handle_closed(&mut self.cx, ended);
     }

@@ -168,10 +168,13 @@ impl Leave {
 
     /// Notes the roots of a member. Once they equal those of this node, the member has all of its writes.
     pub(super) fn note_roots(&mut self, scopes: &Scopes, from: Identity, roots: &Roots) {
-        let Some((_, confirmed)) = self.current.as_mut().and_then(|leaving| leaving.done.as_mut()) else { return };
+        let Some(leaving) = &mut self.current else { return };
+        let Some((_, confirmed)) = &mut leaving.done else { return };
+
         // Piggybacked roots may cover only a few scopes, but every shared scope must be equal.
         let shared = scopes.values().filter(|scope| scope.roster().get(from.instance).is_some());
-        if shared.map(|scope| (scope.id(), scope.table().root())).all(|mine| roots.iter().any(|root| root == mine)) {
+        let mut own_roots = shared.map(|scope| (scope.id(), scope.table().root()));
+        if own_roots.all(|mine| roots.iter().any(|root| root == mine)) {
             confirmed.insert(from.instance);
         }
     }
@@ -182,42 +185,37 @@ impl Leave {
             in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
             return None;
         };
-        if !cx.is_draining() && !leaving.begin_drain(cx, scopes) {
-            return None;
+        if !cx.is_draining() {
+            let has_begun = leaving.begin_drain(cx, scopes);
+            if !has_begun {
+                return None;
+            }
         }
         if cx.is_lingering() && !leaving.may_linger(cx, scopes) {
             leaving.end_lingering(cx, scopes);
         }
+
         leaving.discount_pause(cx);
         leaving.progress.report(cx, scopes);
         let holds_states = in_any_scope(cx, scopes, |scope, cx| scope.transfers().pass_states_on(cx));
         let must_be_up = leaving.stages.has_more();
         leaving.draining.retain(|run| run.is_awaited(cx.now(), scopes, must_be_up));
+
         let is_late = cx.now() >= leaving.deadline;
         let has_all_moved = leaving.draining.is_empty() && !holds_states;
         let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
-        if ((is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes))
-            || cx.lacks(Rule::LeaveWaitsForChildren)
-        {
-            let deadline = leaving.deadline;
-            let closes_session =
-                |scope: &mut Scope, cx: &mut Context| scope.durability().is_some_and(|mut it| it.finish(cx, deadline));
-            if !is_late && self.calls.is_pending(cx, scopes) || in_any_scope(cx, scopes, closes_session) {
-                leaving.schedule_check(cx, scopes);
-            } else if leaving.has_synced(cx, scopes) {
-                return self.current.take().map(|leaving| Farewell::announce(cx, scopes, leaving.requests));
-            }
-            return None;
+        let is_drained = (is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes);
+        if is_drained || cx.lacks(Rule::LeaveWaitsForChildren) {
+            return self.finish(cx, scopes, is_late);
         }
+
         if !is_late {
             leaving.advance_stages(cx, scopes, awaits_newcomer);
         }
         leaving.done = None;
-        let cannot_drain_more = is_late
-            || !awaits_newcomer
-                && !cx.is_lingering()
-                && !leaving.stages.has_more()
-                && scopes.values().all(|scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other());
+        let has_nothing_to_move = |scope: &Scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other();
+        let expects_more = awaits_newcomer || cx.is_lingering() || leaving.stages.has_more();
+        let cannot_drain_more = is_late || (!expects_more && scopes.values().all(has_nothing_to_move));
         leaving.pace_stops(cx, scopes, is_late);
         match leaving.stopped {
             None if cannot_drain_more => leaving.stop_all(cx, scopes),
@@ -230,9 +228,35 @@ impl Leave {
             }
             _ => {}
         }
+
         leaving.notify_new_owners(cx, scopes);
         leaving.schedule_check(cx, scopes);
         None
+    }
+
+    /// Takes the last steps of a drained node: ends its calls and its sessions in the store, and waits until the others have its writes.
+    fn finish(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool) -> Option<Farewell> {
+        let leaving = self.current.as_mut()?;
+        if !is_late && self.calls.is_pending(cx, scopes) {
+            leaving.schedule_check(cx, scopes);
+            return None;
+        }
+
+        let deadline = leaving.deadline;
+        let is_closing_session = in_any_scope(cx, scopes, |scope, cx| match scope.durability() {
+            Some(mut durability) => durability.finish(cx, deadline),
+            None => false,
+        });
+        if is_closing_session {
+            leaving.schedule_check(cx, scopes);
+            return None;
+        }
+
+        if !leaving.has_synced(cx, scopes) {
+            return None;
+        }
+        let leaving = self.current.take()?;
+        Some(Farewell::announce(cx, scopes, leaving.requests))
     }
 }
 
@@ -246,6 +270,7 @@ impl Leaving {
             self.schedule_check(cx, scopes);
             return false;
         }
+
         cx.begin_draining();
         cx.set_lingering(self.may_linger(cx, scopes));
         for scope in scopes.values() {
@@ -255,6 +280,7 @@ impl Leaving {
                 self.draining.push(drained);
             }
         }
+
         // A child of a later stage must keep running while those that depend on it are still shutting down.
         if !cx.lacks(Rule::LeaveInStages) {
             self.stages = Stages::new(self.draining.iter().map(|run| run.stage));
@@ -282,28 +308,30 @@ impl Leaving {
 
     /// Begins every stage that no earlier one holds up.
     fn advance_stages(&mut self, cx: &mut Context, scopes: &mut Scopes, awaits_newcomer: bool) {
-        while self.stages.has_more()
-            && self.stages.finish_current(
-                cx,
-                scopes,
-                self.draining.iter().map(|run| run.stage),
-                awaits_newcomer,
-                self.deadline,
-            )
-        {
+        while self.stages.has_more() {
+            let draining = self.draining.iter().map(|run| run.stage);
+            let is_finished = self.stages.finish_current(cx, scopes, draining, awaits_newcomer, self.deadline);
+            if !is_finished {
+                break;
+            }
             self.begin_next_stage(cx, scopes);
         }
     }
 
     fn begin_next_stage(&mut self, cx: &mut Context, scopes: &mut Scopes) {
         // In a small cluster, the new stage is sent to all members at once.
-        self.new_owners = NewOwners::from(cx.now() + if cx.is_small() { NOTIFY_AGAIN } else { Duration::ZERO });
+        let delay = if cx.is_small() { NOTIFY_AGAIN } else { Duration::ZERO };
+        self.new_owners = NewOwners::from(cx.now() + delay);
         self.stages.begin_next(cx, scopes, self.deadline);
     }
 
     /// Stops the children that are still here, whatever their stage.
     fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) {
-        let longest = scopes.values_mut().map(|scope| scope.stop_all(cx)).max().unwrap_or_default();
+        let mut longest = Duration::ZERO;
+        for scope in scopes.values_mut() {
+            let timeout = scope.stop_all(cx);
+            longest = longest.max(timeout);
+        }
         self.stopped = Some((cx.now(), longest));
         self.draining.clear();
         if self.stages.has_more() {
@@ -321,8 +349,9 @@ impl Leaving {
             }
             return;
         }
+
         let was_waiting =
-            self.stopped.is_some() && in_any_scope(cx, scopes, |it, _| it.runner().stops().has_waiting_stops());
+            self.stopped.is_some() && in_any_scope(cx, scopes, |scope, _| scope.runner().stops().has_waiting_stops());
         if is_late {
             self.is_forced = true;
             for scope in scopes.values_mut() {
@@ -338,8 +367,8 @@ impl Leaving {
 
     /// Gives stopping children back the time by which this check is late. If the process was paused, they could not end meanwhile.
     fn discount_pause(&mut self, cx: &Context) {
-        let due = self.next_check.take_if(|due| *due <= cx.now());
-        if let Some(((since, _), due)) = self.stopped.as_mut().zip(due)
+        let Some(due) = self.next_check.take_if(|due| *due <= cx.now()) else { return };
+        if let Some((since, _)) = &mut self.stopped
             && !cx.lacks(Rule::PausedChildrenAreNotStuck)
         {
             *since = *since + cx.now().since(due);
@@ -350,10 +379,11 @@ impl Leaving {
         if self.next_check.is_some_and(|next| next > cx.now()) {
             return;
         }
+
         let runs = if cx.is_lingering() { scopes.values().map(|scope| scope.table().runs_len()).sum() } else { 0 };
         let children = u32::try_from(self.draining.len().max(runs)).unwrap_or(u32::MAX);
-        let states =
-            u32::try_from(scopes.values().map(|scope| scope.states().len()).sum::<usize>()).unwrap_or(u32::MAX);
+        let states: usize = scopes.values().map(|scope| scope.states().len()).sum();
+        let states = u32::try_from(states).unwrap_or(u32::MAX);
         let for_states = CHECK_INTERVAL_PER_STATE.saturating_mul(states).min(SYNC_TIMEOUT / 4);
         let for_children = CHECK_INTERVAL_PER_CHILD.saturating_mul(children);
         let after = for_children.max(for_states).min(self.deadline.since(cx.now())).max(CHECK_INTERVAL);
@@ -373,19 +403,26 @@ impl Leaving {
         if owners.next > cx.now() {
             return;
         }
+
         if owners.to_notify.is_empty() {
             let all = self.draining.iter().filter_map(|run| Some((run.successor(scopes)?, run.scope)));
             owners.to_notify.extend(all);
         }
         for _ in 0..NOTIFIED_MAX {
             let Some((owner, scope)) = owners.to_notify.pop_first() else { break };
-            if let (Some(owner), Some(scope)) = (cx.membership().identity_of(owner), scopes.get(&scope)) {
+            if let Some(owner) = cx.membership().identity_of(owner)
+                && let Some(scope) = scopes.get(&scope)
+            {
                 scope.send_member_record(cx, owner);
             }
         }
-        let is_round_over = owners.to_notify.is_empty();
-        owners.next = cx.now() + if is_round_over { owners.backoff } else { CHECK_INTERVAL };
-        owners.backoff *= 1 + u32::from(is_round_over);
+
+        if owners.to_notify.is_empty() {
+            owners.next = cx.now() + owners.backoff;
+            owners.backoff *= 2;
+        } else {
+            owners.next = cx.now() + CHECK_INTERVAL;
+        }
     }
 
     /// Returns whether the others have the last writes and the last handed-over states, or [`SYNC_TIMEOUT`] has passed. If not, asks
@@ -403,9 +440,10 @@ impl Leaving {
             }
             self.schedule_check(cx, scopes);
         }
-        if in_any_scope(cx, scopes, |scope, cx| scope.transfers().finish_transfers(cx, waited < SYNC_TIMEOUT / 2))
-            && waited < SYNC_TIMEOUT
-        {
+
+        let is_early = waited < SYNC_TIMEOUT / 2;
+        let is_transferring = in_any_scope(cx, scopes, |scope, cx| scope.transfers().finish_transfers(cx, is_early));
+        if is_transferring && waited < SYNC_TIMEOUT {
             self.schedule_check(cx, scopes);
             return false;
         }
@@ -464,6 +502,7 @@ impl Farewell {
             }
             scope.close(cx);
         }
+
         // foca notifies three members and then goes silent, so this node notifies all of them itself.
         let gone = Message::Table(vec![TableEntry { identity: cx.me(), incarnation: 0, state: TableState::Down }]);
         for member in cx.membership().active().values().copied().collect::<Vec<_>>() {
@@ -492,7 +531,11 @@ impl Farewell {
 
 /// Runs `step` in every scope, without short-circuiting. Returns whether it returned `true` in any.
 fn in_any_scope(cx: &mut Context, scopes: &mut Scopes, step: impl Fn(&mut Scope, &mut Context) -> bool) -> bool {
-    scopes.values_mut().fold(false, |any, scope| step(scope, cx) | any)
+    let mut is_any = false;
+    for scope in scopes.values_mut() {
+        is_any |= step(scope, cx);
+    }
+    is_any
 }
 
 fn runs_anything(scopes: &Scopes) -> bool {

@@ -67,22 +67,25 @@ pub(super) fn sizes(
 ) -> Vec<Size> {
     debug_assert!(scopes.values().all(Scope::are_counts_right), "the counts of a scope are inconsistent");
     let limits = &cx.config().limits;
-    let (open, half_open, backlog) = cx.links().sizes();
+    let links = cx.links().sizes();
+    let (senders, challenges) = auth.senders.sizes();
     // Outputs that a fault site withholds wait for the next input, which may come after this call.
     let outputs = cx.outputs_ready();
     let most = |size: fn(&Scope) -> usize| scopes.values().map(size).max().unwrap_or(0);
-    let stat = |of: fn(ScopeStats) -> u64| scopes.values().map(|it| of(it.stats(cx.now())) as usize).max().unwrap_or(0);
+    let stat =
+        |of: fn(ScopeStats) -> u64| scopes.values().map(|scope| of(scope.stats(cx.now())) as usize).max().unwrap_or(0);
+
     vec![
         Size::limited("scopes", scopes.len(), limits.scopes_max),
         Size::limited("members", cx.membership().known(), limits.members_max),
-        Size::limited("accepted streams", open, limits.streams_max + HALF_OPEN_MAX),
-        Size::limited("half-open streams", half_open, HALF_OPEN_MAX),
+        Size::limited("accepted streams", links.open, limits.streams_max + HALF_OPEN_MAX),
+        Size::limited("half-open streams", links.half_open, HALF_OPEN_MAX),
         Size::limited("standing streams", cx.links().watching(), WATCHES_MAX * 2),
-        Size::limited("senders", auth.senders.sizes().0, limits.members_max),
-        Size::limited("challenges", auth.senders.sizes().1, CHALLENGES_MAX),
+        Size::limited("senders", senders, limits.members_max),
+        Size::limited("challenges", challenges, CHALLENGES_MAX),
         Size::limited("pending joins", joins.len(), HALF_OPEN_MAX),
         Size::limited("crash checks", crashes.len(), CHECKS_MAX),
-        Size::limited("bytes queued for a stream", backlog, limits.stream_backlog_bytes_max),
+        Size::limited("bytes queued for a stream", links.queued_bytes_max, limits.stream_backlog_bytes_max),
         Size::limited("rumours", cx.gossip().len(), RUMOURS_MAX),
         Size::limited("desired children", most(|scope| scope.table().records_len()), limits.children_max),
         Size::counted("records", stat(|stats| stats.records)),

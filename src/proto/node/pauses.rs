@@ -41,6 +41,7 @@ impl Pauses {
         if may_be_down {
             cx.set_resumed(Some(cx.now()));
         }
+
         for scope in scopes.values_mut() {
             // A new node heard nothing during the pause, so it could otherwise settle alone beside a settled cluster.
             if !cx.lacks(Rule::PauseRestartsWait) {
@@ -51,6 +52,7 @@ impl Pauses {
                 scope.runner().void_rounds(cx);
             }
         }
+
         // Short pauses often follow a long one, which is still the one that counts.
         let pause = Pause { from: cx.now() - duration, to: cx.now() };
         let longer = self.last.filter(|earlier| earlier.explains_down(cx) && earlier.duration() > pause.duration());

@@ -34,12 +34,16 @@ impl RequestHold {
     /// Returns until when runs may get requests, given the next deadline of the node.
     pub(super) fn allowed_until(&self, cx: &Context, deadline: Option<Time>) -> Time {
         // After a long pause the runs here may have been replaced, and must not answer callers on this node or its clients.
-        match deadline.filter(|_| cx.size() > 1 && !cx.lacks(Rule::PauseHoldsRequests)) {
-            Some(_) if self.current.is_some() => Time::ZERO,
-            // From this time on, the next input would begin a hold.
-            Some(due) => (cx.now() + cx.config().profile.suspicion_min()).max(due + pause_min(cx)),
-            None => Time::from_nanos(u64::MAX),
+        let may_hold = cx.size() > 1 && !cx.lacks(Rule::PauseHoldsRequests);
+        let due = match deadline {
+            Some(due) if may_hold => due,
+            _ => return Time::from_nanos(u64::MAX),
+        };
+        if self.current.is_some() {
+            return Time::ZERO;
         }
+        // From this time on, the next input would begin a hold.
+        (cx.now() + cx.config().profile.suspicion_min()).max(due + pause_min(cx))
     }
 
     /// Begins a hold if the node may have been declared down in the `downtime` since its last input.
@@ -55,7 +59,8 @@ impl RequestHold {
     pub(super) fn probe(&mut self, cx: &mut Context, number: u64) {
         let Some(hold) = self.current.as_mut().filter(|hold| hold.number == number) else { return };
         if hold.is_answered || cx.now().since(hold.since) >= cx.config().profile.suspicion_min() {
-            return self.release();
+            self.release();
+            return;
         }
         let members = cx.membership_mut().sample(PROBED_MAX);
         hold.unanswered = members.iter().map(|member| member.instance).collect();
@@ -70,7 +75,9 @@ impl RequestHold {
         let Some(hold) = self.current.as_mut().filter(|hold| hold.number == number) else { return false };
         hold.is_answered = true;
         hold.unanswered.remove(&from.instance);
-        self.current.take_if(|hold| hold.unanswered.is_empty());
+        if hold.unanswered.is_empty() {
+            self.release();
+        }
         true
     }
 

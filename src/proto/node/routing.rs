@@ -14,7 +14,7 @@ use crate::proto::endpoint::handshake::{self, Handshake, Request, Response};
 use crate::proto::endpoint::packer;
 use crate::proto::joining::member_tables::{self, MemberSet};
 use crate::proto::joining::status;
-use crate::proto::membership::{Presence, RECENT_MAX};
+use crate::proto::membership::{Presence, RECENT_MAX, SetHash};
 use crate::proto::packet::{Binding, Codec, Packet, Refused};
 use crate::proto::scope::Scope;
 use crate::proto::transport::links::Expect;
@@ -34,31 +34,37 @@ impl Node {
         let packet = screened.and_then(|()| self.cx.codec().open(bytes, Binding::Datagram, &mut plaintext));
         let is_decrypted = packet.is_ok();
         match packet {
-            Ok(packet) if !auth::has_valid_source(&self.cx, from, &packet) => {
-                self.auth.refuse(&mut self.cx, from, Refused::Source)
-            }
-            Ok(packet) if self.authenticate(from, &packet) => {
-                let cx = &mut self.cx;
-                cx.update_members(|members, now, _| members.note_datagram(now));
-                if greeting_packets::take_greeting(cx, &packet) {
-                    self.joiner.advance(cx);
-                }
-                if !packet.swim.is_empty() && !greeting_packets::defers_membership(cx) {
-                    cx.count().swim_packets_received += 1;
-                    cx.count().swim_bytes_received += packet.swim.len() as u64;
-                    let encrypted_by = packet.stamp.map(|stamp| stamp.sender.instance);
-                    cx.update_members(|members, now, stats| {
-                        members.handle_packet(now, packet.swim, encrypted_by, stats)
-                    });
-                    self.apply_membership();
-                }
-                self.route_messages(from, &packet, false);
-            }
-            Ok(_) => {}
+            Ok(packet) => self.route_packet(from, &packet),
             Err(refused) => self.auth.refuse(&mut self.cx, from, refused),
         }
         self.plaintext = plaintext;
         is_decrypted
+    }
+
+    /// Routes the parts of a decrypted datagram, if its source and its sender are accepted.
+    fn route_packet(&mut self, from: SocketAddr, packet: &Packet<'_>) {
+        if !auth::has_valid_source(&self.cx, from, packet) {
+            self.auth.refuse(&mut self.cx, from, Refused::Source);
+            return;
+        }
+        if !self.authenticate(from, packet) {
+            return;
+        }
+
+        let cx = &mut self.cx;
+        cx.update_members(|members, now, _| members.note_datagram(now));
+        if greeting_packets::take_greeting(cx, packet) {
+            self.joiner.advance(cx);
+        }
+
+        if !packet.swim.is_empty() && !greeting_packets::defers_membership(cx) {
+            cx.count().swim_packets_received += 1;
+            cx.count().swim_bytes_received += packet.swim.len() as u64;
+            let encrypted_by = packet.stamp.map(|stamp| stamp.sender.instance);
+            cx.update_members(|members, now, stats| members.handle_packet(now, packet.swim, encrypted_by, stats));
+            self.apply_membership();
+        }
+        self.route_messages(from, packet, false);
     }
 
     /// Returns whether a datagram is accepted. Plaintext always is: a cluster that allows it trusts its network.
@@ -107,7 +113,8 @@ impl Node {
         }
         if self.crashes.owns(conn) {
             let crashed = self.crashes.handle_stream(cx, conn, event);
-            return self.declare_crashed(crashed);
+            self.declare_crashed(crashed);
+            return;
         }
         match event {
             StreamEvent::Connected => handshake::send_hello(cx, conn, scopes::has_settled(&self.scopes)),
@@ -125,7 +132,9 @@ impl Node {
                 }
                 self.joiner.handle_closed(cx, conn);
                 if let Some(ended) = cx.links_mut().closed(conn) {
-                    cx.output_all(ended.dial_failure());
+                    if let Some(failure) = ended.dial_failure() {
+                        cx.output(failure);
+                    }
                     self.connection_ended(ended);
                 }
             }
@@ -143,6 +152,7 @@ impl Node {
             }
             return;
         };
+
         let now = cx.now();
         let expected = cx.links_mut().expect(now, conn);
         let mut handshake = Handshake { cx, auth: &mut self.auth, conn, from };
@@ -157,25 +167,41 @@ impl Node {
             }
             Expect::Nothing => {}
             Expect::Calls => cx.output(Output::CallFrame { conn, bytes: bytes.to_vec() }),
-            _ => {
-                let mut plaintext = std::mem::take(&mut self.plaintext);
-                let binding = cx.links().binding(conn);
-                let kept =
-                    matches!(expected, Expect::Proof { .. }).then(|| cx.links_mut().take_kept_keys(conn)).flatten();
-                let removed = kept.as_deref().filter(|_| cx.codec().open(bytes, binding, &mut plaintext).is_err());
-                let packet = removed.unwrap_or(cx.codec()).open(bytes, binding, &mut plaintext);
-                if let Err(refused) = packet.and_then(|it| self.route_later_frame(conn, from, &it, expected, removed)) {
-                    self.auth.refuse(&mut self.cx, from, refused);
-                    if self.cx.links().is_watch(conn) {
-                        self.watchers.abandon(&mut self.cx, conn);
-                    } else if self.cx.codec().is_keyed() {
-                        // Whatever follows would be out of order.
-                        self.close(conn);
-                    }
-                }
-                self.plaintext = plaintext;
+            _ => self.open_later_frame(conn, from, bytes, expected),
+        }
+    }
+
+    /// Decrypts a frame that follows the Hello and the Welcome, and routes or refuses it.
+    fn open_later_frame(&mut self, conn: ConnId, from: SocketAddr, bytes: &[u8], expected: Expect) {
+        let cx = &mut self.cx;
+        let mut plaintext = std::mem::take(&mut self.plaintext);
+        let binding = cx.links().binding(conn);
+
+        // A caller may have been welcomed under a keyring that has been replaced since.
+        let kept = match expected {
+            Expect::Proof { .. } => cx.links_mut().take_kept_keys(conn),
+            _ => None,
+        };
+        let removed = match kept.as_deref() {
+            Some(kept) if cx.codec().open(bytes, binding, &mut plaintext).is_err() => Some(kept),
+            _ => None,
+        };
+        let codec = removed.unwrap_or(cx.codec());
+
+        let routed = match codec.open(bytes, binding, &mut plaintext) {
+            Ok(packet) => self.route_later_frame(conn, from, &packet, expected, removed),
+            Err(refused) => Err(refused),
+        };
+        if let Err(refused) = routed {
+            self.auth.refuse(&mut self.cx, from, refused);
+            if self.cx.links().is_watch(conn) {
+                self.watchers.abandon(&mut self.cx, conn);
+            } else if self.cx.codec().is_keyed() {
+                // Whatever follows would be out of order.
+                self.close(conn);
             }
         }
+        self.plaintext = plaintext;
     }
 
     fn route_request(&mut self, request: Request) {
@@ -202,7 +228,10 @@ impl Node {
         let cx = &mut self.cx;
         match response {
             Response::Open => return,
-            Response::Useless => return self.close(conn),
+            Response::Useless => {
+                self.close(conn);
+                return;
+            }
             Response::Declined => {}
             Response::Visited(acceptance) => self.joiner.handle_acceptance(cx, &mut self.auth, conn, acceptance),
             Response::Refused { reason, is_settled } => {
@@ -215,7 +244,11 @@ impl Node {
                 status::report_refusal(cx, from, &reason);
             }
         }
-        if purpose == Purpose::Watch { self.watchers.abandon(cx, conn) } else { self.close(conn) }
+        if purpose == Purpose::Watch {
+            self.watchers.abandon(cx, conn);
+        } else {
+            self.close(conn);
+        }
     }
 
     /// Routes a frame that follows the Hello and the Welcome. For `removed`, see [`Handshake::accept_caller`].
@@ -240,7 +273,8 @@ impl Node {
             }
             // The dialler has encrypted this frame with the nonce of this connection, so it is alive.
             Expect::Proof { purpose } => {
-                let (stamp, sender) = packet.stamp.zip(packet.from).ok_or(Refused::Malformed)?;
+                let stamp = packet.stamp.ok_or(Refused::Malformed)?;
+                let sender = packet.from.ok_or(Refused::Malformed)?;
                 self.auth.trust(&mut self.cx, stamp);
                 if purpose == Purpose::Watch && !self.accept_watch(sender) {
                     self.cx.send_on(conn, &Message::Refuse(Refusal::Full));
@@ -265,28 +299,38 @@ impl Node {
         // UDP checks may come from anywhere, even from a tool that uses this node's own address.
         match first {
             Ok((Message::Examine(number), _)) if !is_stream => {
-                return self.udp.answer(&mut self.cx, from, number, packet);
+                self.udp.answer(&mut self.cx, from, number, packet);
+                return;
             }
             Ok((Message::Examined(number, _), _)) if !is_stream => {
-                self.cx.count().refused_malformed += u64::from(!self.route_udp_answer(number));
+                let is_expected = self.route_udp_answer(number);
+                if !is_expected {
+                    self.cx.count().refused_malformed += 1;
+                }
                 return;
             }
             _ => {}
         }
+
         let cx = &mut self.cx;
         let Some(sender) = packet.from.filter(|sender| sender.addr != cx.me().addr) else { return };
-        if let (Ok((message @ (Message::YouAreDown(..) | Message::Challenge(_)), after)), false) = (&first, is_stream) {
+        if !is_stream && let Ok((message @ (Message::YouAreDown(..) | Message::Challenge(_)), after)) = &first {
             cx.count().note_received(message.topic(), packet.messages.len() - after.len());
         }
         match first {
             // A sender that regards this node as down may not be a member here.
             Ok((Message::YouAreDown(who, bump), _)) => {
                 cx.update_members(|members, now, stats| members.handle_you_are_down(now, who, bump, stats));
-                return self.apply_membership();
+                self.apply_membership();
+                return;
             }
-            Ok((Message::Challenge(number), _)) if !is_stream => return auth::answer_challenge(cx, from, number),
+            Ok((Message::Challenge(number), _)) if !is_stream => {
+                auth::answer_challenge(cx, from, number);
+                return;
+            }
             _ => {}
         }
+
         let sender = if is_stream { cx.membership().newest_identity(sender) } else { sender };
         if !self.gate.admit(cx, sender) {
             return;
@@ -305,7 +349,8 @@ impl Node {
                 // hashing what follows each would take too long in a frame full of them.
                 Ok((Message::Rumour(len), after)) if !envelope.is_stream => {
                     rest = after;
-                    if let (Some(scope), Some((rumour, after))) = (envelope.scope, after.split_at_checked(len.into()))
+                    if let Some(scope) = envelope.scope
+                        && let Some((rumour, after)) = after.split_at_checked(len.into())
                         && self.cx.gossip().has_heard(scope, rumour)
                     {
                         self.cx.count().rumours_heard_again += 1;
@@ -315,9 +360,11 @@ impl Node {
                 Ok((Message::Scoped(message), after @ [DELTA_TAG, ..])) => {
                     self.cx.count().note_received(message.topic(), rest.len() - after.len());
                     self.inbox().deliver(&envelope, message.clone());
-                    let after = self.inbox().deliver_deltas(&envelope, message, after);
-                    self.cx.count().refused_malformed += u64::from(after.is_none());
-                    rest = after.unwrap_or_default();
+                    let Some(after) = self.inbox().deliver_deltas(&envelope, message, after) else {
+                        self.cx.count().refused_malformed += 1;
+                        return;
+                    };
+                    rest = after;
                 }
                 Ok((message, after)) => {
                     self.cx.count().note_received(message.topic(), rest.len() - after.len());
@@ -352,16 +399,7 @@ impl Node {
             Message::Probe(number) => crashed = self.crashes.handle_probe(cx, sender, number),
             Message::Look(number, suspect) => crashed = self.crashes.handle_request(cx, sender, number, suspect),
             Message::Looked(number, is_gone) => crashed = self.crashes.handle_report(cx, sender, number, is_gone),
-            // An echo belongs to the first part that knows its number.
-            Message::Echo(number) if self.hold.handle_echo(sender, number) => {}
-            Message::Echo(number) if self.crashes.note_echo_of_suspect(sender, number) => {
-                crashed = self.crashes.evaluate(cx, number);
-            }
-            Message::Echo(number) if self.crashes.note_echo_of_witness(sender, number) => {}
-            Message::Echo(number) if self.deaths.handle_echo(cx, sender, number) => {
-                self.gate.send_you_are_down(cx, sender)
-            }
-            Message::Echo(number) => self.silence.handle_echo(cx, sender, number),
+            Message::Echo(number) => self.route_echo(sender, number),
             Message::TableRequest => member_tables::handle_request(cx, sender),
             Message::Table(table) => {
                 member_tables::merge(cx, sender, &table);
@@ -397,10 +435,31 @@ impl Node {
         self.declare_crashed(crashed);
     }
 
+    /// Passes an echo to the first part that knows its number.
+    fn route_echo(&mut self, from: Identity, number: u64) {
+        let cx = &mut self.cx;
+        if self.hold.handle_echo(from, number) {
+            return;
+        }
+        if self.crashes.note_echo_of_suspect(from, number) {
+            let crashed = self.crashes.evaluate(cx, number);
+            self.declare_crashed(crashed);
+            return;
+        }
+        if self.crashes.note_echo_of_witness(from, number) {
+            return;
+        }
+        if self.deaths.handle_echo(cx, from, number) {
+            self.gate.send_you_are_down(cx, from);
+            return;
+        }
+        self.silence.handle_echo(cx, from, number);
+    }
+
     /// Learns the new members that `from` names, and returns whether its whole member set is known.
     fn route_members(&mut self, from: Identity, members: Members) -> MemberSet {
         let cx = &mut self.cx;
-        let hash = (members.active, members.gone);
+        let hash = SetHash { active: members.active, gone: members.gone };
         // The usual case.
         if members.active == cx.membership().hash() || cx.lacks(Rule::AnswersCarryMembers) {
             return MemberSet { hash, is_known: true };

@@ -2,7 +2,7 @@
 
 use super::scopes::Scopes;
 use crate::proto::context::Context;
-use crate::proto::joining::member_tables::{MemberSet, MemberTables};
+use crate::proto::joining::member_tables::{Deferred, MemberSet, MemberTables};
 use crate::proto::membership::RECENT_MAX;
 use crate::proto::wire::delta::{DELTA_TAG, Delta};
 use crate::proto::wire::{Answer, Ask, Exchange, Fate, Message, ScopeMessage, Status, Verdict, encode};
@@ -34,10 +34,14 @@ impl Inbox<'_> {
         let cx = &mut *self.cx;
         let sender = envelope.sender;
         let is_valid = envelope.is_stream || !matches!(message, ScopeMessage::Exchange(_));
-        let Some(id) = envelope.scope.filter(|_| is_valid) else {
-            cx.count().refused_malformed += 1;
-            return;
+        let id = match envelope.scope {
+            Some(id) if is_valid => id,
+            _ => {
+                cx.count().refused_malformed += 1;
+                return;
+            }
         };
+
         if let ScopeMessage::Answer(answer) = &message {
             cx.note_answered(sender.instance);
             let Some(members) = envelope.members else {
@@ -45,15 +49,18 @@ impl Inbox<'_> {
                 return;
             };
             if !members.is_known || cx.fires(Site::DeferAnswer) {
-                return self.tables.defer(cx, sender, members.hash, id, answer.clone());
+                self.tables.defer(cx, sender, members.hash, id, answer.clone());
+                return;
             }
         }
+
         let wants_reply =
             matches!(message, ScopeMessage::Find(..) | ScopeMessage::Inquiry(..) | ScopeMessage::StatusRequest);
         if wants_reply && cx.outbox().backlog_bytes(sender.instance) > REPLIES_BYTES_MAX {
             cx.count().refused_limit += 1;
             return;
         }
+
         match self.scopes.get_mut(&id) {
             // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
             Some(scope) => scope.handle(cx, sender, message, !envelope.is_stream),
@@ -68,10 +75,14 @@ impl Inbox<'_> {
         mut message: ScopeMessage,
         mut rest: &'b [u8],
     ) -> Option<&'b [u8]> {
-        let scope = envelope.scope.filter(|_| self.cx.supports_deltas() && Delta::may_follow(&message))?;
+        let scope = envelope.scope?;
+        if !self.cx.supports_deltas() || !Delta::may_follow(&message) {
+            return None;
+        }
         if let Some(scope) = self.scopes.get_mut(&scope) {
             scope.share_spec(&mut message);
         }
+
         let topic = message.topic();
         let mut ahead = Vec::with_capacity(READ_AHEAD);
         while let [DELTA_TAG, ..] = rest {
@@ -99,7 +110,7 @@ impl Inbox<'_> {
 
     /// Delivers the deferred answers whose member sets have become known.
     pub(super) fn deliver_deferred(&mut self) {
-        for (from, scope, answer) in self.tables.take_ready(self.cx) {
+        for Deferred { from, scope, answer } in self.tables.take_ready(self.cx) {
             if self.cx.membership().identity_of(from.instance).is_some()
                 && let Some(scope) = self.scopes.get_mut(&scope)
             {
@@ -113,10 +124,16 @@ impl Inbox<'_> {
 fn answer_for_absent_scope(cx: &mut Context, from: Identity, scope: ScopeId, message: ScopeMessage) {
     match message {
         ScopeMessage::Ask(Ask { key, version: asked, round, attempt, .. }) => {
-            let to = from.instance;
-            let verdict = Verdict::Free;
-            let fate = Fate::Fine;
-            let answer = ScopeMessage::Answer(Answer { key, to, round, attempt, verdict, asked, fate, run: 0 });
+            let answer = ScopeMessage::Answer(Answer {
+                key,
+                to: from.instance,
+                round,
+                attempt,
+                verdict: Verdict::Free,
+                asked,
+                fate: Fate::Fine,
+                run: 0,
+            });
             cx.count().answers_free += 1;
             if let Some(relay) = cx.via().filter(|relay| relay.instance != from.instance) {
                 let mut bytes = Vec::new();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
-use crate::proto::crdt::capabilities::ROOM_FOR_STORE;
+use crate::proto::crdt::capabilities::{BYTES_FOR_STORE, LABELS_FOR_STORE};
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
 use crate::proto::endpoint::packer::ScopeHeaders;
 use crate::proto::scope::Scope;
@@ -33,6 +33,7 @@ pub(super) fn join(
     if len == 0 || len > NAME_BYTES_MAX {
         return Err(JoinScopeError::NameLength { len });
     }
+
     let id = ScopeId::of(&setup.name);
     let name: Arc<str> = setup.name.as_str().into();
     if scopes.contains_key(&id) {
@@ -42,9 +43,12 @@ pub(super) fn join(
     if scopes.len() >= max {
         return Err(JoinScopeError::TooManyScopes(max));
     }
+
     let mut kinds = OrdSet::new();
-    if let Some(twice) = setup.kinds.iter().find(|kind| !kinds.insert(*kind)) {
-        return Err(JoinScopeError::DuplicateKind(twice.as_str().into()));
+    for kind in &setup.kinds {
+        if !kinds.insert(kind) {
+            return Err(JoinScopeError::DuplicateKind(kind.as_str().into()));
+        }
     }
     if let Some((unknown, _)) = setup.on_demand_max.iter().find(|(kind, _)| !kinds.contains(kind)) {
         return Err(JoinScopeError::UnknownKind(unknown.as_str().into()));
@@ -53,17 +57,23 @@ pub(super) fn join(
     if record_bytes > RECORD_BYTES_MAX || setup.labels.len() > LABELS_MAX {
         return Err(JoinScopeError::RecordTooLarge { bytes: record_bytes, labels: setup.labels.len() });
     }
+
     let mut ids = OrdSet::new();
-    if let Some(twice) = setup.children.iter().find(|child| !ids.insert(child.id())) {
-        return Err(JoinScopeError::DuplicateChild(twice.id().to_string().into()));
+    for child in &setup.children {
+        if !ids.insert(child.id()) {
+            return Err(JoinScopeError::DuplicateChild(child.id().to_string().into()));
+        }
     }
     if let Some((_, reason)) = group_conflict(&setup.children) {
         return Err(reason.into());
     }
     check_store(&setup, store)?;
+
     scopes.insert(id, Scope::new(cx, setup, store));
     cx.add_scope(id);
-    if let Some(refusal) = cx.last_refusal().cloned().filter(|_| cx.size() == 1) {
+    if cx.size() == 1
+        && let Some(refusal) = cx.last_refusal().cloned()
+    {
         cx.event(id, refusal);
     }
     if *cx.standing() != Standing::Looking {
@@ -77,8 +87,8 @@ fn check_store(setup: &ScopeSetup, store: Option<StoreSetup>) -> Result<(), Join
         let has_exclusive = setup.children.iter().any(|child| child.spec().is_exclusive());
         return if has_exclusive { Err(SpecError::ExclusiveWithoutStore.into()) } else { Ok(()) };
     };
-    let labels_max = LABELS_MAX - ROOM_FOR_STORE.0;
-    let bytes_max = RECORD_BYTES_MAX - ROOM_FOR_STORE.1;
+    let labels_max = LABELS_MAX - LABELS_FOR_STORE;
+    let bytes_max = RECORD_BYTES_MAX - BYTES_FOR_STORE;
     let reason = if !LEASE_RANGE.contains(&lease) {
         format!("the lease is {lease:?}, and must be between a second and an hour")
     } else if setup.labels.len() > labels_max || record_bytes(&setup.version, &setup.kinds, &setup.labels) > bytes_max {
@@ -110,17 +120,26 @@ pub(super) fn member_infos(scopes: &Scopes, member: InstanceId) -> Vec<(ScopeId,
 
 /// Returns the address of another live member that has the name that `sender` wants. A predecessor at its address does not count.
 pub(super) fn name_holder(cx: &Context, scopes: &Scopes, name: &str, sender: Identity) -> Option<SocketAddr> {
-    let mine = (cx.name().as_ref() == name).then(|| cx.me().addr);
-    let others = scopes.values().flat_map(|scope| {
-        let others = scope.roster().iter().filter(|(instance, _)| *instance != sender.instance);
-        others.filter(|(_, it)| *it.record.name == *name && !it.record.left).map(|(_, it)| it.addr)
-    });
-    mine.into_iter().chain(others).find(|addr| *addr != sender.addr)
+    if cx.name().as_ref() == name && cx.me().addr != sender.addr {
+        return Some(cx.me().addr);
+    }
+    for scope in scopes.values() {
+        for (instance, member) in scope.roster().iter() {
+            let has_name = *member.record.name == *name && !member.record.left;
+            if has_name && instance != sender.instance && member.addr != sender.addr {
+                return Some(member.addr);
+            }
+        }
+    }
+    None
 }
 
 impl ScopeHeaders for Scopes {
     fn piggyback_roots(&self, turn: usize) -> Option<Roots> {
-        let chosen = self.values().cycle().skip(turn.checked_rem(self.len())?).take(self.len().min(ROOTS_MAX));
+        if self.is_empty() {
+            return None;
+        }
+        let chosen = self.values().cycle().skip(turn % self.len()).take(self.len().min(ROOTS_MAX));
         Some(chosen.filter(|scope| scope.is_settled()).map(|scope| (scope.id(), scope.table().root())).collect())
     }
 

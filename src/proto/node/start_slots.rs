@@ -1,5 +1,6 @@
 //! Shares the start slots of a node among its scopes.
 
+use std::cmp::Reverse;
 use std::ops::Bound;
 
 use super::scopes::Scopes;
@@ -22,7 +23,14 @@ impl StartSlots {
 
     /// Grants all free slots to children that wait for one.
     pub(super) fn grant(&mut self, cx: &mut Context, scopes: &mut Scopes) {
-        while grant_reserve(cx, scopes) || self.grant_slot(cx, scopes) {}
+        loop {
+            if grant_reserve(cx, scopes) {
+                continue;
+            }
+            if !self.grant_slot(cx, scopes) {
+                break;
+            }
+        }
     }
 
     /// Grants one slot to the next scope. Returns `false` if no slot is free or no child waits.
@@ -37,6 +45,7 @@ impl StartSlots {
             self.timer_due = Some(due);
             cx.set_timer(due.since(cx.now()), Wakeup::Ask, Timer::Slots);
         }
+
         let is_contested = scopes.values().any(|scope| scope.runner_state().rounds_len().0 > 0);
         let Some(attempt) = cx.budget_mut().next_turn(is_contested) else { return false };
         let last = &mut self.last_served[attempt as usize];
@@ -44,6 +53,7 @@ impl StartSlots {
         let Some((&id, _)) = later.chain(&*scopes).find(|(_, scope)| scope.runner_state().has_held(attempt)) else {
             return false;
         };
+
         *last = id;
         if let Some(scope) = scopes.get_mut(&id) {
             scope.runner().grant_slot(cx, attempt);
@@ -56,8 +66,10 @@ impl StartSlots {
 /// Grants one reserve slot to the child with the highest level. Returns `false` if no such slot is free or no child waits.
 fn grant_reserve(cx: &mut Context, scopes: &mut Scopes) -> bool {
     let waiting = scopes.values_mut().filter_map(|scope| Some((scope.waiters().demand().next_for_reserve()?, scope)));
-    let next = waiting.min_by_key(|(next, _)| *next);
-    let Some((_, scope)) = next.filter(|((level, _), _)| cx.budget().has_reserve(level.0)) else { return false };
+    let Some(((Reverse(level), _), scope)) = waiting.min_by_key(|(next, _)| *next) else { return false };
+    if !cx.budget().has_reserve(level) {
+        return false;
+    }
     scope.runner().grant_reserve(cx);
     scope.reconcile_dirty(cx);
     true

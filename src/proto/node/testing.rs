@@ -77,17 +77,16 @@ pub(crate) fn spec(id: &str) -> ChildSpec {
 
 /// Returns the setup of a scope without kinds or children.
 pub(crate) fn setup(name: &str) -> ScopeSetup {
-    let (kinds, types, labels, version, children, on_demand_max) = Default::default();
     ScopeSetup {
         name: name.into(),
         weight: 1,
         members_min: 1,
-        kinds,
-        types,
-        labels,
-        version,
-        children,
-        on_demand_max,
+        kinds: Vec::new(),
+        types: Vec::new(),
+        labels: Vec::new(),
+        version: String::new(),
+        children: Vec::new(),
+        on_demand_max: Vec::new(),
         actors: Vec::new(),
     }
 }
@@ -278,7 +277,15 @@ impl Nodes {
 
     /// Delivers all packets and performs all outputs, until none are left.
     pub(crate) fn carry_all(&mut self) {
-        while (0..self.nodes.len()).fold(false, |any, node| self.carry(node) | any) {}
+        loop {
+            let mut is_any_carried = false;
+            for node in 0..self.nodes.len() {
+                is_any_carried |= self.carry(node);
+            }
+            if !is_any_carried {
+                break;
+            }
+        }
     }
 
     fn is_cut(&self, one: usize, other: usize) -> bool {
@@ -337,11 +344,14 @@ impl Nodes {
                 }
             }
             Output::StopChild { run, reason, .. } => {
-                let stopped = self.running.remove(&(from, run));
-                self.stopped.extend(stopped.map(|(id, _)| (from, id, reason)));
+                if let Some((id, _)) = self.running.remove(&(from, run)) {
+                    self.stopped.push((from, id, reason));
+                }
                 self.nodes[from].handle_child(now, run, ChildEvent::Exited(Outcome::Success));
             }
-            Output::Reply { request, reply } => drop(self.replies.insert(request, reply)),
+            Output::Reply { request, reply } => {
+                self.replies.insert(request, reply);
+            }
             Output::Event { event, .. } => self.events.push((from, event)),
             Output::Members { .. } | Output::Standing(_) | Output::Left => {}
             Output::Calls { .. } | Output::CallFrame { .. } | Output::NoCalls { .. } => {}
@@ -371,7 +381,8 @@ impl Nodes {
 
     fn connect(&mut self, from: usize, conn: ConnId, to: usize) {
         if self.is_cut(from, to) || to >= self.nodes.len() {
-            return self.nodes[from].handle_stream(self.now, conn, StreamEvent::Closed);
+            self.nodes[from].handle_stream(self.now, conn, StreamEvent::Closed);
+            return;
         }
         let other = ConnId::accepted(self.ends.len() as u64 + conn.0 * 1_000);
         self.ends.extend([((from, conn), (to, other)), ((to, other), (from, conn))]);

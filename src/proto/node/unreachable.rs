@@ -49,10 +49,11 @@ pub(super) fn report(cx: &mut Context, scopes: &Scopes, member: Identity, blocke
 pub(super) fn note_dialled(cx: &mut Context, scopes: &Scopes, ended: Ended) {
     if ended.was_open {
         cx.membership_mut().reachability().opened(ended.peer);
-    } else if let Some(member) = cx.membership().identity_of(ended.peer)
-        && let Some(blocked) =
-            cx.update_members(|members, now, _| members.reachability().failed_to_open(now, ended.peer))
-    {
+        return;
+    }
+    let Some(member) = cx.membership().identity_of(ended.peer) else { return };
+    let now = cx.now();
+    if let Some(blocked) = cx.membership_mut().reachability().failed_to_open(now, ended.peer) {
         report(cx, scopes, member, blocked);
     }
 }

@@ -69,7 +69,8 @@ impl Encryptor {
     pub fn seal(&mut self, frame: &mut Vec<u8>) {
         let nonce = self.0.next_nonce();
         let Some(cipher) = &self.0.cipher else {
-            return frame.extend_from_slice(&checksum(frame));
+            frame.extend_from_slice(&checksum(frame));
+            return;
         };
         match cipher.encrypt_inout_detached(&nonce.into(), &[], (&mut frame[..]).into()) {
             Ok(tag) => frame.extend_from_slice(&tag),

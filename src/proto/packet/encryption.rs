@@ -2,13 +2,13 @@
 //!
 //! The cipher is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), and the header is authenticated as associated data. `key` is a
 //! one-byte id that is derived from the key and does not reveal it. The nonce consists of the sender's instance, eight random bytes
-//! chosen at start-up, and a packet counter. So no nonce is used twice, and the first two parts name a [`Sender`](super::Sender) that only a holder of
-//! a key can impersonate.
+//! chosen at start-up, and a packet counter. So no nonce is used twice, and the first two parts name a [`Sender`](super::Sender) that only
+//! a holder of a key can impersonate.
 //!
 //! The 24-byte nonce has room for all three parts, so nothing has to be negotiated before the first packet. With the 12 bytes of
 //! AES-GCM, random nonces run out, and counters need a new key for each process. A Noise protocol would give forward secrecy, at the
-//! cost of a session for each pair of nodes. XChaCha's subkey is the same for all packets of one [`Sender`](super::Sender), but is derived each time,
-//! because a cache would save only about 10 %.
+//! cost of a session for each pair of nodes. XChaCha's subkey is the same for all packets of one [`Sender`](super::Sender), but is derived
+//! each time, because a cache would save only about 10 %.
 
 use chacha20::hchacha;
 use chacha20poly1305::aead::inout::InOutBuf;
@@ -59,7 +59,8 @@ impl Codec {
     ) -> Option<(KeyMark, [StreamKey; 2])> {
         let root = &self.keys.get(ring)?.root;
         let stream = derive(&derive(root, &dialler), &acceptor);
-        Some((mark(root), [b"from the dialler", b"from the acceptr"].map(|way| derive(&stream, way))))
+        let keys = [derive(&stream, b"from the dialler"), derive(&stream, b"from the acceptr")];
+        Some((mark(root), keys))
     }
 
     /// Whether a key is still in the keyring.
@@ -69,12 +70,17 @@ impl Codec {
 
     /// Finishes the packet that begins at `start`: encrypts it for `binding`, or appends a checksum in plaintext.
     pub fn seal(&mut self, bytes: &mut Vec<u8>, start: usize, binding: Binding) {
-        let Some(key) = self.keys.first() else { return seal_plaintext(bytes, start) };
+        let Some(key) = self.keys.first() else {
+            seal_plaintext(bytes, start);
+            return;
+        };
+
         self.sealed += 1;
         let nonce = Stamp { sender: self.sender, counter: self.sealed }.to_nonce();
         let Some((head, body)) = bytes[start..].split_first_chunk_mut::<{ CLEAR_BYTES + NONCE_BYTES }>() else {
             return;
         };
+
         // The keyring may have changed since the packet was begun.
         head[2] = key.name;
         head[CLEAR_BYTES..].copy_from_slice(&nonce);
@@ -107,7 +113,8 @@ impl Codec {
         for (index, key) in self.keys.iter().enumerate().filter(|(_, key)| key.name == head[2]) {
             let Ok(buffer) = InOutBuf::new(body, &mut scratch[..]) else { break };
             if key.cipher.decrypt_inout_detached(&nonce.into(), &associated, buffer, &(*tag).into()).is_ok() {
-                return Ok(Packet { key: index, ..Packet::parse(scratch, Some(packet.stamp()))? });
+                let parsed = Packet::parse(scratch, Some(packet.stamp()))?;
+                return Ok(Packet { key: index, ..parsed });
             }
         }
         Err(Refused::Forged)

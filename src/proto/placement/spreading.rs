@@ -79,13 +79,16 @@ pub fn spread(
     while let Some(Reverse((_, child, at))) = next.pop() {
         let place = &mut places[at];
         if place.has_room(left_over) {
-            left_over -= u64::from(place.taken == place.share);
+            if place.taken == place.share {
+                left_over -= 1;
+            }
             place.taken += 1;
             owners[child] = Some(at);
-        } else {
-            next.extend(first(&places, left_over, child));
+        } else if let Some(choice) = first(&places, left_over, child) {
+            next.push(choice);
         }
     }
+
     for child in 0..children.len() {
         if owners[child].is_none() {
             let open = places.iter().enumerate().filter(|(at, _)| !is_barred(child, *at));

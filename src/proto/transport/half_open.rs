@@ -28,9 +28,14 @@ impl HalfOpen {
     pub(crate) fn insert(&mut self, conn: ConnId, from: SocketAddr) -> Option<ConnId> {
         let host = host_of(from);
         let of_host = || self.hosts.iter().filter(|(_, other)| **other == host);
-        let oldest_of_host = of_host().next().filter(|_| of_host().count() >= HALF_OPEN_PER_HOST_MAX);
-        let oldest = self.hosts.first_key_value().filter(|_| self.hosts.len() >= HALF_OPEN_MAX);
-        let evicted = oldest_of_host.or(oldest).map(|(&conn, _)| conn);
+        let oldest = if of_host().count() >= HALF_OPEN_PER_HOST_MAX {
+            of_host().next()
+        } else if self.hosts.len() >= HALF_OPEN_MAX {
+            self.hosts.first_key_value()
+        } else {
+            None
+        };
+        let evicted = oldest.map(|(&conn, _)| conn);
         self.hosts.insert(conn, host);
         evicted
     }

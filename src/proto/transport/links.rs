@@ -71,19 +71,16 @@ struct Link {
 
 impl Link {
     fn new(stage: Stage, addr: SocketAddr, peer: Option<InstanceId>, purpose: Purpose, now: Time) -> Self {
-        let took = Duration::ZERO;
-        let queue = VecDeque::new();
-        let session = Session::default();
         Link {
             stage,
             addr,
             peer,
             purpose,
             used: now,
-            took,
-            queue,
+            took: Duration::ZERO,
+            queue: VecDeque::new(),
             queued_bytes: 0,
-            session,
+            session: Session::default(),
             key: None,
             welcomed_with: None,
         }
@@ -95,7 +92,8 @@ impl Link {
     }
 
     fn put(&mut self, conn: ConnId, bytes: Vec<u8>, codec: &mut Codec, out: &mut VecDeque<Output>) {
-        put(conn, bytes, self.session.binding(!conn.is_accepted(), self.session.sent), codec, out);
+        let binding = self.session.binding(!conn.is_accepted(), self.session.sent);
+        put(conn, bytes, binding, codec, out);
         self.session.sent += 1;
     }
 
@@ -181,6 +179,16 @@ impl Ended {
         let has_failed = self.purpose == Purpose::Calls && self.was_dialled && !self.was_open;
         has_failed.then_some(Output::NoCalls { host: self.peer })
     }
+}
+
+/// The fill levels of the table of connections.
+pub(crate) struct LinkSizes {
+    /// Accepted connections that have completed their handshake.
+    pub(crate) open: usize,
+    /// Accepted connections that have not.
+    pub(crate) half_open: usize,
+    /// The size of the longest queue.
+    pub(crate) queued_bytes_max: usize,
 }
 
 /// All connections of this node.
@@ -342,11 +350,16 @@ impl Links {
     /// Removes a connection that has ended. Returns its details, if it had a peer.
     pub(crate) fn closed(&mut self, conn: ConnId) -> Option<Ended> {
         let link = self.links.remove(&conn)?;
-        self.accepted -= usize::from(conn.is_accepted());
-        let calls = link.purpose == Purpose::Calls && link.stage == Stage::Open;
-        self.callers -= usize::from(calls && conn.is_accepted());
-        self.clients -= usize::from(matches!(link.purpose, Purpose::Client(_)));
+        if conn.is_accepted() {
+            self.accepted -= 1;
+        }
+        match link.purpose {
+            Purpose::Calls if link.stage == Stage::Open && conn.is_accepted() => self.callers -= 1,
+            Purpose::Client(_) => self.clients -= 1,
+            _ => {}
+        }
         self.half_open.remove(conn);
+
         let peer = link.peer?;
         if self.by_peer.get(&peer) == Some(&conn) {
             self.by_peer.remove(&peer);
@@ -355,6 +368,7 @@ impl Links {
                 self.by_peer.insert(peer, other);
             }
         }
+
         let was_open = link.stage == Stage::Open;
         let was_dialled = !conn.is_accepted();
         Some(Ended { peer, purpose: link.purpose, was_open, was_dialled, used: link.used })
@@ -365,8 +379,10 @@ impl Links {
         let carries = |link: &Link| link.stage == Stage::Open && link.purpose.carries_messages();
         let accepted = self.links.range(ConnId::accepted(0)..);
         let of_peer = accepted.filter(|(_, link)| link.peer == Some(peer) && carries(link));
-        let has_too_many = of_peer.clone().count() > STREAMS_PER_PEER_MAX;
-        of_peer.min_by_key(|(conn, link)| (link.used, **conn)).map(|(&conn, _)| conn).filter(|_| has_too_many)
+        if of_peer.clone().count() <= STREAMS_PER_PEER_MAX {
+            return None;
+        }
+        of_peer.min_by_key(|(conn, link)| (link.used, **conn)).map(|(&conn, _)| conn)
     }
 
     /// Whether the handshake of a connection is complete.
@@ -380,10 +396,10 @@ impl Links {
         self.links.values().any(|link| asks(link) && link.stage == Stage::Greeting)
     }
 
-    /// Returns the numbers of open and of half-open accepted connections, and the size of the longest queue in bytes.
-    pub(crate) fn sizes(&self) -> (usize, usize, usize) {
+    pub(crate) fn sizes(&self) -> LinkSizes {
         let half_open = self.half_open.len();
-        (self.accepted - half_open, half_open, self.links.values().map(|link| link.queued_bytes).max().unwrap_or(0))
+        let queued_bytes_max = self.links.values().map(|link| link.queued_bytes).max().unwrap_or(0);
+        LinkSizes { open: self.accepted - half_open, half_open, queued_bytes_max }
     }
 
     /// Returns the number of accepted connections, and the total bytes that wait for handshakes.

@@ -95,7 +95,7 @@ impl Outbox {
         let item = Item::new(Some(scope), first.topic(), messages.len());
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
-        for message in messages.iter() {
+        for message in messages {
             encode(&mut scratch, &Message::Scoped(message.clone()));
         }
         for member in to {
@@ -130,7 +130,11 @@ impl Outbox {
     pub(crate) fn recycle(&mut self, mut batch: Batch) {
         const SPARE_MAX: usize = 32;
         const SPARE_BYTES_MAX: usize = 64 * 1024;
-        if self.spare.len() < SPARE_MAX && batch.clear() <= SPARE_BYTES_MAX {
+        if self.spare.len() >= SPARE_MAX {
+            return;
+        }
+        let capacity = batch.clear();
+        if capacity <= SPARE_BYTES_MAX {
             self.spare.push(batch);
         }
     }
@@ -186,6 +190,7 @@ impl Gossip {
             ScopeMessage::DelOwned(_, dot) if dot.writer == me => (None, Some(*dot)),
             _ => (None, None),
         };
+
         let is_of_member = matches!(&message, ScopeMessage::PutOwned(key, _) if key.child().is_none());
         let mut bytes = Vec::new();
         encode(&mut bytes, &Message::Scoped(message));
@@ -194,6 +199,7 @@ impl Gossip {
         if rumours.len() >= RUMOURS_OF_A_KIND_MAX || bytes.len() > RUMOUR_BYTES_MAX {
             return false;
         }
+
         self.replace_unsent(scope, written, over);
         // If every node sends a rumour this often, a given member misses it with probability e^-4. Anti-entropy repairs that.
         let ln = (7 * (members.max(1) + 1).next_power_of_two().ilog2()).div_ceil(10);
@@ -206,10 +212,12 @@ impl Gossip {
     /// Skips a claim that was replaced or released before it was first sent, since its successor names it. A claim that itself replaced
     /// another is still sent, or a node that receives the older one late would not learn that it is obsolete.
     fn replace_unsent(&mut self, scope: ScopeId, written: Option<Dot>, over: Option<Dot>) {
-        if let Some(over) = over.map(|over| (scope, over)).filter(|over| self.unsent.remove(over)) {
-            self.replaced.insert(over);
-        }
-        if let Some(dot) = written.filter(|_| over.is_none()) {
+        if let Some(over) = over {
+            let was_unsent = self.unsent.remove(&(scope, over));
+            if was_unsent {
+                self.replaced.insert((scope, over));
+            }
+        } else if let Some(dot) = written {
             self.unsent.insert((scope, dot));
         }
     }
@@ -255,17 +263,19 @@ impl Gossip {
         let half = packet.len() + bytes_max.saturating_sub(packet.len()) / 2;
         let of_members_max = if turn.of_children > 0 { half } else { bytes_max };
         let mut scope = None;
-        let of_members = (of_members_max, &mut turn.of_members);
-        let of_children = (bytes_max, &mut turn.of_children);
-        self.fill_from(|gossip| &mut gossip.of_members, packet, of_members, &mut scope)
-            + self.fill_from(|gossip| &mut gossip.of_children, packet, of_children, &mut scope)
+        let of_members =
+            self.fill_from(|gossip| &mut gossip.of_members, packet, of_members_max, &mut turn.of_members, &mut scope);
+        let of_children =
+            self.fill_from(|gossip| &mut gossip.of_children, packet, bytes_max, &mut turn.of_children, &mut scope);
+        of_members + of_children
     }
 
     fn fill_from(
         &mut self,
         kind: fn(&mut Gossip) -> &mut VecDeque<Rumour>,
         packet: &mut Vec<u8>,
-        (bytes_max, turn): (usize, &mut usize),
+        bytes_max: usize,
+        turn: &mut usize,
         scope: &mut Option<ScopeId>,
     ) -> usize {
         /// The size of the `Scope` and `Rumour` messages that precede a rumour.
@@ -275,14 +285,18 @@ impl Gossip {
             && let Some(mut rumour) = kind(self).pop_front()
         {
             *turn -= 1;
-            if rumour.unsent.is_some_and(|dot| self.replaced.remove(&(rumour.scope, dot))) {
-                continue;
+            if let Some(dot) = rumour.unsent {
+                let is_replaced = self.replaced.remove(&(rumour.scope, dot));
+                if is_replaced {
+                    continue;
+                }
             }
             if packet.len() + LEAD_BYTES + rumour.bytes.len() > bytes_max {
                 kind(self).push_front(rumour);
                 *turn += 1;
                 break;
             }
+
             if let Some(dot) = rumour.unsent.take() {
                 self.unsent.remove(&(rumour.scope, dot));
             }
@@ -404,8 +418,8 @@ mod tests {
             let filled = gossip.fill(&mut packet, OPEN_BYTES_MAX, &mut turn);
             assert!(filled > 0 && packet.len() <= OPEN_BYTES_MAX);
             assert!(before.of_children == 0 || turn.of_children < before.of_children);
-            packets = packets + 1;
-            all = all + filled;
+            packets += 1;
+            all += filled;
         }
         assert!(packets > 2 && all == 120, "{packets} packets, {all} rumours");
         let left = |rumours: &VecDeque<Rumour>| rumours.iter().all(|rumour| rumour.left == rumours[0].left);

@@ -79,7 +79,11 @@ impl RequestPacer {
 
     /// Whether the caller must set a timer for the next turn. Returns `true` only once per turn.
     pub(crate) fn needs_turn(&mut self) -> bool {
-        self.queued.len() > 0 && !std::mem::replace(&mut self.is_waiting, true)
+        if self.queued.len() == 0 || self.is_waiting {
+            return false;
+        }
+        self.is_waiting = true;
+        true
     }
 
     /// Notes that the timer has fired.

@@ -69,7 +69,11 @@ impl Incoming {
             return None;
         }
         self.0.extend_from_slice(&bytes);
-        (self.0.len() == len).then(|| Content::State(std::mem::take(&mut self.0).into_boxed_slice().into()))
+        if self.0.len() != len {
+            return None;
+        }
+        let state = std::mem::take(&mut self.0).into_boxed_slice();
+        Some(Content::State(state.into()))
     }
 
     /// Returns the receipt to send while the state is incomplete.

@@ -38,7 +38,11 @@ fn numbers(message: &ScopeMessage) -> Option<[u64; 3]> {
         ScopeMessage::Ask(ask) => (ask.version, ask.round.into(), ask.over),
         ScopeMessage::Answer(answer) => (answer.asked, answer.round.into(), None),
         ScopeMessage::PutOwned(_, record) => {
-            (record.value.claim().filter(|claim| claim.last_error.is_none())?.version, record.dot.n, record.over)
+            let claim = record.value.claim()?;
+            if claim.last_error.is_some() {
+                return None;
+            }
+            (claim.version, record.dot.n, record.over)
         }
         _ => return None,
     };
@@ -77,7 +81,9 @@ impl Delta {
         let to = numbers(next)?;
         // The comparison below catches any truncation.
         let step = |at: usize| to[at].wrapping_sub(from[at]) as i32;
-        let steps = Some([step(0), step(1), step(2)]).filter(|steps| *steps != USUAL_STEPS);
+        let steps = [step(0), step(1), step(2)];
+        let steps = if steps == USUAL_STEPS { None } else { Some(steps) };
+
         let key = match next {
             ScopeMessage::Put(key, _) => key.clone(),
             ScopeMessage::Ask(ask) => ask.key.clone(),
@@ -85,12 +91,18 @@ impl Delta {
             ScopeMessage::PutOwned(key, _) => key.child()?.clone(),
             _ => return None,
         };
-        let other =
-            spec(last).zip(spec(next)).filter(|(last, next)| !Arc::ptr_eq(last, next) && last.args != next.args);
-        // A clone would allocate a reference count for each record.
-        let args = other.map(|(_, next)| Bytes::copy_from_slice(&next.args));
+
+        let args = match (spec(last), spec(next)) {
+            // A clone would allocate a reference count for each record.
+            (Some(last), Some(next)) if !Arc::ptr_eq(last, next) && last.args != next.args => {
+                Some(Bytes::copy_from_slice(&next.args))
+            }
+            _ => None,
+        };
+
         let delta = Delta { key, steps, args };
-        (delta.turn(last) && last == next).then_some(delta)
+        let may_continue = delta.turn(last);
+        (may_continue && last == next).then_some(delta)
     }
 
     /// Applies the delta to a message that it [may follow](Self::may_follow). Returns whether another delta may follow the result.
@@ -103,12 +115,14 @@ impl Delta {
                 (record.over.as_mut(), Some(&mut record.value.spec))
             }
             ScopeMessage::Ask(ask) => {
-                (ask.key, ask.round) = (self.key.clone(), ask.round.wrapping_add_signed(own));
+                ask.key = self.key.clone();
+                ask.round = ask.round.wrapping_add_signed(own);
                 step([&mut ask.version.n, &mut ask.birth], version);
                 (ask.over.as_mut(), ask.spec.as_mut())
             }
             ScopeMessage::Answer(answer) => {
-                (answer.key, answer.round) = (self.key.clone(), answer.round.wrapping_add_signed(own));
+                answer.key = self.key.clone();
+                answer.round = answer.round.wrapping_add_signed(own);
                 step([&mut answer.asked.n], version);
                 (None, None)
             }
@@ -122,8 +136,12 @@ impl Delta {
             }
             _ => return false,
         };
-        step(replaced.map(|dot| &mut dot.n), over);
-        let Some((spec, args)) = spec.zip(self.args.as_deref()) else { return true };
+        if let Some(replaced) = replaced {
+            step([&mut replaced.n], over);
+        }
+
+        let Some(spec) = spec else { return true };
+        let Some(args) = &self.args else { return true };
         let kind = spec.kind.clone();
         let node_selector = spec.node_selector.clone();
         *spec = Arc::new(Spec { kind, args: Bytes::copy_from_slice(args), node_selector, ..**spec });

@@ -90,7 +90,8 @@ pub fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
         0xc8 => scalar(4, 2)?,
         0xc9 => scalar(6, 4)?,
     };
-    Some((token, from.split_off(..len)?))
+    let bytes = from.split_off(..len)?;
+    Some((token, bytes))
 }
 
 /// Takes one whole value from the front, without recursion. Returns `None` if it is malformed.
@@ -98,7 +99,8 @@ pub fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     let all = *from;
     let mut missing = 1_usize;
     while missing > 0 {
-        missing = (missing - 1).checked_add(take_token(from)?.0.values()?)?;
+        let (token, _) = take_token(from)?;
+        missing = (missing - 1).checked_add(token.values()?)?;
     }
     Some(&all[..all.len() - from.len()])
 }
@@ -116,7 +118,10 @@ fn without_marks(mut from: &[u8]) -> Option<Vec<u8>> {
     let mut to = Vec::with_capacity(from.len());
     while !from.is_empty() {
         match take_token(&mut from)? {
-            (Token::Mark(Mark::TwoForms), _) => drop(take_value(&mut from)?),
+            (Token::Mark(Mark::TwoForms), _) => {
+                // Skip the human-readable form.
+                take_value(&mut from)?;
+            }
             (Token::Mark(Mark::Some | Mark::SomeOption | Mark::Wide), _) => {}
             (_, bytes) => to.extend_from_slice(bytes),
         }

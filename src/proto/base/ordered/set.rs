@@ -28,16 +28,20 @@ impl<K> OrdSet<K> {
     }
 
     pub(crate) fn first(&self) -> Option<&K> {
-        Some(self.0.first_key_value()?.0)
+        let (key, ()) = self.0.first_key_value()?;
+        Some(key)
     }
 
     pub(crate) fn pop_first(&mut self) -> Option<K> {
-        Some(self.0.pop_first()?.0)
+        let (key, ()) = self.0.pop_first()?;
+        Some(key)
     }
 
     pub(crate) fn pop_last(&mut self) -> Option<K> {
         let index = self.0.chunks.last()?.len().checked_sub(1)?;
-        Some(self.0.remove_at((self.0.chunks.len() - 1, index)).0)
+        let chunk = self.0.chunks.len() - 1;
+        let (key, ()) = self.0.remove_at((chunk, index));
+        Some(key)
     }
 
     pub(crate) fn iter(&self) -> Parts<Iter<'_, K, ()>, &K> {
@@ -69,7 +73,9 @@ impl<K: Ord> OrdSet<K> {
     }
 
     pub(crate) fn take(&mut self, key: &K) -> Option<K> {
-        Some(self.0.remove_at(self.0.find(key).ok()?).0)
+        let position = self.0.find(key).ok()?;
+        let (key, ()) = self.0.remove_at(position);
+        Some(key)
     }
 
     pub(crate) fn range(&self, range: impl RangeBounds<K>) -> Parts<Iter<'_, K, ()>, &K> {

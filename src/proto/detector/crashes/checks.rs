@@ -211,13 +211,14 @@ impl Check {
         if now.since(self.next) > self.timeout() {
             self.ticks = 0;
             self.began = now;
-            for (_, seen) in self.witnesses.iter_mut() {
+            for (_, seen) in &mut self.witnesses {
                 *seen = None;
             }
             self.slow_witness = None;
         }
         self.waited = now.since(self.began);
-        self.next = now + if self.ticks < TICKS_MAX { self.interval } else { self.timeout() };
+        let wait = if self.ticks < TICKS_MAX { self.interval } else { self.timeout() };
+        self.next = now + wait;
     }
 
     /// Forgets a refusal that is older than `age_max`. On an overloaded node a check may take many seconds, in which a firewall may
@@ -269,6 +270,7 @@ impl Check {
             Some(true) if !self.accuses => return if is_over { Conclusion::Reported } else { Conclusion::Open },
             Some(true) => {}
         }
+
         let count = |what| self.witnesses.iter().filter(|(_, seen)| *seen == what).count();
         let missing = count(None);
         // A silent witness may have died at the same moment. A live one may be the only member that reaches the suspect, with its report
@@ -282,6 +284,7 @@ impl Check {
         // Otherwise a few members on a broken network would replace, one by one, all witnesses that could contradict them.
         let may_conclude =
             are_enough && (most_are_alive || !self.has_lost_witness || rules.lacks(Rule::MostLiveToReplace));
+
         // If there are other members, one of them must agree, or a node with a broken network would declare all others down.
         if decides_alone || rules.lacks(Rule::CrashHasTwoWitnesses) {
             Conclusion::Crashed
@@ -351,7 +354,7 @@ mod tests {
         ];
         for (number, (sign, seen, ticks, expected)) in table.into_iter().enumerate() {
             let mut check = check(sign, ticks);
-            for &(by, gone) in seen.iter() {
+            for &(by, gone) in seen {
                 check.witnessed(member(by), gone);
             }
             assert_eq!(check.conclusion(false, true, Rules::default()), expected, "row {number}");

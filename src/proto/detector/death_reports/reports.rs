@@ -62,7 +62,9 @@ impl DeathReport {
     /// Counts an unanswered probe, unless the timer is very late: then this process was paused, and the answer may be waiting to be read. A
     /// timer that is a little late only gives the member more time, so it counts.
     pub(crate) fn tick(&mut self, now: Time) {
-        self.unanswered += u32::from(now.since(self.next) <= self.late_after);
+        if now.since(self.next) <= self.late_after {
+            self.unanswered += 1;
+        }
         self.timeout = self.first_timeout * (1 << self.unanswered);
         self.next = now + self.timeout;
     }
@@ -122,9 +124,8 @@ impl Reports {
 
     /// Records the result of a dial. Returns `false` if the connection is not one of these.
     pub(crate) fn end_dial(&mut self, conn: ConnId, refused: bool) -> bool {
-        let Some(report) = self.dials.remove(&conn).and_then(|instance| self.of.get_mut(&instance)) else {
-            return false;
-        };
+        let Some(instance) = self.dials.remove(&conn) else { return false };
+        let Some(report) = self.of.get_mut(&instance) else { return false };
         report.conn = None;
         report.refused = refused;
         true

@@ -158,15 +158,17 @@ impl Suspicions {
         if self.suspicions.get(&instance).is_some_and(|suspicion| suspicion.suspected_at.is_none()) {
             self.suspicions.remove(&instance);
         }
-        self.expected
-            .insert(instance, Expected { by: Some(now + within), within, promised: now + promised, missed: 0 });
+        let expected = Expected { by: Some(now + within), within, promised: now + promised, missed: 0 };
+        self.expected.insert(instance, expected);
     }
 
     /// Expects the next heartbeat of a member that has proved to be alive, since the last may have been lost.
     pub(crate) fn expect_again(&mut self, instance: InstanceId, now: Time) {
         if let Some(expected) = self.expected.get_mut(&instance).filter(|expected| expected.by.is_none()) {
             expected.by = Some(now + expected.within);
-            expected.missed += u32::from(now >= expected.promised);
+            if now >= expected.promised {
+                expected.missed += 1;
+            }
             if expected.missed >= MISSED_MAX {
                 self.expected.remove(&instance);
             }
@@ -181,14 +183,22 @@ impl Suspicions {
 
     /// Takes the members whose heartbeat is overdue.
     pub(crate) fn take_overdue(&mut self, now: Time) -> Vec<InstanceId> {
-        let all = self.expected.iter_mut();
-        all.filter_map(|(&instance, expected)| expected.by.take_if(|by| *by <= now).map(|_| instance)).collect()
+        let mut overdue = Vec::new();
+        for (&instance, expected) in self.expected.iter_mut() {
+            if expected.by.is_some_and(|by| by <= now) {
+                expected.by = None;
+                overdue.push(instance);
+            }
+        }
+        overdue
     }
 
     /// Restarts all suspicions after a pause. Heartbeats are still expected: an overdue one only causes a probe, and otherwise no node
     /// would notice a member that fell silent meanwhile.
     pub(crate) fn restart(&mut self) {
-        self.suspicions.values_mut().for_each(Suspicion::restart);
+        for suspicion in self.suspicions.values_mut() {
+            suspicion.restart();
+        }
     }
 
     /// Forgets the members that are not active, and the suspicions of earlier identities.

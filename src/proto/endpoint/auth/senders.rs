@@ -105,10 +105,13 @@ impl Senders {
     /// Returns the verdict on a packet without recording it. `is_vouched_for`: whether its instance is an active member.
     pub(crate) fn peek(&self, stamp: Stamp, is_vouched_for: bool) -> Trust {
         match self.known.get(&stamp.sender.instance) {
-            Some(known) if known.salt == stamp.sender.salt => match known.window.is_new(stamp.counter) {
-                true => Trust::Trusted,
-                false => Trust::Replayed,
-            },
+            Some(known) if known.salt == stamp.sender.salt => {
+                if known.window.is_new(stamp.counter) {
+                    Trust::Trusted
+                } else {
+                    Trust::Replayed
+                }
+            }
             None if is_vouched_for => Trust::Trusted,
             Some(_) | None => Trust::Unproven,
         }
@@ -116,10 +119,12 @@ impl Senders {
 
     /// Returns the verdict on an authenticated packet, and records it.
     pub(crate) fn enter(&mut self, stamp: Stamp, is_vouched_for: bool) -> Trust {
-        match self.peek(stamp, is_vouched_for) {
-            Trust::Trusted if !self.admit(stamp) => Trust::Unproven,
-            trust => trust,
+        let trust = self.peek(stamp, is_vouched_for);
+        if trust != Trust::Trusted {
+            return trust;
         }
+        let has_room = self.admit(stamp);
+        if has_room { Trust::Trusted } else { Trust::Unproven }
     }
 
     /// Trusts the sender of this packet. Returns whether there is room for it.
@@ -128,9 +133,12 @@ impl Senders {
         if self.is_full() && !self.known.contains_key(&instance) {
             return false;
         }
-        match self.known.get_mut(&instance).filter(|known| known.salt == salt) {
-            Some(known) => _ = known.window.enter(stamp.counter),
-            None => _ = self.known.insert(instance, Known { salt, window: Window::starting_with(stamp.counter) }),
+        if let Some(known) = self.known.get_mut(&instance)
+            && known.salt == salt
+        {
+            known.window.enter(stamp.counter);
+        } else {
+            self.known.insert(instance, Known { salt, window: Window::starting_with(stamp.counter) });
         }
         true
     }
@@ -138,10 +146,13 @@ impl Senders {
     /// Returns the number that a sender must send back, or `None` if it was just challenged or too many others are.
     pub(crate) fn challenge(&mut self, now: Time, sender: Sender, number: impl FnOnce() -> u64) -> Option<u64> {
         if let Some(open) = self.challenges.get_mut(&sender).filter(|open| now.since(open.first) < CHALLENGE_MAX) {
-            let is_due = now.since(open.last) >= CHALLENGE_RETRY;
-            open.last = if is_due { now } else { open.last };
-            return is_due.then_some(open.number);
+            if now.since(open.last) < CHALLENGE_RETRY {
+                return None;
+            }
+            open.last = now;
+            return Some(open.number);
         }
+
         if self.challenges.len() >= CHALLENGES_MAX {
             self.challenges.retain(|_, open| now.since(open.first) < CHALLENGE_MAX);
         }
@@ -155,8 +166,13 @@ impl Senders {
 
     /// Whether a number answers the challenge to this sender in time. The right number ends the challenge.
     pub(crate) fn is_proof(&mut self, now: Time, sender: Sender, number: u64) -> bool {
-        let is_it = self.challenges.get(&sender).is_some_and(|open| open.number == number);
-        is_it && self.challenges.remove(&sender).is_some_and(|open| now.since(open.first) < CHALLENGE_MAX)
+        let Some(open) = self.challenges.get(&sender) else { return false };
+        if open.number != number {
+            return false;
+        }
+        let is_in_time = now.since(open.first) < CHALLENGE_MAX;
+        self.challenges.remove(&sender);
+        is_in_time
     }
 
     /// Stops trusting a member that is down, which makes its replay window unnecessary.

@@ -39,11 +39,14 @@ impl Progress {
             if !is_due && (left > 0 || last.left == 0) {
                 continue;
             }
+
             let still = last.stopping.take().filter(|(key, run)| scope.table().is_stopping(key, *run));
             let waits_for = still.as_ref().map(|(key, _)| key.id().clone());
             last.stopping = still.or_else(|| scope.table().first_stopping());
-            if (left, &waits_for) != (last.left, &last.waits_for) {
-                (last.left, last.of, last.waits_for) = (left, last.of.max(left), waits_for.clone());
+            if left != last.left || waits_for != last.waits_for {
+                last.left = left;
+                last.of = last.of.max(left);
+                last.waits_for = waits_for.clone();
                 cx.event(scope.id(), Event::LeaveUnderWay { left: left as u64, of: last.of as u64, waits_for });
             }
         }

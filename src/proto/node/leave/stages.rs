@@ -33,11 +33,13 @@ impl Stages {
 
     /// Begins the next stage, with an equal share of the time until `deadline`.
     pub(super) fn begin_next(&mut self, cx: &mut Context, scopes: &mut Scopes, deadline: Time) {
-        let stage = self.later.pop_first();
-        let left = self.later.len();
+        let stage = match self.later.pop_first() {
+            Some(stage) if self.has_more() => stage,
+            // The last stage takes all that is left, including children that arrived after the leave began.
+            _ => i8::MAX,
+        };
         self.renew_share(cx.now(), deadline);
-        // The last stage takes all that is left, including children that arrived after the leave began.
-        cx.set_leave_stage(stage.filter(|_| left > 0).unwrap_or(i8::MAX));
+        cx.set_leave_stage(stage);
         for scope in scopes.values_mut() {
             scope.begin_stage(cx);
         }
@@ -70,11 +72,16 @@ impl Stages {
             self.awaited_from = stage.saturating_add(1);
             return true;
         }
+
         if draining.any(|stage| stages.contains(&stage)) {
             return false;
         }
         let is_any_settling = scopes.values().any(|scope| scope.roster().is_any_settling());
         let keeps_stranded = awaits_newcomer || is_any_settling || cx.is_lingering();
-        scopes.values_mut().map(|scope| scope.finish_stages(cx, &stages, keeps_stranded)).sum::<usize>() == 0
+        let mut unfinished = 0;
+        for scope in scopes.values_mut() {
+            unfinished += scope.finish_stages(cx, &stages, keeps_stranded);
+        }
+        unfinished == 0
     }
 }

@@ -63,7 +63,9 @@ impl Connections<'_> {
     pub(crate) fn dial(&mut self, addr: SocketAddr, peer: Option<InstanceId>, purpose: Purpose) -> ConnId {
         let conn = self.next_conn();
         self.table.links.insert(conn, Link::new(Stage::Dialling, addr, peer, purpose, self.now));
-        if let Some(peer) = peer.filter(|_| purpose == Purpose::Messages) {
+        if purpose == Purpose::Messages
+            && let Some(peer) = peer
+        {
             self.table.by_peer.insert(peer, conn);
         }
         self.out.push_back(Output::Connect { conn, to: addr });
@@ -90,17 +92,19 @@ impl Connections<'_> {
 
     /// Registers an accepted connection. Returns the reason if this one is refused or an older one is evicted.
     pub(crate) fn accepted(&mut self, conn: ConnId, from: SocketAddr) -> Option<RefusalReason> {
-        if self.table.accepted - self.table.callers - self.table.clients - self.table.half_open.len()
-            >= self.table.accepted_max
-        {
+        let counted_apart = self.table.callers + self.table.clients + self.table.half_open.len();
+        if self.table.accepted - counted_apart >= self.table.accepted_max {
             self.stats.streams_refused += 1;
             self.out.push_back(Output::Close { conn });
             return Some(RefusalReason::StreamsFull);
         }
+
         let evicted = self.table.half_open.insert(conn, from);
         self.table.links.insert(conn, Link::new(Stage::Expecting, from, None, Purpose::Messages, self.now));
         self.table.accepted += 1;
-        self.close(evicted?);
+
+        let evicted = evicted?;
+        self.close(evicted);
         self.stats.half_open_evicted += 1;
         Some(RefusalReason::HalfOpenStreams)
     }
@@ -125,17 +129,25 @@ impl Connections<'_> {
         self.table.half_open.remove(conn);
         link.stage = Stage::Open;
         link.purpose = purpose;
-        if let Some(meant) = link.peer.filter(|meant| *meant != peer)
+        if let Some(meant) = link.peer
+            && meant != peer
             && self.table.by_peer.get(&meant) == Some(&conn)
         {
             self.table.by_peer.remove(&meant);
         }
         link.peer = Some(peer);
+
         match purpose {
             Purpose::Watch => self.stats.watches_opened += 1,
-            Purpose::Calls => self.table.callers += usize::from(conn.is_accepted()),
+            Purpose::Calls => {
+                if conn.is_accepted() {
+                    self.table.callers += 1;
+                }
+            }
             Purpose::Client(_) => self.table.clients += 1,
-            _ => drop(self.table.by_peer.entry(peer).or_insert(conn)),
+            _ => {
+                self.table.by_peer.entry(peer).or_insert(conn);
+            }
         }
     }
 
@@ -144,9 +156,11 @@ impl Connections<'_> {
         if self.table.links.contains_key(&conn) {
             self.out.push_back(Output::Close { conn });
         }
-        let ended = self.table.closed(conn);
-        self.out.extend(ended.and_then(Ended::dial_failure));
-        ended
+        let ended = self.table.closed(conn)?;
+        if let Some(failure) = ended.dial_failure() {
+            self.out.push_back(failure);
+        }
+        Some(ended)
     }
 
     /// Closes the watch connections that an instance has dialled, because it has dialled a new one.
@@ -180,7 +194,13 @@ impl Connections<'_> {
     }
 
     fn close_each(&mut self, conns: Vec<ConnId>) -> Vec<Ended> {
-        conns.into_iter().filter_map(|conn| self.close(conn)).collect()
+        let mut all = Vec::new();
+        for conn in conns {
+            if let Some(ended) = self.close(conn) {
+                all.push(ended);
+            }
+        }
+        all
     }
 
     /// Sends the answer to a Hello with this nonce.

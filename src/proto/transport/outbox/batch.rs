@@ -71,10 +71,14 @@ impl Batch {
 
     /// Adds a [`Message::Scoped`], as a delta if possible, and otherwise by calling `write`.
     pub(super) fn add_scoped(&mut self, scope: ScopeId, message: &Message, write: impl FnOnce(&mut Vec<u8>)) {
-        let Message::Scoped(message) = message else { return debug_assert!(false, "the message is not scoped") };
+        let Message::Scoped(message) = message else {
+            debug_assert!(false, "the message is not scoped");
+            return;
+        };
         if self.add_delta(scope, message) {
             return;
         }
+
         let wants_members = matches!(message, ScopeMessage::Answer(_));
         let wants_lead = wants_members || matches!(message, ScopeMessage::Ask(_));
         let start = self.bytes.len();
@@ -85,14 +89,15 @@ impl Batch {
     }
 
     fn add_delta(&mut self, scope: ScopeId, message: &ScopeMessage) -> bool {
-        let (Some(last), Some(item)) = (&mut self.last, self.items.last_mut()) else { return false };
+        let Some(last) = &mut self.last else { return false };
+        let Some(item) = self.items.last_mut() else { return false };
         if item.scope != Some(scope) || item.end - last.start > DELTAS_BYTES_MAX {
             return false;
         }
         let Some(delta) = Delta::between(&mut last.message, message) else { return false };
         encode_delta(&mut self.bytes, &delta);
         self.saved += last.whole_bytes.saturating_sub(self.bytes.len() - item.end);
-        item.messages = item.messages + 1;
+        item.messages += 1;
         item.end = self.bytes.len();
         true
     }

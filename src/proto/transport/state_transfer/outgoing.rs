@@ -181,7 +181,9 @@ impl Outgoing {
     /// Stops sending a state.
     pub(crate) fn abandon(&mut self, key: &ChildKey) {
         self.update(key, |transfer| transfer.stage = Stage::Abandoned);
-        self.probe.take_if(|probe| probe.key == *key);
+        if self.probe.as_ref().is_some_and(|probe| probe.key == *key) {
+            self.probe = None;
+        }
     }
 
     pub(crate) fn remove(&mut self, key: &ChildKey) {
@@ -194,10 +196,11 @@ impl Outgoing {
         let mut chunks = Vec::new();
         while self.in_flight < self.window.bytes()
             && let Some((_, key)) = self.queue.first().cloned()
-            && let Some(chunk) = self.update(&key, |transfer| transfer.next_chunk(now))
         {
+            let Some(chunk) = self.update(&key, |transfer| transfer.next_chunk(now)) else { break };
             chunks.push((key, chunk));
         }
+
         // Time the last chunk, which queues behind all others.
         if self.probe.is_none()
             && let Some((key, _)) = chunks.last()
@@ -211,9 +214,10 @@ impl Outgoing {
     /// Returns an announcement of a state, if one is due and the member may not know of the state yet. It fits into a datagram and bypasses
     /// the window.
     pub(crate) fn announcement(&mut self, now: Time, key: &ChildKey) -> Option<Chunk> {
-        let is_due =
-            |transfer: &&mut Transfer| !transfer.is_known && !transfer.is_whole && transfer.next_announcement <= now;
-        let transfer = self.transfers.get_mut(key).filter(is_due)?;
+        let transfer = self.transfers.get_mut(key)?;
+        if transfer.is_known || transfer.is_whole || transfer.next_announcement > now {
+            return None;
+        }
         transfer.next_announcement = now + ANNOUNCE_EVERY;
         Some(transfer.chunk(0, 0))
     }
@@ -238,6 +242,7 @@ impl Outgoing {
             Some(transfer.acked)
         };
         let Some(acked) = self.update(key, acknowledge).flatten() else { return false };
+
         self.last_progress = now;
         self.stalled_for = Duration::ZERO;
         if let Some(probe) = self.probe.take_if(|probe| probe.key == *key && probe.position <= acked) {
@@ -253,7 +258,9 @@ impl Outgoing {
             return;
         }
         self.stalled_for += elapsed;
-        let patience = ((RETRY_MIN + 2 * self.round_trip()) * (1 + self.retries)).min(timeout / 3).max(RETRY_MIN);
+
+        let backoff = (RETRY_MIN + 2 * self.round_trip()) * (1 + self.retries);
+        let patience = backoff.min(timeout / 3).max(RETRY_MIN);
         let is_overdue = |transfer: &Transfer| {
             // A single message shows no progress until it has arrived, so allow a second per MiB.
             let size = Duration::from_micros(if transfer.is_whole { transfer.content.len() as u64 } else { 0 });
@@ -264,13 +271,15 @@ impl Outgoing {
         if overdue.is_empty() {
             return;
         }
+
         self.retries = (self.retries + 1).min(RETRY_FACTOR_MAX - 1);
         self.window.shrink();
         for key in overdue {
             self.added += 1;
             let last = self.added;
             self.update(&key, |transfer| {
-                (transfer.sent, transfer.acked) = (transfer.reported, transfer.reported);
+                transfer.sent = transfer.reported;
+                transfer.acked = transfer.reported;
                 // The member ignores a state whose child it does not know, so that state must not keep the others waiting.
                 if !transfer.is_known {
                     transfer.number = last;
@@ -290,13 +299,16 @@ impl Outgoing {
         let backlog = transfer.backlog();
         let place = transfer.place();
         let result = change(transfer);
+
         self.in_flight = self.in_flight - in_flight + transfer.in_flight();
         self.backlog = self.backlog - backlog + transfer.backlog();
         if place != transfer.place() {
             if let Some(place) = place {
                 self.queue.remove(&(place, key.clone()));
             }
-            self.queue.extend(transfer.place().map(|place| (place, key.clone())));
+            if let Some(place) = transfer.place() {
+                self.queue.insert((place, key.clone()));
+            }
         }
         Some(result)
     }

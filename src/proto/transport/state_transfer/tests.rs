@@ -41,7 +41,7 @@ fn transfer(sizes: &[usize], rate: usize, mut is_lost: impl FnMut() -> bool) -> 
         while link.front().is_some_and(|(_, (_, chunk))| len_of(chunk) <= credit) {
             let (sent, (key, chunk)) = link.pop_front().unwrap();
             assert!(chunk.is_valid());
-            credit = credit - len_of(&chunk);
+            credit -= len_of(&chunk);
             longest = longest.max(now.since(sent));
             if is_lost() {
                 continue;

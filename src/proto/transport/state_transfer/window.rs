@@ -52,7 +52,9 @@ impl Window {
     /// Adjusts the window to a chunk that was acknowledged after `rtt`, and sent while `in_flight` bytes were unacknowledged. One sample at
     /// most doubles or halves the window.
     pub(super) fn adapt(&mut self, rtt: Duration, in_flight: usize) {
-        (self.last_rtt, self.idle_rtt) = (rtt, self.idle_rtt.min(rtt));
+        self.last_rtt = rtt;
+        self.idle_rtt = self.idle_rtt.min(rtt);
+
         let bytes_for = |delay: Duration| {
             let fits = in_flight as u128 * (self.idle_rtt + delay).as_micros() / rtt.as_micros().max(1);
             let fits = fits.min(2 * in_flight as u128) as usize;

@@ -97,7 +97,11 @@ fn deltas_lose_nothing() {
 fn deltas_shorten_a_batch_that_still_goes_over_tcp() {
     for kind in 0..4 {
         let bulk = || (0..90).map(|n| message(kind, n, || 0));
-        let push = |outbox: &mut Outbox, to| bulk().for_each(|one| outbox.push_scoped(to, ScopeId::LOWEST, one));
+        let push = |outbox: &mut Outbox, to| {
+            for one in bulk() {
+                outbox.push_scoped(to, ScopeId::LOWEST, one);
+            }
+        };
         let [short, whole] = [true, false].map(|is_reader| batch(is_reader, push));
         assert!(2 * short.len() < whole.len(), "{} of {} bytes", short.len(), whole.len());
         assert!(short.is_bulk() && whole.is_bulk());
